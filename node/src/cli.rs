@@ -1,79 +1,39 @@
 //! The command line: arguments, and the function that runs each command.
+//!
+//! | folder | commands |
+//! |---|---|
+//! | `workloads` | `submit`, `job`, `intents`, `logs`, `exec`, `volume`, `stop` and the others that concern a workload |
+//! | `library` | `library`; and the local images and registry logins that workloads need |
+//! | `lending` | `lend`, `join`, `evict` |
+//! | `partners` | `partner`, `federator`, `zone`, `subscription`, `federation` |
+//! | `market` | `discover`, `reserve`, `flavours` and other trading by hand; `usage` |
+//! | `node` | `init`, `run`, `node drain`, `node remove`, `domain` |
+//! | `process` | `node start`, `node stop`, `node autostart`; and the hidden commands in pods |
+//! | `access` | `token`, `user`, `ui` |
+//! | `maintenance` | `doctor`, `debug`, `backup`, `restore`, `audit`, `archive`, `repair` |
+//! | `sim.rs` | `sim` |
+//!
+//! | folder | what the commands share |
+//! |---|---|
+//! | `arguments` | global options, amounts, and the help |
+//! | `client` | calls to the daemon's API, and completions from it |
+//! | `output` | phrases, and the tables of `ps`, `status` and the other lists |
+//! | `system_node.rs` | the node of the system's service |
 
-mod amounts;
-mod api_path;
-mod archive;
-mod autostart;
-mod background;
-mod blob_writer;
+mod access;
+mod arguments;
 mod client;
-mod complete;
-mod cp;
-mod debug;
-mod delete;
-mod doctor;
-mod domain;
-mod drain;
-mod empty;
-mod evict;
-mod exec;
-mod explain;
-mod facts;
-mod federation;
-mod global;
-mod gpus;
-mod greeting;
-mod guests;
-mod habits;
-mod help;
-mod in_place;
-mod in_pod;
-mod intents;
-mod job;
-mod job_state;
-mod join;
-mod lend;
+mod lending;
 mod library;
-mod lifecycle;
-mod local_daemon;
-mod local_images;
-mod logins;
-mod logs;
 mod maintenance;
-#[cfg(test)]
-mod manual;
 mod market;
 mod node;
-mod options;
-mod partner;
-mod patient;
-mod port;
-mod port_address;
-mod presence;
-#[cfg(test)]
-mod reference;
-mod removal;
-mod replica;
-mod response;
-mod restart;
-mod scale;
-mod services;
-mod settings;
-mod setup;
+mod output;
+mod partners;
+mod process;
 mod sim;
-mod stamps;
-mod submit;
-mod subscription;
-mod system;
-mod tables;
-mod token;
-mod ui;
-mod usage;
-mod user;
-mod volume;
-mod wait;
-mod written;
-mod zone;
+mod system_node;
+mod workloads;
 
 use std::{ffi::OsString, io::Write as _, path::PathBuf, process::ExitCode};
 
@@ -82,23 +42,48 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use daemon::{api::schema::ReleaseBody, documents::EXAMPLE};
 use rear_proto::membership::Role;
 
-use debug::DebugArgs;
-use doctor::DoctorArgs;
-use domain::DomainCommand;
+use access::{
+    token::{self, TokenCommand},
+    ui::{self, UiArgs},
+    user,
+};
+pub use arguments::global::Global;
+pub(crate) use arguments::global::{RoleArg, TableArgs, paths};
+use arguments::{habits, help};
+use client::complete;
 pub use exit::{Exit, WrongUsage};
-pub use global::Global;
-pub(crate) use global::{RoleArg, TableArgs, paths};
-use intents::IntentsArgs;
-use logs::LogsArgs;
-use market::{DiscoverArgs, FlavoursArgs, ReserveArgs};
-use node::{InitArgs, NodeCommand, RunArgs, RunOnly};
-use partner::PartnerCommand;
+use lending::{evict, join, lend};
+use library::local_images;
+use maintenance::{
+    archive,
+    debug::{self, DebugArgs},
+    doctor::{self, DoctorArgs},
+};
+use market::{DiscoverArgs, FlavoursArgs, ReserveArgs, usage};
+use node::{
+    InitArgs, NodeCommand, RunArgs, RunOnly,
+    domain::{self, DomainCommand},
+    drain, removal,
+};
+use output::tables;
+use partners::{
+    federation,
+    partner::{self, PartnerCommand},
+    subscription, zone,
+};
+use process::{autostart, background, in_pod};
 pub use sim::{On, SimArgs};
-use submit::SubmitArgs;
 pub use terminal::eprint_line;
-use token::TokenCommand;
-use ui::UiArgs;
-use wait::WaitArgs;
+use workloads::{
+    cp, delete, exec, explain,
+    intents::{self, IntentsArgs},
+    job, lifecycle,
+    logs::{self, LogsArgs},
+    port, restart, scale,
+    submit::{self, SubmitArgs},
+    volume,
+    wait::{self, WaitArgs},
+};
 
 use crate::{cells, demo::DemoArgs, names, program};
 pub use crate::{exit, terminal};

@@ -1,5 +1,8 @@
 //! Routes and rights: each route states the scope that its callers need, since there is no other way to add one.
 
+mod boxed_handler;
+pub(super) mod user_rights;
+
 use axum::{
     Router,
     extract::{DefaultBodyLimit, Request},
@@ -13,13 +16,12 @@ use daemon_http::problem::Problem;
 
 use super::{
     State,
-    boxed_handler::BoxedHandler,
-    caller::Caller,
-    list::{self, Lister, RowType},
+    callers::caller::Caller,
     operation::{Documented, Operation},
     schema::Scope,
-    user_rights,
+    tables::list::{self, Lister, RowType},
 };
+use boxed_handler::BoxedHandler;
 
 /// Maximum size of the body of a call without a token: enough for a code and a key.
 const MAX_PUBLIC_BODY: usize = 4 << 10;

@@ -9,12 +9,22 @@ use serde_json::Value;
 
 use super::{
     access::{Route, Routes},
-    accounting, applications, backups, doctor, events, explain, federations, gpus, inside, interconnect, jobs, library,
-    lifecycle, local_images, manifests, openapi, operators, overview, partners, ports, reachability, routes, scale,
+    callers::{
+        tokens::{self, sessions},
+        users,
+    },
+    events, interconnect, library,
+    market::{self, accounting},
+    node::{doctor, overview, reachability},
+    openapi,
+    partners::{self, federations, operators, subscriptions, zones},
     schema::Scope,
-    subscriptions,
-    tokens::{self, sessions},
-    usage, users, volumes, zones,
+    submission::{applications, local_images, manifests},
+    workloads::{
+        backups, explain, inside, jobs, lifecycle,
+        measurements::{gpus, usage},
+        ports, scale, volumes,
+    },
 };
 
 /// Maximum size of a JSON body: enough for an intent with the largest environment.
@@ -28,8 +38,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
     use Scope::{Admin, Operate, Read};
     let api = Routes::new()
         .group("This node")
-        .list(Read, "/v1/status", routes::status, "The identity and state of this node, as a list with one row")
-        .list(Read, "/v1/peers", routes::peers, "The nodes to which this one is or was connected")
+        .list(Read, "/v1/status", market::status, "The identity and state of this node, as a list with one row")
+        .list(Read, "/v1/peers", market::peers, "The nodes to which this one is or was connected")
         .get(Read, "/v1/map", overview::map, "The nodes of this domain and its partners, with their capacity")
         .list(
             Read,
@@ -39,29 +49,29 @@ pub(super) fn guarded(modules: usize) -> Routes {
         )
         .list(Read, "/v1/lending", overview::lending, "The capacity that this node has provided to each customer in \
              the last 30 days")
-        .list(Read, "/v1/ps", super::ps::list, "The workloads that run on this node and the workloads that this node \
+        .list(Read, "/v1/ps", super::workloads::measurements::ps::list, "The workloads that run on this node and the workloads that this node \
              has placed on other nodes, with their resource usage")
-        .list(Read, "/v1/hosted/data", super::ps::stored, "The disk space of the workloads on this machine, including kept data")
+        .list(Read, "/v1/hosted/data", super::workloads::measurements::ps::stored, "The disk space of the workloads on this machine, including kept data")
         .list(Read, "/v1/usage", accounting::report, "Hours and costs by month, day, partner and user")
         .list(
             Read,
             "/v1/receipts",
-            super::receipts::list,
+            super::market::receipts::list,
             "The monthly usage totals that this node and its partners have signed",
         )
         .post(
             Operate,
             "/v1/receipts",
-            super::receipts::sign,
+            super::market::receipts::sign,
             "Signs receipts for the usage so far with all connected partners",
         )
         .list(Read, "/v1/hosted", overview::hosted, "Workloads of other nodes that run here")
         .list(Read, "/v1/virtual-nodes", overview::virtual_nodes, "The virtual nodes in this node's Kubernetes cluster")
-        .get(Read, "/metrics", routes::metrics, "Metrics for Prometheus")
-        .get(Admin, "/v1/log", routes::log, "The last 2,000 lines of the daemon's log")
-        .get(Admin, "/v1/daemon", super::process::show, "The daemon's process, and how it was started")
-        .post(Admin, "/v1/daemon/stop", super::process::stop, "Begins to stop the daemon; its containers keep running")
-        .post(Admin, "/v1/daemon/restart", super::process::restart, "Begins to restart the daemon, in the same process")
+        .get(Read, "/metrics", market::metrics, "Metrics for Prometheus")
+        .get(Admin, "/v1/log", market::log, "The last 2,000 lines of the daemon's log")
+        .get(Admin, "/v1/daemon", super::node::process::show, "The daemon's process, and how it was started")
+        .post(Admin, "/v1/daemon/stop", super::node::process::stop, "Begins to stop the daemon; its containers keep running")
+        .post(Admin, "/v1/daemon/restart", super::node::process::restart, "Begins to restart the daemon, in the same process")
         .get(Read, "/v1/events", events::stream, "Streams changes to this node's state as server-sent events")
         .list(Admin, "/v1/tokens", tokens::list, "The API tokens that have been created")
         .post(Admin, "/v1/tokens", tokens::create, "Creates a token")
@@ -78,31 +88,31 @@ pub(super) fn guarded(modules: usize) -> Routes {
         )
         .get(Operate, "/v1/doctor", doctor::check, "Runs the checks of `tombolo doctor`")
         .group("Intents")
-        .list(Read, "/v1/intents", routes::intents, "All intents, without the `steps` field")
-        .post(Operate, "/v1/intents", routes::submit, "Submits an intent")
+        .list(Read, "/v1/intents", market::intents, "All intents, without the `steps` field")
+        .post(Operate, "/v1/intents", market::submit, "Submits an intent")
         .get(
             Read,
             "/v1/intents/{id}",
-            routes::intent,
+            market::intent,
             "Returns an intent; if `after` is set, first waits until the intent's `version` is greater than `after`",
         )
-        .put(Operate, "/v1/intents/{id}", routes::update, "Updates an active intent")
+        .put(Operate, "/v1/intents/{id}", market::update, "Updates an active intent")
         .delete(
             Operate,
             "/v1/intents/{id}",
-            routes::delete_intent,
+            market::delete_intent,
             "Deletes an intent; providers keep its data for a while, unless `deleteData` is set",
         )
         .delete(
             Operate,
             "/v1/intents/{id}/data",
-            routes::delete_data,
+            market::delete_data,
             "Deletes the data that providers keep for an intent; any replica that was waiting for that data then starts with empty volumes",
         )
         .post(
             Operate,
             "/v1/intents/{id}/restore",
-            routes::restore,
+            market::restore,
             "Starts a deleted or ended intent again, with the data that providers keep",
         )
         .get(
@@ -111,14 +121,14 @@ pub(super) fn guarded(modules: usize) -> Routes {
             explain::explain,
             "Explains why an intent is waiting, or how it was placed; this call asks other nodes for their offers",
         )
-        .list(Read, "/v1/intents/{id}/events", routes::intent_events, "The last 32 events of an intent, oldest first")
+        .list(Read, "/v1/intents/{id}/events", market::intent_events, "The last 32 events of an intent, oldest first")
         .get(
             Read,
             "/v1/intents/{id}/usage",
             usage::of_intent,
             "An intent's CPU and memory usage, now and over the last hour",
         )
-        .get(Operate, "/v1/intents/{id}/logs", routes::logs, "Lines of a replica's log")
+        .get(Operate, "/v1/intents/{id}/logs", market::logs, "Lines of a replica's log")
         .list(
             Read,
             "/v1/intents/{id}/gpus",
@@ -168,9 +178,9 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .delete(Operate, "/v1/backups/{name}/{number}", backups::delete, "Deletes a backup")
         .group("Jobs")
         .post(Operate, "/v1/inputs", jobs::input, "Creates a job's input from uploaded files")
-        .get(Operate, "/v1/intents/{id}/tasks", super::tasks::list, "One page of a job's tasks, sorted by state: \
+        .get(Operate, "/v1/intents/{id}/tasks", super::workloads::jobs::tasks::list, "One page of a job's tasks, sorted by state: \
              failed, running, succeeded, then pending")
-        .get(Operate, "/v1/intents/{id}/tasks/{task}", super::tasks::show, "A task, with the last part of the output from \
+        .get(Operate, "/v1/intents/{id}/tasks/{task}", super::workloads::jobs::tasks::show, "A task, with the last part of the output from \
              its most recent finished attempt")
         .get(Operate, "/v1/intents/{id}/results", jobs::results, "The result of each finished attempt to run a job's tasks")
         .get(Operate, "/v1/intents/{id}/results/{digest}", jobs::archive, "Downloads a task's result archive")
@@ -187,44 +197,44 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Operate, "/v1/intents/{id}/stop", jobs::stop, "Stops a job, but keeps its results")
         .post(Operate, "/v1/intents/{id}/retry", jobs::retry, "Retries the tasks of a job that have not succeeded")
         .group("Offers and contracts")
-        .list(Read, "/v1/flavours", routes::flavours, "This node's offers")
-        .post(Operate, "/v1/flavours", routes::offer, "Offers capacity")
-        .delete(Operate, "/v1/flavours/{id}", routes::withdraw, "Withdraws an offer")
-        .list(Read, "/v1/candidates", routes::candidates, "Known offers of other nodes")
-        .post(Read, "/v1/discover", routes::discover, "Asks other nodes for offers")
-        .list(Read, "/v1/reservations", routes::reservations, "Reservations")
+        .list(Read, "/v1/flavours", market::flavours, "This node's offers")
+        .post(Operate, "/v1/flavours", market::offer, "Offers capacity")
+        .delete(Operate, "/v1/flavours/{id}", market::withdraw, "Withdraws an offer")
+        .list(Read, "/v1/candidates", market::candidates, "Known offers of other nodes")
+        .post(Read, "/v1/discover", market::discover, "Asks other nodes for offers")
+        .list(Read, "/v1/reservations", market::reservations, "Reservations")
         .post(
             Operate,
             "/v1/reservations",
-            routes::reserve,
+            market::reserve,
             "Reserves part of an offer; unless `hold` is set, also signs a contract for that part",
         )
-        .post(Operate, "/v1/reservations/{id}/purchase", routes::purchase, "Signs the contract of a reservation")
-        .list(Read, "/v1/contracts", routes::contracts, "Contracts, including ended ones")
-        .post(Operate, "/v1/contracts/{id}/renew", routes::renew, "Renews a contract")
+        .post(Operate, "/v1/reservations/{id}/purchase", market::purchase, "Signs the contract of a reservation")
+        .list(Read, "/v1/contracts", market::contracts, "Contracts, including ended ones")
+        .post(Operate, "/v1/contracts/{id}/renew", market::renew, "Renews a contract")
         .post(
             Admin,
             "/v1/archives",
-            super::archives::add,
+            super::market::archives::add,
             "Removes contracts from the node's ledger after `tombolo archive` has saved them to a file",
         )
-        .post(Operate, "/v1/release", routes::release, "Releases a reservation, a contract or an allocation")
+        .post(Operate, "/v1/release", market::release, "Releases a reservation, a contract or an allocation")
         .post(
             Operate,
             "/v1/drain",
-            routes::drain,
+            market::drain,
             "Starts or stops draining this node; to wait for a drain to finish, repeat the call until `left` is 0",
         )
-        .list(Read, "/v1/allocations", routes::allocations, "Allocated capacity")
-        .list(Read, "/v1/routers", routes::routers, "The virtual routers that carry each contract's traffic")
-        .list(Read, "/v1/ratings", routes::ratings, "Ratings of other nodes")
+        .list(Read, "/v1/allocations", market::allocations, "Allocated capacity")
+        .list(Read, "/v1/routers", market::routers, "The virtual routers that carry each contract's traffic")
+        .list(Read, "/v1/ratings", market::ratings, "Ratings of other nodes")
         .group("Domain")
         .get(Read, "/v1/domain", overview::domain, "The capacity of the whole domain, and a page of its nodes")
-        .list(Read, "/v1/domain/members", routes::members, "The domain's present and former nodes, this one first")
-        .delete(Admin, "/v1/domain/members/{node}", routes::remove, "Removes a node from the domain")
-        .get(Read, "/v1/domain/names", routes::names, "The names of the domain's nodes, by their ids")
-        .post(Admin, "/v1/domain/invite", routes::invite, "Creates a token that lets one node join")
-        .post(Admin, "/v1/domain/rejoin", super::joining::rejoin, "Replaces this node's expired certificate, using a new token")
+        .list(Read, "/v1/domain/members", market::members, "The domain's present and former nodes, this one first")
+        .delete(Admin, "/v1/domain/members/{node}", market::remove, "Removes a node from the domain")
+        .get(Read, "/v1/domain/names", market::names, "The names of the domain's nodes, by their ids")
+        .post(Admin, "/v1/domain/invite", market::invite, "Creates a token that lets one node join")
+        .post(Admin, "/v1/domain/rejoin", super::lending::joining::rejoin, "Replaces this node's expired certificate, using a new token")
         .group("Partners")
         .list(Read, "/v1/partners", partners::list, "Partner domains")
         .post(Admin, "/v1/partners", operators::plan, "Adds a partner, with the details that its operator has provided")
@@ -259,35 +269,35 @@ pub(super) fn guarded(modules: usize) -> Routes {
         )
         .post(Admin, "/v1/partners/{name}/suspend", partners::suspend, "Suspends a partnership")
         .post(Admin, "/v1/partners/{name}/resume", partners::resume, "Resumes a partnership")
-        .list(Read, "/v1/loans", super::loan_list::list, "Loans in both directions, and open invitations")
-        .post(Admin, "/v1/loans", super::loans::lend, "Lends a machine, and creates an invitation for the borrower")
-        .get(Admin, "/v1/loans/limit", super::loans::limit, "A borrower's existing resource limit, which still applies if you lend to \
+        .list(Read, "/v1/loans", super::lending::loan_list::list, "Loans in both directions, and open invitations")
+        .post(Admin, "/v1/loans", super::lending::loans::lend, "Lends a machine, and creates an invitation for the borrower")
+        .get(Admin, "/v1/loans/limit", super::lending::loans::limit, "A borrower's existing resource limit, which still applies if you lend to \
              that borrower again")
-        .post(Admin, "/v1/loans/terms", super::lending::terms, "Changes the notice period or the lending hours")
-        .post(Operate, "/v1/loans/pause", super::lending::pause, "Pauses lending, and gives borrowers' workloads notice to leave this machine")
-        .post(Operate, "/v1/loans/resume", super::lending::resume, "Resumes lending after a pause")
-        .list(Read, "/v1/evictions", super::evictions::list, "The workloads that have been evicted from this machine")
-        .post(Operate, "/v1/evictions", super::evictions::evict, "Stops a workload of another node, and keeps it off this machine")
-        .delete(Operate, "/v1/evictions/{name}", super::evictions::undo, "Allows an evicted workload back on this machine; \
+        .post(Admin, "/v1/loans/terms", super::lending::availability::terms, "Changes the notice period or the lending hours")
+        .post(Operate, "/v1/loans/pause", super::lending::availability::pause, "Pauses lending, and gives borrowers' workloads notice to leave this machine")
+        .post(Operate, "/v1/loans/resume", super::lending::availability::resume, "Resumes lending after a pause")
+        .list(Read, "/v1/evictions", super::lending::evictions::list, "The workloads that have been evicted from this machine")
+        .post(Operate, "/v1/evictions", super::lending::evictions::evict, "Stops a workload of another node, and keeps it off this machine")
+        .delete(Operate, "/v1/evictions/{name}", super::lending::evictions::undo, "Allows an evicted workload back on this machine; \
              takes the workload's name or the eviction's id")
-        .post(Admin, "/v1/loans/end", super::loans::end, "Ends a loan, and the borrower's contracts")
+        .post(Admin, "/v1/loans/end", super::lending::loans::end, "Ends a loan, and the borrower's contracts")
         .post(
             Admin,
             "/v1/loans/accept",
-            super::joining::accept,
+            super::lending::joining::accept,
             "Accepts an invitation to borrow or to join a pool, and requests access to the inviter's zones",
         )
-        .post(Admin, "/v1/loans/reply", super::joining::reply, "Creates a reply token for an inviter that this node \
+        .post(Admin, "/v1/loans/reply", super::lending::joining::reply, "Creates a reply token for an inviter that this node \
              can't reach; the inviter uses the token to connect to this node instead")
-        .list(Read, "/v1/pools", super::pools::list, "The pools that this domain belongs to or is joining")
-        .post(Admin, "/v1/pools", super::pools::found, "Founds a pool")
+        .list(Read, "/v1/pools", super::lending::pools::list, "The pools that this domain belongs to or is joining")
+        .post(Admin, "/v1/pools", super::lending::pools::found, "Founds a pool")
         .post(
             Admin,
             "/v1/pools/{pool}/invitations",
-            super::pools::invite,
+            super::lending::pools::invite,
             "Invites a domain to a pool that your domain has founded",
         )
-        .delete(Admin, "/v1/pools/{pool}/invitations/{name}", super::pools::uninvite, "Withdraws an unused invitation to a pool")
+        .delete(Admin, "/v1/pools/{pool}/invitations/{name}", super::lending::pools::uninvite, "Withdraws an unused invitation to a pool")
         .group("Zones")
         .get(Read, "/v1/federator", zones::federator, "The details that partners see about this domain")
         .put(Admin, "/v1/federator", zones::describe, "Changes the details that partners see about this domain")
@@ -366,11 +376,11 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .limit(DefaultBodyLimit::disable());
     let components = Routes::new()
         .group("Intents")
-        .post(Operate, "/v1/modules", routes::upload, "Uploads a WebAssembly component")
+        .post(Operate, "/v1/modules", market::upload, "Uploads a WebAssembly component")
         .limit(DefaultBodyLimit::max(modules));
     let bundles = Routes::new()
         .group("Intents")
-        .post(Operate, "/v1/bundles", routes::upload_bundle, "Stores the ConfigMaps and Secrets of a pod")
+        .post(Operate, "/v1/bundles", market::upload_bundle, "Stores the ConfigMaps and Secrets of a pod")
         .limit(DefaultBodyLimit::max(MAX_BUNDLE));
     let manifests = Routes::new()
         .group("Intents")
@@ -388,8 +398,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
 pub(super) fn public() -> Routes {
     Routes::new()
         .group("This node")
-        .public("/healthz", routes::healthy, "Whether the daemon is running")
-        .public("/readyz", routes::ready, "Whether the daemon is ready to answer requests")
+        .public("/healthz", market::healthy, "Whether the daemon is running")
+        .public("/readyz", market::ready, "Whether the daemon is ready to answer requests")
         .public_post("/v1/sessions/exchange", sessions::exchange, "Logs a browser in")
         .public_post(
             "/v1/sessions/resume",

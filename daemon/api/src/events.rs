@@ -3,6 +3,8 @@
 //! Changes are numbered, starting from a random number for each run of the process. So the daemon recognises numbers
 //! from an earlier run, if it has restarted between two requests of a client.
 
+pub(super) mod watched;
+
 use std::{
     collections::{BTreeMap, VecDeque},
     convert::Infallible,
@@ -29,10 +31,10 @@ use tokio::sync::{broadcast::error::RecvError, mpsc, watch};
 
 use super::{
     State,
-    caller::Caller,
+    callers::caller::Caller,
     operation::{Operation, Output},
-    watched::Watched,
 };
+use watched::Watched;
 
 /// Events to remember for clients that reconnect.
 const REMEMBERED: usize = 1024;
@@ -186,7 +188,7 @@ pub(crate) async fn stream(
     if !watched.is_empty() {
         tokio::spawn(watched.follow(state.clone(), sender));
     }
-    let mut checks = tokio::time::interval(super::tokens::CHECK_INTERVAL);
+    let mut checks = tokio::time::interval(super::callers::tokens::CHECK_INTERVAL);
     checks.reset();
     // An id that is not a number is treated like one of another run. An empty id counts as none, as in browsers.
     let last = headers.get("last-event-id").filter(|id| !id.is_empty());

@@ -30,8 +30,8 @@ use super::{
     State,
     access::Routes,
     answer::{Answer, make_secret, operate, pending_reason},
+    partners::zones,
     schema::Scope::Admin,
-    zones,
 };
 
 /// The body of all calls; each path uses some of its fields.

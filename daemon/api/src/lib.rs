@@ -2,86 +2,46 @@
 //!
 //! JSON with camelCase names; a refusal is a problem document (RFC 9457) with the refusal's name in `reason`.
 //!
-//! | subject | files |
+//! `calls.rs` lists every call with its handler. The handlers are sorted by subject:
+//!
+//! | folder | calls about |
 //! |---|---|
-//! | all calls, and their OpenAPI description | `calls.rs`, `operation.rs`, `openapi.rs` |
-//! | tokens, logins and rights | `tokens.rs`, `tokens/sessions.rs`, `caller.rs`, `access.rs`, `user_rights.rs`, `ownership.rs`, `users.rs` |
-//! | reading and watching the agent's tables | `reader.rs`, `list.rs`, `resolve.rs`, `events.rs`, `watched.rs` |
-//! | submitting intents | `posted_intent.rs`, `documents.rs`, `applications.rs`, `manifests.rs`, `submission.rs` |
-//! | running workloads | `services.rs`, `ports.rs`, `logs.rs`, `inside.rs`, `scale.rs`, `lifecycle.rs`, `jobs.rs`, `tasks.rs`, `task_values.rs`, `explain.rs` |
-//! | data | `volumes.rs`, `backups.rs` |
-//! | other domains | `partners.rs`, `operators.rs`, `zones.rs`, `loans.rs`, `loan_list.rs`, `federations.rs`, `interconnect.rs` |
-//! | the library | `library.rs`, `local_images.rs` |
-//! | other handlers | `routes.rs`, `overview.rs`, `process.rs` |
-//! | measurements | `ps.rs`, `usage.rs`, `history.rs` |
-//! | the dashboard | `ui.rs` |
+//! | `submission` | new and changed intents, compose files and manifests |
+//! | `workloads` | submitted intents: logs, commands, ports, jobs, volumes, backups and measurements |
+//! | `library.rs` | models, images and other files |
+//! | `lending` | loans, pools, evictions, and accepting invitations |
+//! | `partners` | other domains: partners, zones, subscriptions and federations |
+//! | `interconnect` | the same, under the paths of the operators' federation interconnect |
+//! | `market` | offers, reservations, contracts, allocations and accounting |
+//! | `node` | this node and its domain: status, members, health and the daemon's process |
+//! | `callers` | tokens, logins and users |
+//! | `events` | changes that clients wait for |
+//!
+//! | folder | what the calls share |
+//! |---|---|
+//! | `access` | the scope that each route needs, and the rights of users |
+//! | `tables` | reading the agent's tables, and resolving names |
+//! | `answer.rs` | responses, and commands to the agent |
+//! | `operation.rs`, `openapi` | the OpenAPI description |
+//! | `ui.rs` | the dashboard's files |
 
 mod access;
-mod accounting;
 mod answer;
-mod applications;
-mod archives;
-mod backups;
-mod boxed_handler;
-mod caller;
+mod callers;
 mod calls;
-mod doctor;
-pub mod documents;
 mod events;
-mod evictions;
-mod explain;
-mod federations;
-mod gpus;
-mod history;
-mod inside;
 mod interconnect;
-mod invitations;
-mod jobs;
-mod joining;
 mod lending;
 mod library;
-mod lifecycle;
-mod list;
-mod loan_list;
-mod loans;
-mod local_images;
-mod logs;
-mod manifests;
-mod naming;
-mod networks;
+mod market;
+mod node;
 mod openapi;
 mod operation;
-mod operators;
-mod overview;
-mod ownership;
 mod partners;
-mod pools;
-mod ports;
-mod posted_intent;
-mod process;
-mod ps;
-mod reachability;
-mod reader;
-mod receipts;
-mod resolve;
-mod routes;
-mod runnable;
-mod scale;
-mod services;
 mod submission;
-mod subscriptions;
-mod survey;
-mod suspension;
-mod task_values;
-mod tasks;
-mod tokens;
+mod tables;
 mod ui;
-mod usage;
-mod user_rights;
-mod users;
-mod volumes;
-mod watched;
-mod zones;
+mod workloads;
 
 use std::{convert::Infallible, path::PathBuf, sync::Arc, time::Duration};
 
@@ -102,10 +62,19 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use access::Routes;
+use callers::caller;
+pub use callers::tokens::Tokens;
 pub use daemon_schema as schema;
-pub use process::ProcessControl;
+use events::watched;
+pub use node::process::ProcessControl;
 use schema::Scope;
-pub use tokens::Tokens;
+pub use submission::documents;
+use submission::survey;
+use tables::reader;
+use workloads::{
+    jobs::task_values,
+    measurements::{history, ps, usage},
+};
 
 /// How long open requests may continue during shutdown.
 const GRACE: Duration = Duration::from_secs(1);
@@ -302,9 +271,9 @@ pub async fn serve(listener: TcpListener, state: State, stop: CancellationToken)
 
 /// Serves only the metrics, until stopped.
 pub async fn serve_metrics(listener: TcpListener, state: State, stop: CancellationToken) {
-    let router = Routes::new().get(Scope::Read, "/metrics", routes::metrics, "").into_router();
+    let router = Routes::new().get(Scope::Read, "/metrics", market::metrics, "").into_router();
     let router = router.layer(middleware::from_fn_with_state(state.clone(), access::authorise));
-    let router = router.fallback(routes::unknown).layer(middleware::map_response(described)).with_state(state);
+    let router = router.fallback(market::unknown).layer(middleware::map_response(described)).with_state(state);
     tokio::select! {
         result = axum::serve(daemon_http::listener::Bounded::new(listener), router) => if let Err(error) = result {
             tracing::error!(%error, "the metrics server stopped");
@@ -320,7 +289,7 @@ fn router(state: State) -> Router {
     guarded
         .merge(calls::public().into_router())
         .merge(ui::router())
-        .fallback(routes::unknown)
+        .fallback(market::unknown)
         .layer(middleware::map_response(described))
         .layer(middleware::map_response_with_state(state.clone(), blame_shutdown))
         .with_state(state)

@@ -22,11 +22,12 @@ use rear_proto::{
 use super::{
     State,
     answer::Answer,
-    ownership, resolve,
+    callers::ownership,
     schema::{
         CheckRevisionBody, Done, Fetched, FollowLibraryBody, ImportBody, LibraryFile, LibraryLogin,
         LibrarySubscription, PublishBody, Revision, RevisionBody, ShareItemBody, SubscriptionChanged, Uploaded,
     },
+    tables::resolve,
 };
 
 /// The answer to a command that has no other result.

@@ -1,5 +1,9 @@
 //! The handlers: each parses a request, sends it to the agent, and returns the response.
 
+pub(super) mod accounting;
+pub(super) mod archives;
+pub(super) mod receipts;
+
 use std::{collections::BTreeMap, str::FromStr, sync::Arc, time::Duration};
 
 use agent::{Command, CommandResponse};
@@ -24,15 +28,15 @@ use serde::Deserialize;
 use super::{
     State,
     answer::{Answer, of_cache, unexpected},
-    caller::Caller,
-    invitations,
+    callers::{caller::Caller, ownership},
     operation::{Operation, Output},
-    ownership, posted_intent, resolve,
-    runnable::check_images,
+    partners::invitations,
     schema::{
         self, AmountsBody, Deal, DeleteQuery, DiscoverBody, DrainBody, InviteBody, Invited, Logs, OfferBody,
         ReleaseBody, Removed, Renewed, ReserveBody, Scope, SubmitBody, Submitted, Uploaded,
     },
+    submission::{posted_intent, runnable::check_images},
+    tables::resolve,
 };
 
 /// The longest delay of a response that waits for a change.
@@ -51,7 +55,7 @@ pub(crate) async fn status(state: State) -> Result<Page<[schema::Status; 1]>, Pr
         cluster: state.0.surroundings.as_ref().and_then(|it| Some(it.cluster.as_ref()?.status())),
     };
     let page = state.0.reader.table("status", move |managers, now| view::status(managers, now, &host)).await?;
-    Ok(super::federations::added_to_status(&state, page).await)
+    Ok(super::partners::federations::added_to_status(&state, page).await)
 }
 
 pub(crate) async fn peers(state: State) -> Result<Page<Vec<schema::Peer>>, Problem> {
@@ -273,7 +277,7 @@ pub(crate) async fn logs(state: State, Path(id): Path<String>, UrlQuery(query): 
     }
     let longest = u64::try_from(MAX_WAIT.as_millis()).unwrap_or(u64::MAX);
     let wait = Span::millis(query.wait_ms.min(longest));
-    super::logs::read(&state, intent, query.workload, query.from, wait).await
+    super::workloads::logs::read(&state, intent, query.workload, query.from, wait).await
 }
 
 // -- the market -----------------------------------------------------------------------------------------------
@@ -404,9 +408,9 @@ pub(crate) async fn release(
         sales.find(|it| it.id.0 == id || it.contract.is_some_and(|it| it.0 == id)).map(|it| it.id)
     };
     let doomed = if body.delete_data { state.0.agent.read(sale).await? } else { None };
-    let evicted = if body.allow_return { None } else { super::evictions::evict_borrower(&state, id).await? };
+    let evicted = if body.allow_return { None } else { super::lending::evictions::evict_borrower(&state, id).await? };
     if let Some(sale) = doomed {
-        super::loans::delete_data(&state, sale).await?;
+        super::lending::loans::delete_data(&state, sale).await?;
     } else if evicted.is_none() {
         let command = if body.delete_data { Command::ReleaseWithData(id) } else { Command::Release(id) };
         return deal(state.0.agent.command(command).await?);

@@ -9,9 +9,9 @@ use serde_json::{Map, Value, json};
 
 use super::{
     access::Route,
-    list::Part,
     operation::Operation,
     schema::{ApiError, volatile},
+    tables::list::Part,
 };
 
 /// Where schemas with a name are.

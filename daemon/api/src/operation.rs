@@ -15,7 +15,7 @@ use daemon_views::page::Page;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::Value;
 
-use super::{State, caller::Caller};
+use super::{State, callers::caller::Caller};
 
 const JSON: &str = "application/json";
 const BYTES: &str = "application/octet-stream";

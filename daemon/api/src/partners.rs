@@ -1,5 +1,12 @@
 //! Partners: the handlers, and their JSON.
 
+pub(super) mod federations;
+pub(super) mod invitations;
+pub(super) mod network_names;
+pub(super) mod operators;
+pub(super) mod subscriptions;
+pub(super) mod zones;
+
 use agent::{Command, CommandResponse, Managers};
 use daemon_http::{
     body::{Json, Path, UrlQuery},
@@ -22,7 +29,6 @@ use serde::Deserialize;
 use super::{
     State,
     answer::{Answer, unexpected},
-    invitations,
     schema::{
         AcceptBody, EnumValue, Federator, ListedPartner, Partner, PartnerInviteBody, PartnerInvited, PartnerRemoved,
         Registrations, Supernode,

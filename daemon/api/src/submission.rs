@@ -1,5 +1,14 @@
 //! Hands new and changed intents to the orchestrator.
 
+pub(super) mod applications;
+pub mod documents;
+pub(super) mod local_images;
+pub(super) mod manifests;
+mod naming;
+pub(super) mod posted_intent;
+pub(super) mod runnable;
+pub(super) mod survey;
+
 use std::time::Duration;
 
 use agent::Command;
@@ -13,10 +22,10 @@ use orchestrator::{
 };
 
 use super::{
-    State, naming, posted_intent,
-    runnable::check_images,
+    State,
     schema::{CreateQuery, Created},
 };
+use runnable::check_images;
 
 /// How long to follow an intent until it runs: enough to pull a large image.
 const START_TIMEOUT: Duration = Duration::from_secs(3600);

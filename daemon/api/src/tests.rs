@@ -135,7 +135,11 @@ async fn users_are_refused_every_call_without_a_rule() {
         let request = Request::builder().method(method.clone()).uri(path.replace(['{', '}'], ""));
         let request = request.header("Authorization", format!("Bearer {token}")).body(Body::empty()).unwrap();
         let status = router.clone().oneshot(request).await.unwrap().status();
-        assert_eq!(status == StatusCode::FORBIDDEN, user_rights::rule(&method, &path).is_none(), "{method} {path}");
+        assert_eq!(
+            status == StatusCode::FORBIDDEN,
+            access::user_rights::rule(&method, &path).is_none(),
+            "{method} {path}"
+        );
     }
 }
 

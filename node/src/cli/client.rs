@@ -1,6 +1,12 @@
 //! HTTP client of the local daemon's API.
 
+pub(super) mod api_path;
+pub(super) mod blob_writer;
+pub(super) mod complete;
 mod hanging;
+pub(super) mod patient;
+pub(super) mod response;
+pub(super) mod stamps;
 
 use std::{
     collections::BTreeMap,
@@ -25,7 +31,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 pub(super) use self::hanging::{OUTAGE_LIMIT, Unresponsive};
 use self::hanging::{stay_awake, until_hung};
-use super::{Global, api_path::ApiPath, exit::NoDaemon, names, response, terminal};
+use super::{Global, exit::NoDaemon, names, terminal};
+use api_path::ApiPath;
 
 /// Size of the parts in which files are sent.
 const CHUNK: usize = 256 * 1024;
@@ -85,7 +92,7 @@ impl Client {
             Some(api) if api.contains("://") => api.trim_end_matches('/').to_owned(),
             Some(api) => format!("http://{api}"),
             None => data.read_api_address()?.ok_or_else(|| {
-                let start = super::system::start_command(global);
+                let start = super::system_node::start_command(global);
                 if global.means_system() {
                     return NoDaemon(format!("the system's node is stopped: start it with `{start}`"));
                 }

@@ -1,5 +1,7 @@
 //! `tombolo library …`: models, images and other files that domains publish, share and copy.
 
+pub(super) mod local_images;
+pub(super) mod logins;
 mod publish;
 
 use std::{
@@ -17,15 +19,19 @@ use orchestrator::local_images::{Source, library_name};
 use rear_proto::library::{ItemName, REGISTRY, RevisionName};
 
 use super::{
-    Global, TableArgs, amounts,
-    api_path::ApiPath,
+    Global, TableArgs,
+    arguments::amounts,
     cells::size,
-    client::Client,
-    complete,
-    local_images::{self, Input},
-    response::{print_confirmation, print_response, read},
-    tables, terminal,
+    client::{
+        Client,
+        api_path::ApiPath,
+        complete,
+        response::{print_confirmation, print_response, read},
+    },
+    output::tables,
+    terminal,
 };
+use local_images::Input;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LibraryCommand {

@@ -1,5 +1,9 @@
 //! `tombolo backup`, `restore`, `audit` and `repair`, which work on a data directory without a daemon.
 
+pub(super) mod archive;
+pub(super) mod debug;
+pub(super) mod doctor;
+
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
@@ -15,7 +19,7 @@ use daemon::{
 use ledger::{LEDGER, Ledger, store};
 use serde_json::json;
 
-use super::{Global, exit::AlreadyReported, paths, system, terminal};
+use super::{Global, exit::AlreadyReported, paths, system_node, terminal};
 use crate::cells::{Cell as _, count};
 
 #[derive(Debug, Args)]
@@ -94,7 +98,7 @@ pub(crate) fn backup(global: &Global, to: &Path, extras: Extras) -> anyhow::Resu
 pub(crate) fn restore(global: &Global, from: &Path, to_system: bool) -> anyhow::Result<()> {
     let data = if to_system { DataDir::new(DATA) } else { global.data_dir() };
     if to_system {
-        system::create_folder()?;
+        system_node::create_folder()?;
     }
     let copied = backup::restore(from, &data)?;
     print_copied(global, &copied)?;
@@ -112,7 +116,7 @@ pub(crate) fn restore(global: &Global, from: &Path, to_system: bool) -> anyhow::
         }
     }
     if to_system {
-        return system::take_over();
+        return system_node::take_over();
     }
     if global.json() {
         return Ok(());
@@ -161,7 +165,7 @@ fn print_copied(global: &Global, copied: &CopyReport) -> anyhow::Result<()> {
 /// Rebuilds the tables from the ledger.
 pub(crate) fn repair(global: &Global) -> anyhow::Result<()> {
     let data = global.files("repair")?;
-    system::as_owner(&data)?;
+    system_node::as_owner(&data)?;
     data.node_secret()?;
     data.check_access()?;
     let (_ledger, opened) = Ledger::open(data.path(), ledger_options())

@@ -1,5 +1,7 @@
 //! Commands that discover, reserve and offer flavours manually.
 
+pub(super) mod usage;
+
 use std::{
     fs, iter,
     os::unix::fs::PermissionsExt as _,
@@ -18,13 +20,17 @@ use rear::offer::{Access, AccountSource, Offer};
 use serde_json::Value;
 
 use super::{
-    Global, TableArgs, amounts,
-    api_path::ApiPath,
+    Global, TableArgs,
+    arguments::amounts,
     cells::Cell,
-    client::Client,
-    complete, paths,
-    response::{print_response, read},
-    tables::{self, CANDIDATES},
+    client::{
+        Client,
+        api_path::ApiPath,
+        complete,
+        response::{print_response, read},
+    },
+    output::tables::{self, CANDIDATES},
+    paths,
     terminal::{self, DIM},
 };
 
@@ -124,7 +130,10 @@ pub(crate) async fn discover(global: &Global, args: DiscoverArgs) -> anyhow::Res
         let asked = if found.asked == 1 { "1 node was".to_owned() } else { format!("{} nodes were", found.asked) };
         terminal::print_line(&format!("no flavour matches; {asked} asked"))?;
         let zones: Vec<daemon::api::schema::Zone> = client.read("/v1/zones").await.unwrap_or_default();
-        zones.iter().filter_map(super::zone::registration_hint).try_for_each(|hint| terminal::print_line(&hint))?;
+        zones
+            .iter()
+            .filter_map(super::partners::zone::registration_hint)
+            .try_for_each(|hint| terminal::print_line(&hint))?;
     } else {
         tables::print(&CANDIDATES, &found.candidates)?;
     }
@@ -172,8 +181,10 @@ pub(crate) async fn renew(global: &Global, contract: &str) -> anyhow::Result<()>
 /// Ends a reservation, a contract or an allocation.
 pub(crate) async fn release(global: &Global, body: ReleaseBody) -> anyhow::Result<()> {
     let response = Client::find(global)?.post("/v1/release", &body).await?;
-    if let Ok(Deal::Released { evicted, .. }) = super::response::read(&response) {
-        evicted.iter().for_each(|it| terminal::eprint_line(&format!("note: {}", super::evict::outcome(global, it))));
+    if let Ok(Deal::Released { evicted, .. }) = super::client::response::read(&response) {
+        evicted
+            .iter()
+            .for_each(|it| terminal::eprint_line(&format!("note: {}", super::lending::evict::outcome(global, it))));
     }
     print_response(global, &response, |_: Value| format!("released {}", terminal::escape_controls(&body.id)))
 }

@@ -1,5 +1,11 @@
 //! `tombolo init` and `tombolo run`.
 
+pub(super) mod domain;
+pub(super) mod drain;
+mod greeting;
+mod in_place;
+pub(super) mod removal;
+
 use std::{
     collections::BTreeSet,
     io::{self, IsTerminal as _},
@@ -35,9 +41,14 @@ use serde_json::json;
 use tokio::task::unconstrained;
 
 use super::{
-    Global, RoleArg, autostart::AutostartArgs, background, domain, drain::DrainArgs, exit::WrongUsage, greeting,
-    in_place, local_daemon, paths, presence, removal::RemoveArgs, system, terminal,
+    Global, RoleArg,
+    exit::WrongUsage,
+    paths,
+    process::{autostart::AutostartArgs, background, local_daemon, presence},
+    system_node, terminal,
 };
+use drain::DrainArgs;
+use removal::RemoveArgs;
 
 #[derive(Debug, Args)]
 pub(crate) struct InitArgs {
@@ -129,7 +140,7 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
     let wants_containers = args.runtime.iter().any(|runtime| *runtime != RuntimeArg::Wasm);
     anyhow::ensure!(::system::IS_LINUX || !wants_containers, ::system::NEEDS_LINUX);
     if args.system {
-        return system::init(args.runtime.contains(&RuntimeArg::Docker));
+        return system_node::init(args.runtime.contains(&RuntimeArg::Docker));
     }
     let role = args.role.map(Role::from);
     let data = global.own_data_dir();
@@ -229,7 +240,7 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
             let engine = runtime::find_engine()?;
             terminal::print_line(&format!("runs    containers, too, with the engine at {}", engine.display()))?;
             if runtime::describe_engine().await.is_some_and(|facts| !facts.is_rootless) {
-                terminal::print_line(&format!("        {}", super::doctor::engine_disk::ROOT))?;
+                terminal::print_line(&format!("        {}", super::maintenance::doctor::engine_disk::ROOT))?;
             }
         }
         Some(Err(problem)) if in_engine => {
@@ -247,9 +258,9 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
         return Ok(()); // `init --system` starts the service.
     }
     if global.has_default_dir() {
-        system::use_folder(data.path())?;
+        system_node::use_folder(data.path())?;
     }
-    Ok(terminal::print_line(&format!("next    {}", system::start_command(global)))?)
+    Ok(terminal::print_line(&format!("next    {}", system_node::start_command(global)))?)
 }
 
 /// Names the GPUs of a new node, and the reasons why others are missing.
@@ -279,7 +290,7 @@ async fn add_containers(global: &Global, data: &DataDir) -> anyhow::Result<()> {
     terminal::print_line(text)?;
     let is_system = data.path() == std::path::Path::new(daemon::system::DATA);
     if is_new && !is_system {
-        terminal::print_line(&format!("next    {}", system::restart_command(global)))?;
+        terminal::print_line(&format!("next    {}", system_node::restart_command(global)))?;
     }
     Ok(())
 }
@@ -292,7 +303,7 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
     let restart = in_place::requested()?;
     let data = global.own_data_dir();
     // Check for a node first: without one, that is the error to report, not its missing configuration.
-    system::as_owner(&data)?;
+    system_node::as_owner(&data)?;
     data.node_secret()?;
     data.check_access()?;
     if detached {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::{extract::Request, handler::Handler, response::Response};
 use futures::{FutureExt as _, future::BoxFuture};
 
-use super::State;
+use crate::State;
 
 type Responding = BoxFuture<'static, Response>;
 

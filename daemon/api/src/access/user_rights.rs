@@ -8,15 +8,16 @@ use axum::{
 use daemon_http::problem::Problem;
 use orchestrator::intent::split_name;
 
-use super::{
+use crate::{
     State,
-    ownership::{check_owner, deny_to_users},
-    resolve, volumes,
+    callers::ownership::{check_owner, deny_to_users},
+    tables::resolve,
+    workloads::volumes,
 };
 
 /// The condition under which a user may make a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Rule {
+pub(crate) enum Rule {
     Always,
     /// The first parameter of the path must name an intent of the user.
     OwnIntent,
@@ -60,7 +61,7 @@ const OWN_BACKUPS: &str = "
     DELETE /v1/backups/{name}/schedule /v1/backups/{name}/{number}";
 
 /// Returns the rule for a call, or `None` if users may not make it.
-pub(super) fn rule(method: &Method, route: &str) -> Option<Rule> {
+pub(crate) fn rule(method: &Method, route: &str) -> Option<Rule> {
     let method = if method == Method::HEAD { "GET" } else { method.as_str() };
     let is_listed = |line: &str| {
         let mut words = line.split_whitespace();
@@ -76,7 +77,7 @@ pub(super) fn rule(method: &Method, route: &str) -> Option<Rule> {
 }
 
 /// Refuses a call that the caller's user may not make.
-pub(super) async fn check(state: &State, request: &mut Parts) -> Result<(), Problem> {
+pub(crate) async fn check(state: &State, request: &mut Parts) -> Result<(), Problem> {
     if state.user().is_none() {
         return Ok(());
     }

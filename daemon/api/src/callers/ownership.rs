@@ -4,10 +4,10 @@ use daemon_http::problem::Problem;
 use orchestrator::intent::Intent;
 use rear_proto::user::UserName;
 
-use super::State;
+use crate::State;
 
 /// Refuses access to an application of somebody else.
-pub(super) fn check_owner(state: &State, owner: Option<UserName>) -> Result<(), Problem> {
+pub(crate) fn check_owner(state: &State, owner: Option<UserName>) -> Result<(), Problem> {
     if state.has_access(owner) {
         return Ok(());
     }
@@ -16,7 +16,7 @@ pub(super) fn check_owner(state: &State, owner: Option<UserName>) -> Result<(), 
 }
 
 /// Makes a posted intent the caller's, and refuses the fields that would connect it to the workloads of others.
-pub(super) fn claim(state: &State, intent: &mut Intent) -> Result<(), Problem> {
+pub(crate) fn claim(state: &State, intent: &mut Intent) -> Result<(), Problem> {
     intent.user = state.user();
     if intent.within.is_some() || intent.run.is_some() {
         deny_to_users(state, "attach an intent to another one")?;
@@ -30,7 +30,7 @@ pub(super) fn claim(state: &State, intent: &mut Intent) -> Result<(), Problem> {
 }
 
 /// Fails if the caller's token has a user.
-pub(super) fn deny_to_users(state: &State, action: &str) -> Result<(), Problem> {
+pub(crate) fn deny_to_users(state: &State, action: &str) -> Result<(), Problem> {
     let Some(user) = state.user() else { return Ok(()) };
     Err(Problem::denied(format!(
         "this token is only for {user}'s workloads, and can't {action}: ask the node's owner to do this"

@@ -1,6 +1,6 @@
 //! Tokens with limited rights, for other people and programs. Only their hashes are stored.
 
-pub(super) mod sessions;
+pub(crate) mod sessions;
 
 use std::{
     collections::VecDeque,
@@ -23,10 +23,10 @@ use rear_proto::user::UserName;
 use serde::{Deserialize, Serialize};
 
 use self::sessions::LoginCode;
-use super::{
+use super::caller::Caller;
+use crate::{
     State,
     answer::Answer,
-    caller::Caller,
     schema::{NewToken, Revoked, Scope, Token, TokenBody},
 };
 
@@ -40,7 +40,7 @@ const MAX_TOKENS: usize = 256;
 /// The most letters of a name.
 const MAX_NAME: usize = 64;
 /// Time between two checks of the token of a call that lasts.
-pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the time, for the ends of tokens.
 type WallClock = Arc<dyn Fn() -> Time + Send + Sync>;
@@ -96,7 +96,7 @@ impl Tokens {
     }
 
     /// Returns the rights of a token; `None` for one that is unknown or has expired.
-    pub(super) fn caller(&self, sent: &str) -> Option<Caller> {
+    pub(crate) fn caller(&self, sent: &str) -> Option<Caller> {
         let (hash, now) = (Digest::of(sent.as_bytes()), (self.clock)());
         if same(sent.as_bytes(), self.admin.as_bytes()) {
             return Some(Caller { name: None, scope: Scope::Admin, user: None, hash });
@@ -108,20 +108,20 @@ impl Tokens {
     }
 
     /// Returns whether a token is still valid.
-    pub(super) fn is_valid(&self, caller: &Caller) -> bool {
+    pub(crate) fn is_valid(&self, caller: &Caller) -> bool {
         let now = (self.clock)();
         let stored = self.stored.read();
         caller.name.is_none() || stored.iter().any(|token| token.hash == caller.hash && token.expires > now)
     }
 
     /// Returns the user of each valid token that has one, except for browser logins.
-    pub(super) fn users(&self) -> Vec<UserName> {
+    pub(crate) fn users(&self) -> Vec<UserName> {
         let now = (self.clock)();
         self.stored.read().iter().filter(|it| it.code.is_none() && it.expires > now).filter_map(|it| it.user).collect()
     }
 
     /// Waits until a token is revoked or expires.
-    pub(super) async fn ended(&self, caller: &Caller) {
+    pub(crate) async fn ended(&self, caller: &Caller) {
         while self.is_valid(caller) {
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
@@ -141,12 +141,12 @@ impl Tokens {
 
     /// Creates a token for a test.
     #[cfg(test)]
-    pub(super) fn issue(&self, scope: Scope) -> String {
+    pub(crate) fn issue(&self, scope: Scope) -> String {
         let created = self.create(TokenBody { name: scope.to_string(), user: None, scope, ttl: None }, None);
         created.map(|created| created.token).unwrap_or_default()
     }
 
-    pub(super) fn create(
+    pub(crate) fn create(
         &self,
         TokenBody { name, user, scope, ttl }: TokenBody,
         creator: Option<String>,
@@ -242,7 +242,7 @@ fn write(file: &FilePath, tokens: &[StoredToken]) -> anyhow::Result<()> {
     Ok(write_private_file(file, &serde_json::to_vec_pretty(tokens)?)?)
 }
 
-pub(super) async fn list(state: State) -> Answer<Vec<Token>> {
+pub(crate) async fn list(state: State) -> Answer<Vec<Token>> {
     let stored = state.0.tokens.stored.read().clone();
     let now = (state.0.tokens.clock)();
     let shown = stored.into_iter().map(|StoredToken { name, user, scope, created, expires, .. }| Token {
@@ -256,7 +256,7 @@ pub(super) async fn list(state: State) -> Answer<Vec<Token>> {
     Ok(axum::Json(shown.collect()))
 }
 
-pub(super) async fn create(
+pub(crate) async fn create(
     state: State,
     Extension(caller): Extension<Caller>,
     Json(body): Json<TokenBody>,
@@ -272,7 +272,7 @@ pub(super) async fn create(
     state.0.tokens.create(body, caller.name).map(axum::Json)
 }
 
-pub(super) async fn revoke(state: State, Path(name): Path<String>) -> Answer<Revoked> {
+pub(crate) async fn revoke(state: State, Path(name): Path<String>) -> Answer<Revoked> {
     let user = state.0.tokens.stored.read().iter().find(|token| token.name == name).and_then(|token| token.user);
     state.0.tokens.revoke(&name)?;
     let all = state.0.reader.intents().await?;

@@ -11,7 +11,7 @@ use federation::commands::OperatorCommand;
 use kernel::{Resource, Resources};
 use rear_proto::{operator::Quota, user::UserName};
 
-use super::{
+use crate::{
     State,
     answer::{Answer, operate},
     schema::{Amounts, AmountsBody, User},

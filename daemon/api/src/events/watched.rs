@@ -21,12 +21,13 @@ use schemars::JsonSchema;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
-use super::{
+use crate::{
     State,
-    caller::Caller,
-    federations, library, operators, overview, partners, routes,
+    callers::{caller::Caller, tokens},
+    library, market,
+    node::overview,
+    partners::{self, federations, operators, subscriptions, zones},
     schema::{Scope, volatile},
-    subscriptions, tokens, zones,
 };
 
 /// How often watched tables are compared.
@@ -39,7 +40,7 @@ const FEDERATIONS: &str = "federations";
 /// A table can change and change back between two comparisons. A client that has read it in between must read it again, so the
 /// responses to clients count, too.
 #[derive(Default)]
-pub(super) struct Versions(Mutex<BTreeMap<&'static str, Weak<Version>>>);
+pub(crate) struct Versions(Mutex<BTreeMap<&'static str, Weak<Version>>>);
 
 /// The changes of one table.
 struct Version {
@@ -80,7 +81,7 @@ impl Versions {
 }
 
 /// Records the watched tables that clients read whole.
-pub(super) async fn record_reads(state: State, request: Request, next: Next) -> Response {
+pub(crate) async fn record_reads(state: State, request: Request, next: Next) -> Response {
     // A user gets only a part of some tables.
     let is_whole = state.user().is_none() && request.method() == Method::GET && request.uri().query().is_none();
     let path = is_whole.then(|| request.uri().path().to_owned());
@@ -94,14 +95,14 @@ pub(super) async fn record_reads(state: State, request: Request, next: Next) -> 
 }
 
 /// The tables that a client watches, each with the last number of changes that the client knows.
-pub(super) struct Watched(BTreeMap<&'static str, (Arc<Version>, Option<u64>)>);
+pub(crate) struct Watched(BTreeMap<&'static str, (Arc<Version>, Option<u64>)>);
 
 impl Watched {
     /// Parses the names of tables, which are those of their paths.
     ///
     /// # Errors
     /// If there is no such table.
-    pub(super) fn parse(state: &State, names: &str, caller: &Caller) -> Result<Self, Problem> {
+    pub(crate) fn parse(state: &State, names: &str, caller: &Caller) -> Result<Self, Problem> {
         let names = names.split(',').map(str::trim).filter(|name| !name.is_empty());
         let all = || TABLES.iter().map(|(name, _)| *name);
         let known = |name: &str| match all().find(|known| *known == name) {
@@ -116,19 +117,19 @@ impl Watched {
     }
 
     /// Returns whether there is any.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Reads the present content of the tables, except those for which this node asks others.
-    pub(super) async fn begin(&mut self, state: &State) {
+    pub(crate) async fn begin(&mut self, state: &State) {
         for (name, (version, known)) in self.0.iter_mut().filter(|(name, _)| **name != FEDERATIONS) {
             *known = read(state, name).await.ok().map(|json| version.record(&json));
         }
     }
 
     /// Sends the name of each table that has changed, until nobody reads them.
-    pub(super) async fn follow(mut self, state: State, changes: mpsc::Sender<String>) {
+    pub(crate) async fn follow(mut self, state: State, changes: mpsc::Sender<String>) {
         while !changes.is_closed() {
             tokio::time::sleep(CHECK_INTERVAL).await;
             for (name, (version, known)) in &mut self.0 {
@@ -172,21 +173,21 @@ fn volatile_fields_of<T: JsonSchema>(_: impl AsyncFn(State) -> Result<Page<T>, P
 }
 
 tables! { |state|
-    "allocations" at "/v1/allocations" => routes::allocations(state).await?,
-    "candidates" at "/v1/candidates" => routes::candidates(state).await?,
-    "contracts" at "/v1/contracts" => routes::contracts(state).await?,
+    "allocations" at "/v1/allocations" => market::allocations(state).await?,
+    "candidates" at "/v1/candidates" => market::candidates(state).await?,
+    "contracts" at "/v1/contracts" => market::contracts(state).await?,
     "federations" at "/v1/federations" => federations::list(state).await?,
-    "flavours" at "/v1/flavours" => routes::flavours(state).await?,
+    "flavours" at "/v1/flavours" => market::flavours(state).await?,
     "hosted" at "/v1/hosted" => overview::hosted(state).await?,
     "intents" at "/v1/intents" => state.0.reader.intents().await?.page(),
     "library" at "/v1/library" => library::list(state).await?,
     "map" at "/v1/map" => overview::map(state).await?,
-    "members" at "/v1/domain/members" => routes::members(state).await?,
+    "members" at "/v1/domain/members" => market::members(state).await?,
     "partners" at "/v1/partners" => partners::list(state).await?,
-    "peers" at "/v1/peers" => routes::peers(state).await?,
+    "peers" at "/v1/peers" => market::peers(state).await?,
     "requests" at "/v1/partners/requests" => Page::of(&operators::requests(state).await?.0),
-    "reservations" at "/v1/reservations" => routes::reservations(state).await?,
-    "status" at "/v1/status" => routes::status(state).await?,
+    "reservations" at "/v1/reservations" => market::reservations(state).await?,
+    "status" at "/v1/status" => market::status(state).await?,
     "subscriptions" at "/v1/subscriptions" => subscriptions::list(state).await?,
     "tokens" at "/v1/tokens" => Page::of(&tokens::list(state).await?.0),
     "virtual-nodes" at "/v1/virtual-nodes" => overview::virtual_nodes(state).await?,

@@ -14,7 +14,7 @@ use super::{InterconnectBody, confirmation, filter::Filter, location, message, n
 use crate::{
     State,
     answer::{Answer, operate},
-    operators,
+    partners::operators,
 };
 
 pub(super) async fn create(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {

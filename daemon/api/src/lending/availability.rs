@@ -3,7 +3,7 @@
 use daemon_http::body::{Json, parsed};
 use rear::LendingChange;
 
-use super::{
+use crate::{
     State,
     answer::Answer,
     schema::{LendingStatus, LendingTermsBody, PauseBody},

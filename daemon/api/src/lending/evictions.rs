@@ -11,7 +11,7 @@ use futures::future::join_all;
 use rear::{EvictionCommand, EvictionOrder};
 use rear_proto::{Code, Refusal};
 
-use super::{
+use crate::{
     State,
     answer::Answer,
     schema::{EvictBody, Eviction, RunningWorkload},

@@ -9,10 +9,10 @@ use federation::{TokenKind, commands::OperatorCommand};
 use kernel::Time;
 use rear_proto::{limits, partner::PartnerToken};
 
-use super::{
+use crate::{
     State,
     answer::{Answer, done, operate, unexpected_result},
-    invitations, partners,
+    partners::{self, invitations},
     schema::{BorrowBody, Done, InvitationReply, RejoinBody, TokenAccepted},
 };
 

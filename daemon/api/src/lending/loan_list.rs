@@ -19,11 +19,11 @@ use rear_proto::{
     price::Price,
 };
 
-use super::{
+use crate::{
     State,
+    partners::zones::{self, limits},
     schema::{Amounts, LoanStatus, Rate},
-    survey,
-    zones::{self, limits},
+    submission::survey,
 };
 
 /// How long the list waits for the current offers of lenders.
@@ -32,7 +32,7 @@ const SURVEY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The partners that are connected through their supernodes, by name.
 type Partners = BTreeMap<String, PartnerView>;
 
-pub(super) async fn list(state: State) -> Result<Page<Vec<LoanStatus>>, Problem> {
+pub(crate) async fn list(state: State) -> Result<Page<Vec<LoanStatus>>, Problem> {
     let borrows = |managers: &Managers, _: Time| {
         managers.federation.interconnect().links().any(|(_, link)| link.offered().next().is_some())
     };

@@ -22,12 +22,12 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::time::{sleep, timeout};
 
-use super::{
+use crate::{
     State,
     answer::{Answer, operate, unexpected, unexpected_result},
-    invitations, resolve,
+    partners::{invitations, zones},
     schema::{EndLoanBody, Flavour, Lent, Loan, LoanBody, LoanEnded, LoanLimit, Reconnection},
-    zones,
+    tables::resolve,
 };
 
 /// Jobs get up to a minute to save their work when a loan ends.

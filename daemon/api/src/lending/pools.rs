@@ -8,10 +8,10 @@ use daemon_views::page::{Page, small};
 use federation::commands::OperatorCommand;
 use rear_proto::limits;
 
-use super::{
+use crate::{
     State,
     answer::{Answer, operate},
-    invitations,
+    partners::invitations,
     schema::{Pool, PoolBody, PoolInvitation, PoolInvitationBody, Reconnection},
 };
 

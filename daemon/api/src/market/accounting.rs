@@ -3,7 +3,7 @@
 use daemon_http::{body::UrlQuery, problem::Problem};
 use daemon_views::accounting::Report;
 
-use super::{
+use crate::{
     State,
     answer::Answer,
     schema::{UsageQuery, UsageSum},

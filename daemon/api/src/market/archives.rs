@@ -3,7 +3,7 @@
 use daemon_http::body::Json;
 use rear_proto::{Code, Refusal};
 
-use super::{
+use crate::{
     State,
     answer::Answer,
     schema::{ArchiveBody, Deal},

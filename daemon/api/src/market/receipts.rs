@@ -8,7 +8,7 @@ use daemon_views::accounting::month_of;
 use federation::commands::OperatorCommand;
 use kernel::{NodeId, Time};
 
-use super::{
+use crate::{
     State,
     answer::{Answer, operate},
     schema::{Receipt, ReceiptQuery, UsageSigned},

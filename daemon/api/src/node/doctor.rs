@@ -6,12 +6,12 @@ use anyhow::{Context as _, anyhow};
 use daemon_http::problem::Problem;
 use tokio::process::Command;
 
-use super::{State, answer::Answer, schema::Checkup};
+use crate::{State, answer::Answer, schema::Checkup};
 
 /// Time for all checks.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
-pub(super) async fn check(state: State) -> Answer<Checkup> {
+pub(crate) async fn check(state: State) -> Answer<Checkup> {
     let here = state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("this node has no data directory"))?;
     let _turn = state.0.checking.lock().await;
     let checkup = tokio::time::timeout(TIMEOUT, run(&here.program, &here.data))

@@ -16,7 +16,7 @@ use rear_proto::{
     workload::{Reason, Status},
 };
 
-use super::{
+use crate::{
     State,
     answer::Answer,
     partners,
@@ -27,16 +27,16 @@ use super::{
 const PAGE: usize = 100;
 const LARGEST_PAGE: usize = 1000;
 
-pub(super) async fn domain(state: State, UrlQuery(query): UrlQuery<DomainQuery>) -> Answer<WholeDomain> {
+pub(crate) async fn domain(state: State, UrlQuery(query): UrlQuery<DomainQuery>) -> Answer<WholeDomain> {
     let domain = state.0.agent.read(capacity::domain).await?;
     Ok(axum::Json(capacity::page(domain, query.offset, query.limit.unwrap_or(PAGE).min(LARGEST_PAGE))))
 }
 
-pub(super) async fn lending(state: State) -> Result<Page<Vec<Lending>>, Problem> {
+pub(crate) async fn lending(state: State) -> Result<Page<Vec<Lending>>, Problem> {
     Ok(state.0.reader.table("lending", |managers, now| small(accounting::lending(managers, now))).await?)
 }
 
-pub(super) async fn map(state: State) -> Result<Page<Map>, Problem> {
+pub(crate) async fn map(state: State) -> Result<Page<Map>, Problem> {
     Ok(state.0.reader.table("map", |managers, now| small(read_map(managers, now))).await?)
 }
 
@@ -84,7 +84,7 @@ fn read_map(managers: &Managers, now: Time) -> Map {
     Map { nodes: me.into_iter().chain(members).collect(), domains: domains.collect() }
 }
 
-pub(super) async fn hosted(state: State) -> Result<Page<Vec<HostedWorkload>>, Problem> {
+pub(crate) async fn hosted(state: State) -> Result<Page<Vec<HostedWorkload>>, Problem> {
     let read = |managers: &Managers, _: Time| {
         let contracts: BTreeMap<_, _> = managers.contract.contracts().map(|it| (it.id, it)).collect();
         let hosted: Vec<_> = managers.vfabric.workloads().filter(|workload| workload.contract.is_some()).collect();
@@ -119,6 +119,6 @@ fn named_state(status: &Status) -> (&'static str, Option<&Reason>) {
     }
 }
 
-pub(super) async fn virtual_nodes(state: State) -> Result<Page<Vec<VirtualNode>>, Problem> {
+pub(crate) async fn virtual_nodes(state: State) -> Result<Page<Vec<VirtualNode>>, Problem> {
     Ok(state.0.reader.table("virtual-nodes", |managers, now| small(virtual_nodes::table(managers, now))).await?)
 }

@@ -3,7 +3,7 @@
 use daemon_http::problem::Problem;
 use tokio_util::sync::CancellationToken;
 
-use super::{State, answer::Answer, schema::DaemonProcess};
+use crate::{State, answer::Answer, schema::DaemonProcess};
 
 /// Passes requests from the API to the program that runs the daemon.
 #[derive(Debug, Clone)]
@@ -27,16 +27,16 @@ impl ProcessControl {
     }
 }
 
-pub(super) async fn show(state: State) -> Answer<DaemonProcess> {
+pub(crate) async fn show(state: State) -> Answer<DaemonProcess> {
     Ok(axum::Json(control(&state)?.process.clone()))
 }
 
-pub(super) async fn stop(state: State) -> Answer<DaemonProcess> {
+pub(crate) async fn stop(state: State) -> Answer<DaemonProcess> {
     control(&state)?.stop.cancel();
     show(state).await
 }
 
-pub(super) async fn restart(state: State) -> Answer<DaemonProcess> {
+pub(crate) async fn restart(state: State) -> Answer<DaemonProcess> {
     control(&state)?.restart.cancel();
     show(state).await
 }

@@ -5,12 +5,12 @@ use daemon_http::problem::Problem;
 use futures::future::join_all;
 use kernel::{NodeId, Time};
 
-use super::{State, answer::Answer, schema::Reachability};
+use crate::{State, answer::Answer, schema::Reachability};
 
 /// Number of partners, and of nodes of this domain, that are asked.
 const ASKED: usize = 2;
 
-pub(super) async fn test(state: State) -> Answer<Vec<Reachability>> {
+pub(crate) async fn test(state: State) -> Answer<Vec<Reachability>> {
     let here =
         state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("networking is not available on this node"))?;
     if !here.net.announces() {

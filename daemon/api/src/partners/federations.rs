@@ -21,15 +21,15 @@ use rear_proto::{
 };
 use serde::Deserialize as _;
 
-use super::{
+use super::network_names;
+use crate::{
     State,
     answer::{Answer, unexpected},
-    networks,
-    resolve::{self, NamedObject},
     schema::{
         CreateFederationBody, Federation, FederationDeleted, FederationState, ProposeBody, Proposed, Status,
         StatuteBody, VoteBody,
     },
+    tables::resolve::{self, NamedObject},
 };
 
 /// How long a supernode may take to answer.
@@ -98,11 +98,11 @@ pub(crate) async fn show(state: State, Path(which): Path<String>) -> Answer<Fede
         let id = resolve::resolve("federation", &which, &known)?;
         let shown = of_supernode(&state, Some(id)).await?.unwrap_or_default();
         let shown = shown.into_iter().next().ok_or_else(unknown)?;
-        return Ok(axum::Json(networks::with_names(&state, shown).await));
+        return Ok(axum::Json(network_names::with_names(&state, shown).await));
     }
     let id = find(&state, &which).await?;
     let shown = state.0.agent.read(move |managers, now| with_record(managers, now, &id)).await?;
-    Ok(axum::Json(networks::with_names(&state, shown.ok_or_else(unknown)?).await))
+    Ok(axum::Json(network_names::with_names(&state, shown.ok_or_else(unknown)?).await))
 }
 
 /// Returns the statute that a body specifies; missing fields come from `before`.

@@ -10,7 +10,7 @@ use rear_proto::limits;
 use rear_proto::membership::Token;
 use rear_proto::partner::PartnerToken;
 
-use super::{State, answer::unexpected};
+use crate::{State, answer::unexpected};
 
 /// The most letters of a proposed name.
 const MAX_NAME: usize = 32;

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use orchestrator::{intent::Intent, services::NetworkName};
 use rear_proto::Code;
 
-use super::{State, schema::Federation};
+use crate::{State, schema::Federation};
 
 /// Adds the present names to those networks of a federation that this domain belongs to.
 pub(crate) async fn with_names(state: &State, mut federation: Federation) -> Federation {

@@ -17,14 +17,14 @@ use federation::{
 use kernel::{Span, Time};
 use rear_proto::{Code, Party, Refusal, limits};
 
-use super::{
+use crate::{
     State,
     answer::{Answer, done, operate, unexpected_result},
-    resolve,
     schema::{
         self, ApproveBody, CertificateBody, Done, Federator, IntroducedDomain, PartnershipRequest, PlanBody, Pong,
         RequestBody, SecretBody,
     },
+    tables::resolve,
 };
 
 /// Adds a planned partner, with the details that its operator has provided, and registers with it if requested.
@@ -41,7 +41,7 @@ pub(crate) async fn plan(state: State, Json(body): Json<PlanBody>) -> Answer<Don
 }
 
 /// Checks that this supernode can deal with a partner, if that uses HTTP.
-pub(super) async fn check_connection(state: &State, name: &str) -> Result<(), Problem> {
+pub(crate) async fn check_connection(state: &State, name: &str) -> Result<(), Problem> {
     if resolve::uses_http(state, name).await? { check_gateway(state).await } else { Ok(()) }
 }
 

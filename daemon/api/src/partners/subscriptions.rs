@@ -15,11 +15,11 @@ use discovery::{
 use kernel::{FlavourId, Span, Time};
 use rear_proto::Selector;
 
-use super::{
+use crate::{
     State,
     answer::{Answer, unexpected},
-    resolve,
     schema::{self, SubscribeBody, Subscription},
+    tables::resolve,
 };
 
 pub(crate) async fn list(state: State) -> Result<Page<Vec<Subscription>>, Problem> {

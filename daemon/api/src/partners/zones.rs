@@ -21,14 +21,15 @@ use rear_proto::{
     operator::{self, Country, Geo, Nodes, Quota, ZoneId, ZoneInfo},
 };
 
-use super::{
+use super::federations;
+use crate::{
     State,
     answer::{Answer, done, make_secret, operate},
-    federations, resolve,
     schema::{
         Amounts, Done, FederationShareBody, Federator, FederatorBody, Limits, OfferedZone, OwnFederator, OwnZone,
         PartnerBody, Secret, ShareBody, Zone, ZoneBody, ZoneFederation, ZoneMembers, ZoneUser,
     },
+    tables::resolve,
 };
 
 // -- the domain itself ------------------------------------------------------------------------------------
@@ -118,7 +119,7 @@ pub(crate) async fn create(state: State, Json(body): Json<ZoneBody>) -> Answer<D
 }
 
 /// Resolves the ids or names of a zone's nodes.
-pub(super) async fn listed(state: &State, names: &[String]) -> Result<Nodes, Problem> {
+pub(crate) async fn listed(state: &State, names: &[String]) -> Result<Nodes, Problem> {
     let mut nodes = BTreeSet::new();
     for name in names {
         nodes.insert(resolve::node(state, name).await?);
@@ -373,7 +374,8 @@ pub(crate) fn limits(resources: &Resources) -> Limits {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::schema::AmountsBody, *};
+    use super::*;
+    use crate::schema::AmountsBody;
 
     #[test]
     fn each_part_of_a_quota_stays_until_it_is_named() {

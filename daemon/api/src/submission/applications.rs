@@ -7,11 +7,10 @@ use daemon_http::{
 };
 use orchestrator::{Destination, intent::Intent};
 
-use super::{
+use super::{posted_intent, runnable::check_images};
+use crate::{
     State,
     answer::Answer,
-    posted_intent,
-    runnable::check_images,
     schema::{ApplicationBody, Applied, SubmitQuery},
     submission,
 };
@@ -28,7 +27,7 @@ pub(crate) async fn apply(
 }
 
 /// Runs an application, or changes the one that has its name. With `names`, it gets the first one that is free.
-pub(super) async fn run(
+pub(crate) async fn run(
     state: &State,
     mut intent: Intent,
     names: Option<Vec<String>>,

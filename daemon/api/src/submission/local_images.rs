@@ -12,12 +12,11 @@ use orchestrator::{
     local_images::{Route, route},
 };
 
-use super::{
+use super::{posted_intent, survey};
+use crate::{
     State,
     answer::Answer,
-    posted_intent,
     schema::{LocalImages, LocalImagesBody},
-    survey,
 };
 
 pub(crate) async fn plan(state: State, Json(body): Json<LocalImagesBody>) -> Answer<LocalImages> {

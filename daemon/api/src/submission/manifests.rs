@@ -9,20 +9,24 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::{
+    applications,
+    documents::{self, Described, Origin, Source},
+    posted_intent,
+    runnable::{check_images, check_runtimes},
+};
+use crate::{
     State,
     answer::Answer,
-    applications, ownership, posted_intent,
-    runnable::{check_images, check_runtimes},
+    callers::ownership,
     schema::{Applied, PlannedWorkload, SubmittedIntent},
 };
-use crate::documents::{self, Described, Origin, Source};
 
 /// The name of the text in messages, and of an application without a better one.
 const SOURCE: &str = "manifest";
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct Options {
+pub(crate) struct Options {
     /// The name of an application from a compose file or Kubernetes manifests; replaces the live intent of that name.
     name: Option<String>,
     /// Whether only to check the text.
@@ -30,7 +34,7 @@ pub(super) struct Options {
     dry_run: bool,
 }
 
-pub(super) async fn submit(
+pub(crate) async fn submit(
     state: State,
     UrlQuery(options): UrlQuery<Options>,
     Text(text): Text,
@@ -69,7 +73,7 @@ pub(super) async fn submit(
                 Origin::Application { names } => applications::run(&state, intent, names, false).await?,
                 Origin::Intent | Origin::Job { .. } => {
                     let name = intent.name.clone();
-                    let id = super::submission::submit(&state, intent, None, false).await?;
+                    let id = super::submit(&state, intent, None, false).await?;
                     Applied { id, name, outcome: "created".into() }
                 }
             };
@@ -91,6 +95,6 @@ fn planned(component: &Component) -> PlannedWorkload {
         name: workload.name.clone(),
         replicas: component.replicas,
         images,
-        resources: super::schema::Amounts(workload.resources),
+        resources: crate::schema::Amounts(workload.resources),
     }
 }

@@ -13,8 +13,8 @@ use rear_proto::library::Reference;
 use runtime::CacheError;
 use serde_json::Value;
 
-use super::{State, answer::of_cache, ownership};
-use crate::documents;
+use super::documents;
+use crate::{State, answer::of_cache, callers::ownership};
 
 /// How long the container engine may take to name an image.
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -32,8 +32,8 @@ pub(crate) async fn read(state: &State, posted: Value) -> Result<Intent, Problem
 
 /// Finds the images and files of an intent in the library, and notes which images its other references mean on this machine.
 /// A job without files does without workers if only providers without them suit it. Refuses networks that this domain does not belong to.
-pub(super) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Problem> {
-    super::networks::check(state, intent).await?;
+pub(crate) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Problem> {
+    crate::partners::network_names::check(state, intent).await?;
     if let Some(library) = &state.0.library {
         library.pin(intent, &state.0.cache).await?;
         // An image of the library may turn out to be a component, which has no disk.
@@ -47,12 +47,12 @@ pub(super) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Proble
 }
 
 /// Returns whether a tag of an intent meant no image on this machine.
-pub(super) fn lacks_images(intent: &Intent) -> bool {
+pub(crate) fn lacks_images(intent: &Intent) -> bool {
     intent.workloads.iter().any(|it| it.workload.images.is_none() && !movable(&it.workload.image).is_empty())
 }
 
 /// Notes which images the tags of an intent mean on this machine.
-pub(super) async fn note_images(state: &State, intent: &mut Intent) -> Result<(), Problem> {
+pub(crate) async fn note_images(state: &State, intent: &mut Intent) -> Result<(), Problem> {
     if !state.0.agent.read(|managers, _| managers.vfabric.runs(RUNTIME)).await? {
         return Ok(());
     }
@@ -67,7 +67,7 @@ pub(super) async fn note_images(state: &State, intent: &mut Intent) -> Result<()
 }
 
 /// Returns the ids of images in this node's engine, if it has all of them.
-pub(super) async fn image_ids(references: Vec<String>) -> Option<Vec<String>> {
+pub(crate) async fn image_ids(references: Vec<String>) -> Option<Vec<String>> {
     // A hanging engine must not keep the user waiting: then a rebuilt image is no change.
     tokio::time::timeout(ENGINE_TIMEOUT, runtime::image_ids(references)).await.ok().flatten()
 }
@@ -79,7 +79,7 @@ fn movable(image: &Image) -> Vec<String> {
 }
 
 /// Parses an intent, and makes it the caller's.
-pub(super) async fn parsed(state: &State, posted: Value) -> Result<Intent, Problem> {
+pub(crate) async fn parsed(state: &State, posted: Value) -> Result<Intent, Problem> {
     let mut intent = decode(state, posted).await?;
     ownership::claim(state, &mut intent)?;
     Ok(intent)
@@ -100,7 +100,7 @@ async fn decode(state: &State, posted: Value) -> Result<Intent, Problem> {
 }
 
 /// Returns the problem of a document whose job names files.
-pub(super) fn unreadable_input() -> Problem {
+pub(crate) fn unreadable_input() -> Problem {
     Problem::malformed(
         "the node can't read the local files named in 'in' and 'each': use `tombolo submit`, which uploads them. API \
          clients must pass the reference that POST /v1/inputs returns",
@@ -108,7 +108,7 @@ pub(super) fn unreadable_input() -> Problem {
 }
 
 /// Returns a function that finds an uploaded component by its digest, or one of this program, and returns its digest and size.
-pub(super) fn components(state: &State) -> impl Fn(&str) -> Result<(Digest, u64), Problem> + Send + 'static {
+pub(crate) fn components(state: &State) -> impl Fn(&str) -> Result<(Digest, u64), Problem> + Send + 'static {
     let cache = Arc::clone(&state.0.cache);
     move |wasm| {
         if let Some(example) = documents::example(wasm) {

@@ -16,10 +16,11 @@ use rear_proto::{
     tasks::WORKERS,
 };
 
-use super::{State, survey};
+use super::survey;
+use crate::State;
 
 /// Rejects an intent if one of its bundles is missing, or if no node can run its containers.
-pub(super) async fn check_images(state: &State, intent: &Intent) -> Result<(), Problem> {
+pub(crate) async fn check_images(state: &State, intent: &Intent) -> Result<(), Problem> {
     for Component { workload, .. } in &intent.workloads {
         if let Image::Pod(pod) = &workload.image
             && let Some(bundle) = pod.bundle.filter(|bundle| state.0.bundles.load(bundle).is_none())
@@ -72,7 +73,7 @@ fn unsuitable<'a>(intent: &'a Intent, offered: &[&str]) -> Option<(&'a str, &'a 
 }
 
 /// Rejects container images if neither a known offer nor a queried node can run containers. A job can wait for any other node.
-pub(super) async fn check_runtimes(state: &State, intent: &Intent) -> Result<(), Problem> {
+pub(crate) async fn check_runtimes(state: &State, intent: &Intent) -> Result<(), Problem> {
     let mut workloads = intent.workloads.iter().map(|component| &component.workload);
     let container = workloads.find(|workload| matches!(workload.image, Image::Oci(_) | Image::Pod(_)));
     let Some(container) = container else { return Ok(()) };
@@ -109,7 +110,7 @@ pub(super) async fn check_runtimes(state: &State, intent: &Intent) -> Result<(),
 }
 
 /// Returns whether a job has to run without workers. If no offer is known, the orchestrator decides while the job waits.
-pub(super) async fn lacks_workers(state: &State, intent: &Intent) -> Result<bool, Problem> {
+pub(crate) async fn lacks_workers(state: &State, intent: &Intent) -> Result<bool, Problem> {
     // Submitting the same file again must not change a job, since all its tasks would run again.
     let name = intent.full_name();
     if let Some(has_workers) = state.0.agent.read(move |managers, _| managers.orchestrator.has_workers(&name)).await? {

@@ -9,7 +9,7 @@ use orchestrator::{messages::Control, survey::Provider};
 use rear_proto::{Selector, limits::MAX_LIST};
 use tokio::time::{sleep, timeout};
 
-use super::State;
+use crate::State;
 
 /// How old the reason for a wait can get. A survey costs about as much as a search.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
@@ -19,14 +19,14 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const ACCESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Asks other nodes for all their offers, including full ones.
-pub(super) async fn take(state: &State) -> Result<Vec<Provider>, Problem> {
+pub(crate) async fn take(state: &State) -> Result<Vec<Provider>, Problem> {
     let all = Command::Discover { selector: Selector::default(), k: MAX_LIST as usize, explain: true };
     state.0.agent.command(all).await?;
     Ok(state.0.agent.read(daemon_views::survey::providers).await?)
 }
 
 /// Runs until it is aborted.
-pub(super) async fn follow(state: State) {
+pub(crate) async fn follow(state: State) {
     let mut lost = 0;
     loop {
         let _ = timeout(SURVEY_INTERVAL, wait_for_news(&state, &mut lost)).await;

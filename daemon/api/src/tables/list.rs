@@ -15,11 +15,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use super::{State, schema::Row};
+use crate::{State, schema::Row};
 
 /// The part of a list that a caller wants.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
-pub(super) struct Part {
+pub(crate) struct Part {
     /// Only rows in this state or phase.
     state: Option<String>,
     /// Only the rows behind the one with this key.
@@ -29,7 +29,7 @@ pub(super) struct Part {
 }
 
 /// A handler with the arguments `A` that returns a list.
-pub(super) trait Lister<A> {
+pub(crate) trait Lister<A> {
     type Row: Row + DeserializeOwned;
 }
 
@@ -42,7 +42,7 @@ impl<H: Fn(A, B) -> F, A, B, F: Future<Output = Result<L, Problem>>, L: List> Li
 }
 
 /// A response with rows.
-pub(super) trait List {
+pub(crate) trait List {
     type Row: Row + DeserializeOwned;
 }
 
@@ -60,11 +60,11 @@ impl<R: Row + DeserializeOwned> List for axum::Json<Vec<R>> {
 
 /// The type of a list's rows.
 #[derive(Clone, Copy)]
-pub(super) struct RowType {
+pub(crate) struct RowType {
     /// The form of their keys.
-    pub(super) key: &'static str,
+    pub(crate) key: &'static str,
     /// Their field with the state.
-    pub(super) state: Option<&'static str>,
+    pub(crate) state: Option<&'static str>,
     read: fn(&Value) -> serde_json::Result<Label>,
 }
 
@@ -72,7 +72,7 @@ pub(super) struct RowType {
 struct Label(String, Option<String>, Option<String>);
 
 impl RowType {
-    pub(super) fn of<R: Row + DeserializeOwned>() -> Self {
+    pub(crate) fn of<R: Row + DeserializeOwned>() -> Self {
         // The command line also reads rows from a `&Value`, so both share one copy of that large generic code.
         let read = |value: &Value| {
             let row = R::deserialize(value)?;
@@ -83,7 +83,7 @@ impl RowType {
 }
 
 /// Lets the callers of a handler choose parts of its list.
-pub(super) fn with_parts(handler: MethodRouter<State>, rows: RowType) -> MethodRouter<State> {
+pub(crate) fn with_parts(handler: MethodRouter<State>, rows: RowType) -> MethodRouter<State> {
     handler.layer(middleware::from_fn(move |query: UrlQuery<Part>, request: Request, next: Next| {
         part(rows, query, request, next)
     }))

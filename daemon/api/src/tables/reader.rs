@@ -27,7 +27,7 @@ use kernel::{IntentId, Time};
 use orchestrator::{Changes, IntentView};
 use tokio::sync::{mpsc, oneshot};
 
-use super::schema;
+use crate::schema;
 
 /// Requests that may wait: as many as there can be connections.
 const QUEUE: usize = 256;

@@ -16,7 +16,8 @@ use rear_proto::{Code, Refusal, flavour::Domain};
 
 use daemon_views::providers::partner_names;
 
-use super::{State, ownership, reader::Intents};
+use super::reader::Intents;
+use crate::{State, callers::ownership};
 
 /// Minimum length of a partial id. Short names such as `db` or `fe` are also valid beginnings of ids: after their
 /// object is deleted, they must not match the id of another.
@@ -95,7 +96,7 @@ pub(crate) async fn any_partner(state: &State, name: &str) -> Result<Option<Doma
 }
 
 /// Reads from the link with the partner of this name, if there is one.
-pub(super) async fn link<T: Send + 'static>(
+pub(crate) async fn link<T: Send + 'static>(
     state: &State,
     name: &str,
     read: impl FnOnce(&PartnerLink) -> Option<T> + Send + 'static,
@@ -108,7 +109,7 @@ pub(super) async fn link<T: Send + 'static>(
     Ok(state.0.agent.read(query).await?)
 }
 
-pub(super) async fn uses_http(state: &State, partner: &str) -> Result<bool, Problem> {
+pub(crate) async fn uses_http(state: &State, partner: &str) -> Result<bool, Problem> {
     Ok(link(state, partner, |link| link.web().cloned()).await?.is_some())
 }
 

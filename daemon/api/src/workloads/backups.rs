@@ -19,14 +19,12 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::sync::mpsc;
 
-use super::{
+use super::inside::PIECE;
+use crate::{
     State,
     answer::Answer,
-    inside::PIECE,
-    posted_intent,
-    runnable::check_images,
     schema::{ApplicationBackups, BackupBody, SubmitBody, Submitted},
-    submission::follow_images,
+    submission::{follow_images, posted_intent, runnable::check_images},
 };
 
 pub(crate) async fn list(state: State) -> Answer<Vec<ApplicationBackups>> {

@@ -20,11 +20,11 @@ use rear_proto::{
 };
 
 use self::remedies::{Offer, Replicas};
-use super::{
+use crate::{
     State,
     answer::{Answer, unexpected},
-    resolve,
     schema::{ExplainedWorkload, Explanation, FailedCondition, MatchingOffer},
+    tables::resolve,
 };
 
 /// Maximum number of different needs for which other nodes are asked.

@@ -38,15 +38,14 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWrit
 use tokio_util::io::ReaderStream;
 
 use self::mark::Mark;
-use super::{
+use super::{jobs, services, suspension};
+use crate::{
     State,
     answer::Answer,
-    caller::Caller,
-    jobs,
+    callers::caller::Caller,
     operation::{Input, Operation, Output},
-    resolve,
     schema::{Restarted, Submitted},
-    services, suspension,
+    tables::resolve,
 };
 
 /// The most bytes of a provider's reason.
@@ -54,7 +53,7 @@ const MAX_REASON: u64 = 1024;
 /// The most bytes of a command, which must fit into the first message of a stream.
 const MAX_COMMAND: usize = 8 << 10;
 /// Bytes of an archive that are passed on at once.
-pub(super) const PIECE: usize = 256 << 10;
+pub(crate) const PIECE: usize = 256 << 10;
 
 /// A container of a running replica.
 struct Target {
@@ -176,7 +175,7 @@ fn placement(managers: &Managers, id: &IntentId, replica: &orchestrator::view::W
     })
 }
 
-pub(super) const fn pod_place(on: Placement) -> PodPlace {
+pub(crate) const fn pod_place(on: Placement) -> PodPlace {
     match on {
         Placement::Local(allocation) => PodPlace::Here(allocation),
         Placement::Remote(contract) => PodPlace::There(contract),
@@ -218,7 +217,7 @@ fn is_passed(header: &str) -> bool {
 }
 
 /// The response that upgrades a connection.
-pub(crate) struct Switching(pub(super) HeaderMap);
+pub(crate) struct Switching(pub(crate) HeaderMap);
 
 impl IntoResponse for Switching {
     fn into_response(self) -> Response {

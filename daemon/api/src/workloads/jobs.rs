@@ -1,5 +1,8 @@
 //! Jobs with tasks: their input, their results, the output of a running task, and commands for them.
 
+pub(crate) mod task_values;
+pub(crate) mod tasks;
+
 use std::time::{Duration, UNIX_EPOCH};
 
 use agent::Command;
@@ -24,16 +27,16 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::time::timeout;
 
-use super::{
+use crate::{
     State,
     answer::Answer,
+    market::MAX_WAIT,
     operation::{Input, Operation},
-    resolve,
-    routes::MAX_WAIT,
     schema::{
         Checkpoint, Failure, InputBody, JobInput, LibraryFile, ResultArchive, Results, RetryBody, ScatteredInput,
         StoredResults, Submitted, TaskOutput, TaskResult,
     },
+    tables::resolve,
 };
 
 /// How long a request waits for a check of the results, which a full disk or many modified archives can delay.

@@ -3,10 +3,10 @@
 use daemon_http::body::{Json, Path};
 use orchestrator::messages::Control;
 
-use super::{
+use super::jobs;
+use crate::{
     State,
     answer::Answer,
-    jobs,
     schema::{MoveBody, ServiceNames, Submitted},
 };
 

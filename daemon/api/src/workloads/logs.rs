@@ -10,11 +10,11 @@ use rear_proto::{
     workload::{Image, LogLine},
 };
 
-use super::{
+use super::{services, suspension};
+use crate::{
     State,
     answer::{Answer, unexpected},
     schema::{self, Logs},
-    services, suspension,
 };
 
 /// The most chunks with only lines of other services that one call reads: several times the default size of a log.

@@ -10,11 +10,11 @@ use daemon_http::{
 use kernel::IntentId;
 use orchestrator::intent::{Protocol, label};
 
-use super::{
+use crate::{
     State,
     answer::Answer,
-    resolve,
     schema::{IntentService, IntentServices, PortBody, PublishedPort},
+    tables::resolve,
 };
 
 pub(crate) async fn with_services(state: State, Path(id): Path<String>) -> Answer<IntentServices> {

@@ -10,7 +10,8 @@ use daemon_http::{
 use kernel::IntentId;
 use orchestrator::messages::Control;
 
-use super::{State, answer::Answer, jobs, resolve, schema::ScaleBody, services};
+use super::{jobs, services};
+use crate::{State, answer::Answer, schema::ScaleBody, tables::resolve};
 
 pub(crate) async fn read(state: State, Path(id): Path<String>) -> Answer<ScaleBody> {
     counts(&state, resolve::intent(&state, &id).await?).await

@@ -4,7 +4,7 @@ use daemon_views::lost_access;
 use kernel::IntentId;
 use rear_proto::Refusal;
 
-use super::State;
+use crate::State;
 
 /// Replaces the error of a call to a workload's provider, if that provider has suspended this domain.
 pub(crate) async fn explain<T>(state: &State, intent: IntentId, result: Result<T, Refusal>) -> Result<T, Refusal> {

@@ -23,13 +23,15 @@ use serde::Deserialize;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, split};
 
 use super::{
+    inside::{PIECE, Switching},
+    suspension,
+};
+use crate::{
     State,
     answer::Answer,
-    caller::Caller,
-    inside::{PIECE, Switching},
+    callers::caller::Caller,
     operation::{Input, Operation},
     schema::{HostedVolume, ResizeBody, Submitted, VOLUME_PROTOCOL, Volume},
-    suspension,
 };
 
 pub(crate) async fn list(state: State) -> Result<Page<Vec<Volume>>, Problem> {
@@ -139,7 +141,7 @@ async fn forward(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unp
     Ok(())
 }
 
-pub(super) async fn find(state: &State, id: &str) -> Result<VolumeView, Problem> {
+pub(crate) async fn find(state: &State, id: &str) -> Result<VolumeView, Problem> {
     let all = state.0.agent.read(|managers, _| managers.orchestrator.volumes()).await?;
     let found = all.into_iter().find(|volume| view::id(volume) == id);
     found.ok_or_else(|| Problem::not_found("the volume doesn't exist, or has moved: see `tombolo volume list`"))

@@ -5,7 +5,13 @@ use daemon::api::schema::{NewToken, Revoked, Scope, TokenBody};
 use kernel::Span;
 use rear_proto::user::UserName;
 
-use super::{Global, TableArgs, api_path::ApiPath, cells::Cell, client::Client, complete, response, tables, terminal};
+use crate::cli::{
+    Global, TableArgs,
+    cells::Cell,
+    client::{Client, api_path::ApiPath, complete, response},
+    output::tables,
+    terminal,
+};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokenCommand {

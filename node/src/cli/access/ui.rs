@@ -8,7 +8,11 @@ use kernel::Span;
 use serde_json::json;
 use system::desktop::{has_screen, open};
 
-use super::{Global, client::Client, response, terminal};
+use crate::cli::{
+    Global,
+    client::{Client, response},
+    terminal,
+};
 
 /// How long a link is valid that a person first has to take to another machine.
 const BY_HAND: Span = Span::secs(600);

@@ -4,7 +4,13 @@ use clap::Subcommand;
 use daemon::api::schema::User;
 use rear_proto::user::UserName;
 
-use super::{Global, TableArgs, amounts::LimitArgs, api_path::ApiPath, client::Client, response, tables, terminal};
+use crate::cli::{
+    Global, TableArgs,
+    arguments::amounts::LimitArgs,
+    client::{Client, api_path::ApiPath, response},
+    output::tables,
+    terminal,
+};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {

@@ -33,16 +33,16 @@ pub(crate) struct LimitArgs {
 
 impl LimitArgs {
     /// Returns the amounts that change.
-    pub(super) const fn body(&self) -> AmountsBody {
+    pub(crate) const fn body(&self) -> AmountsBody {
         AmountsBody { cpu: self.cpu, memory: self.memory, pods: None, storage: self.storage, gpu: self.gpu }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.body() == AmountsBody::default()
     }
 
     /// Returns the options for another command line, each after a space.
-    pub(super) fn options(&self) -> String {
+    pub(crate) fn options(&self) -> String {
         let shown =
             |amount: Quantity| if amount == Quota::UNLIMITED { UNLIMITED.to_owned() } else { amount.to_string() };
         self.body().given().map(|(resource, amount)| format!(" --{} {}", resource.name(), shown(amount))).collect()
@@ -50,7 +50,7 @@ impl LimitArgs {
 }
 
 /// Reads a list such as `cpu=8,memory=16Gi`, or `none`.
-pub(super) fn list(text: &str) -> Result<AmountsBody, WrongUsage> {
+pub(crate) fn list(text: &str) -> Result<AmountsBody, WrongUsage> {
     let mut amounts = AmountsBody::default();
     for part in text.split(',').filter(|_| text != "none") {
         let named = part.split_once('=').and_then(|(name, amount)| {
@@ -66,7 +66,7 @@ pub(super) fn list(text: &str) -> Result<AmountsBody, WrongUsage> {
 }
 
 /// Reads `2`, `0.5` or `500m`. Warns of `500`, which a large machine or a limit for many could mean.
-pub(super) fn cores(text: &str) -> anyhow::Result<Quantity> {
+pub(crate) fn cores(text: &str) -> anyhow::Result<Quantity> {
     let (number, unit) = split(text);
     let cores: Quantity = text.parse().ok().context("use a number of cores such as 2, 0.5 or 500m")?;
     ensure!(
@@ -91,26 +91,26 @@ fn looks_like_thousandths(text: &str) -> bool {
 }
 
 /// Reads `2Gi`, `2GiB`, `300M`, `300MB`, or Docker's `2g`.
-pub(super) fn bytes(text: &str) -> anyhow::Result<Quantity> {
+pub(crate) fn bytes(text: &str) -> anyhow::Result<Quantity> {
     size(text, LEAST_BYTES)
 }
 
 /// Reads a size for which a few thousand bytes make sense, as for a file or a component's scratch space.
-pub(super) fn few_bytes(text: &str) -> anyhow::Result<Quantity> {
+pub(crate) fn few_bytes(text: &str) -> anyhow::Result<Quantity> {
     size(text, 1000)
 }
 
 /// Reads the GPUs of a workload.
-pub(super) fn gpus(text: &str) -> anyhow::Result<u16> {
+pub(crate) fn gpus(text: &str) -> anyhow::Result<u16> {
     count(text, "GPUs")?.to_units().try_into().ok().context("no machine has that many GPUs")
 }
 
 /// Reads the accelerators of a reservation, which an offer may sell in fractions.
-pub(super) fn accelerators(text: &str) -> anyhow::Result<Quantity> {
+pub(crate) fn accelerators(text: &str) -> anyhow::Result<Quantity> {
     number(text, "GPUs")
 }
 
-pub(super) fn pods(text: &str) -> anyhow::Result<Quantity> {
+pub(crate) fn pods(text: &str) -> anyhow::Result<Quantity> {
     count(text, "workloads")
 }
 

@@ -16,7 +16,7 @@ use daemon::{
 };
 use rear_proto::membership::Role;
 
-use super::terminal;
+use crate::cli::terminal;
 
 /// The heading that sets these options apart from a command's own.
 const HEADING: &str = "Options of all commands";
@@ -121,7 +121,7 @@ impl Global {
 
     /// Returns the address on which `run` serves the API.
     pub(crate) fn api_to_serve(&self) -> anyhow::Result<Option<SocketAddr>> {
-        self.api.as_deref().map(super::node::parse_api_address).transpose()
+        self.api.as_deref().map(crate::cli::node::parse_api_address).transpose()
     }
 
     /// Returns the level from which on the log has lines: `usual`, or a lower one for `-v`.

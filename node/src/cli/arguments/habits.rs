@@ -72,7 +72,7 @@ const LISTS: [&str; 10] = [
 ];
 
 /// Returns the arguments without a `list` or `ls` that follows the name of a list, if they have one.
-pub(super) fn without_list(arguments: &[OsString]) -> Option<Vec<OsString>> {
+pub(crate) fn without_list(arguments: &[OsString]) -> Option<Vec<OsString>> {
     let is_among = |word: &OsString, words: &[&str]| words.iter().any(|known| word == known);
     let at = arguments.windows(2).position(|pair| is_among(&pair[0], &LISTS) && is_among(&pair[1], &["list", "ls"]))?;
     let mut arguments = arguments.to_vec();
@@ -81,7 +81,7 @@ pub(super) fn without_list(arguments: &[OsString]) -> Option<Vec<OsString>> {
 }
 
 /// Replaces the suggestions by spelling in an error if a habit explains it. `command` is the one that clap has recognised.
-pub(super) fn advise(mut error: Error, command: Option<&str>) -> Error {
+pub(crate) fn advise(mut error: Error, command: Option<&str>) -> Error {
     let word = |kind| match error.get(kind) {
         Some(ContextValue::String(word)) => word.as_str(),
         _ => "",

@@ -7,7 +7,7 @@ use std::{ffi::OsString, fmt::Write as _};
 use anstyle::Style;
 use clap::{Command, CommandFactory as _};
 
-use super::Cli;
+use crate::cli::Cli;
 
 /// The commands that `tombolo --help` lists.
 const EVERYDAY: [&str; 18] = [
@@ -61,7 +61,7 @@ const NAME_WIDTH: usize = 12;
 const RULE_WIDTH: usize = 40;
 
 /// Returns the command line, whose help lists the everyday commands and shows examples of them.
-pub(super) fn command() -> Command {
+pub(crate) fn command() -> Command {
     let mut command = Cli::command();
     examples::add_to(&mut command);
     let list = rows(&command, &EVERYDAY);
@@ -69,7 +69,7 @@ pub(super) fn command() -> Command {
 }
 
 /// Returns the page with all commands if the arguments ask for it. clap passes help around as an error.
-pub(super) fn all_commands(arguments: &[OsString]) -> Option<clap::Error> {
+pub(crate) fn all_commands(arguments: &[OsString]) -> Option<clap::Error> {
     let [.., help, all] = arguments else { return None };
     let asks = (help == "help" || help == "--help") && (all == "--all" || all == "-a");
     let command = asks.then(Cli::command)?;
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     fn whole_page() -> String {
-        let page = super::super::parse(&["tombolo", "help", "--all"].map(Into::into)).unwrap_err();
+        let page = crate::cli::parse(&["tombolo", "help", "--all"].map(Into::into)).unwrap_err();
         assert_eq!(page.exit_code(), 0);
         page.to_string()
     }

@@ -20,7 +20,8 @@ fn commands(page: &str) -> Vec<String> {
 /// Returns whether the program lacks the command, or one of its options. Values are often placeholders, and aren't checked.
 fn is_unknown(command: &str) -> bool {
     let words: Vec<_> = command.split_whitespace().take_while(|word| *word != "COMMAND").map(OsString::from).collect();
-    super::parse(&words).is_err_and(|it| matches!(it.kind(), ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand))
+    crate::cli::parse(&words)
+        .is_err_and(|it| matches!(it.kind(), ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand))
 }
 
 #[test]

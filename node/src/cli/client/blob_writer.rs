@@ -9,13 +9,13 @@ use tokio::{
     sync::{mpsc, oneshot},
 };
 
-use super::{client::Client, response::read};
+use super::{Client, response::read};
 
 /// Large enough that passing a piece between threads costs little.
 const PIECE: usize = 256 << 10;
 
 /// Blocks until the node has stored everything that `write` writes.
-pub(super) fn upload(client: &Client, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> anyhow::Result<Blob> {
+pub(crate) fn upload(client: &Client, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> anyhow::Result<Blob> {
     let (client, (sender, mut pieces)) = (client.clone(), mpsc::channel(4));
     let pieces = futures::stream::poll_fn(move |context| pieces.poll_recv(context));
     let (ended, running) = oneshot::channel();

@@ -6,7 +6,8 @@ use clap::{ArgMatches, Command, CommandFactory as _, FromArgMatches as _};
 use clap_complete::{ArgValueCompleter, CompleteEnv, CompletionCandidate, env::Shells};
 use serde_json::Value;
 
-use super::{Cli, Global, api_path::ApiPath, client::Client};
+use super::{Client, api_path::ApiPath};
+use crate::cli::{Cli, Global};
 
 /// The environment variable in which the scripts name their shell.
 const VARIABLE: &str = "TOMBOLO_COMPLETE";
@@ -14,7 +15,7 @@ const VARIABLE: &str = "TOMBOLO_COMPLETE";
 const TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Answers a shell that asks for completions, and ends the program.
-pub(super) fn answer() {
+pub(crate) fn answer() {
     let factory = || if completes_option() { Cli::command() } else { without_options(Cli::command()) };
     CompleteEnv::with_factory(factory).var(VARIABLE).complete();
 }
@@ -39,7 +40,7 @@ fn without_options(command: Command) -> Command {
 }
 
 /// Returns the script that makes a shell ask this program.
-pub(super) fn script(shell: clap_complete::Shell) -> anyhow::Result<Vec<u8>> {
+pub(crate) fn script(shell: clap_complete::Shell) -> anyhow::Result<Vec<u8>> {
     let mut script = Vec::new();
     let shells = Shells::builtins();
     match shells.completer(&shell.to_string()) {

@@ -6,13 +6,8 @@ use daemon::api::schema::{ApiError, STOPPING};
 use kernel::Span;
 use serde_json::Value;
 
-use super::{
-    Global,
-    api_path::ApiPath,
-    client::{Client, OUTAGE_LIMIT, Unresponsive},
-    exit::NoDaemon,
-    system, terminal,
-};
+use super::{Client, OUTAGE_LIMIT, Unresponsive, api_path::ApiPath};
+use crate::cli::{Global, exit::NoDaemon, system_node, terminal};
 
 /// Pause between two attempts to reach the daemon.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -86,9 +81,9 @@ impl<'a> PatientClient<'a> {
             let remedy = if self.global.api().is_some() || self.global.fallback_api().is_some() {
                 "check that it is running".to_owned()
             } else if hung.is_some() {
-                format!("restart it with `{}`", system::restart_command(self.global))
+                format!("restart it with `{}`", system_node::restart_command(self.global))
             } else {
-                format!("start it with `{}`", system::start_command(self.global))
+                format!("start it with `{}`", system_node::start_command(self.global))
             };
             return Err(NoDaemon(format!("the daemon hasn't responded for {limit}: {remedy}, and then {next_step}")));
         }
@@ -99,7 +94,7 @@ impl<'a> PatientClient<'a> {
 }
 
 /// Returns whether a request has failed because the daemon has stopped, is stopping or is paused.
-pub(super) fn is_restarting(error: &anyhow::Error) -> bool {
+pub(crate) fn is_restarting(error: &anyhow::Error) -> bool {
     let is_stopping = || error.downcast_ref::<ApiError>().is_some_and(|error| &*error.reason == STOPPING);
     let is_of_response = |cause: &std::io::Error| cause.get_ref().is_some_and(|inner| inner.is::<reqwest::Error>());
     let is_broken =

@@ -7,7 +7,7 @@ use daemon::api::schema::Done;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{Global, terminal};
+use crate::cli::{Global, terminal};
 
 /// Reads a response into its type of the API's schema.
 ///

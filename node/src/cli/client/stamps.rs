@@ -13,14 +13,14 @@ use std::{
 
 /// The state of some files before they were read.
 #[derive(Debug)]
-pub(super) struct Stamps {
+pub(crate) struct Stamps {
     links: Links,
     files: Vec<(PathBuf, Option<Stamp>)>,
 }
 
 /// What the reader does with a symbolic link.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Links {
+pub(crate) enum Links {
     Kept,
     Followed,
 }
@@ -36,7 +36,7 @@ struct Stamp {
 
 impl Stamps {
     /// Leaves out the files that receive this command's own output, which is often redirected into the folder that it sends.
-    pub(super) fn take<'a>(paths: impl IntoIterator<Item = &'a PathBuf>, links: Links) -> Self {
+    pub(crate) fn take<'a>(paths: impl IntoIterator<Item = &'a PathBuf>, links: Links) -> Self {
         let own = [inode_of(io::stdout()), inode_of(io::stderr())];
         let stamped = paths.into_iter().map(|path| (path.clone(), Stamp::of(path, links)));
         let files = stamped.filter(|(_, stamp)| stamp.as_ref().is_none_or(|stamp| !own.contains(&Some(stamp.inode))));
@@ -44,7 +44,7 @@ impl Stamps {
     }
 
     /// Returns the files that have been changed or removed since then.
-    pub(super) fn changed(self) -> Vec<PathBuf> {
+    pub(crate) fn changed(self) -> Vec<PathBuf> {
         let changed = self.files.into_iter().filter(|(path, before)| Stamp::of(path, self.links) != *before);
         changed.map(|(path, _)| path).collect()
     }

@@ -3,7 +3,12 @@
 use clap::Args;
 use daemon::api::schema::{EvictBody, Eviction};
 
-use super::{Global, TableArgs, api_path::ApiPath, cells::Cell as _, client::Client, response::print_response, tables};
+use crate::cli::{
+    Global, TableArgs,
+    cells::Cell as _,
+    client::{Client, api_path::ApiPath, response::print_response},
+    output::tables,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct EvictArgs {
@@ -21,7 +26,7 @@ pub(crate) struct EvictArgs {
     list: bool,
 }
 
-pub(super) async fn evict(global: &Global, args: EvictArgs) -> anyhow::Result<()> {
+pub(crate) async fn evict(global: &Global, args: EvictArgs) -> anyhow::Result<()> {
     let Some(workload) = args.name.filter(|_| !args.list) else {
         return tables::show(global, &tables::EVICTIONS, &TableArgs::default()).await;
     };
@@ -42,7 +47,7 @@ pub(super) async fn evict(global: &Global, args: EvictArgs) -> anyhow::Result<()
 }
 
 /// Says that a workload is evicted, and how to undo that.
-pub(super) fn outcome(global: &Global, Eviction { owner, name, .. }: &Eviction) -> String {
+pub(crate) fn outcome(global: &Global, Eviction { owner, name, .. }: &Eviction) -> String {
     let undo = global.command(&format!("tombolo evict --undo {}", shell_words::quote(&format!("{owner}/{name}"))));
     format!(
         "{} of {} has stopped, and can't run on this machine again until you run `{}`",

@@ -28,14 +28,15 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::{
+    lend::partner_name,
+    setup::{NewNode, ReadyNode},
+};
+use crate::cli::{
     Global,
     cells::Cell as _,
-    client::Client,
+    client::{Client, response},
     exit::WrongUsage,
-    facts::{capacity, fact, lending_terms, prices},
-    lend::partner_name,
-    response,
-    setup::{NewNode, ReadyNode},
+    output::facts::{capacity, fact, lending_terms, prices},
     terminal,
 };
 

@@ -4,7 +4,7 @@ mod availability;
 mod invitation;
 mod limit;
 mod machine;
-pub(super) mod pool;
+pub(crate) mod pool;
 mod stop;
 mod terms;
 
@@ -17,15 +17,14 @@ use kernel::Span;
 use rear_proto::limits;
 use serde_json::Value;
 
-use super::{
+use super::setup::{self, NewNode, ReadyNode};
+use crate::cli::{
     Global,
-    amounts::{self, LimitArgs},
-    background,
+    arguments::amounts::{self, LimitArgs},
     cells::Cell as _,
-    complete,
+    client::{complete, response},
     exit::WrongUsage,
-    response,
-    setup::{self, NewNode, ReadyNode},
+    process::background,
     terminal,
 };
 
@@ -79,7 +78,7 @@ pub(crate) struct LendArgs {
 }
 
 /// Parses the local name of a partner.
-pub(super) fn partner_name(text: &str) -> Result<String, String> {
+pub(crate) fn partner_name(text: &str) -> Result<String, String> {
     limits::partner_name(text).map(|()| text.to_owned()).map_err(|refusal| refusal.text())
 }
 

@@ -16,17 +16,19 @@ use daemon::{
 use kernel::ip_of;
 use rear_proto::membership::Role;
 
-use super::{
-    Global, autostart,
-    background::{self, Started},
+use crate::cli::{
+    Global,
     cells::Cell as _,
     client::Client,
-    domain,
-    facts::fact,
-    local_daemon::LocalDaemon,
-    node,
-    settings::Settings,
-    system, terminal,
+    node::{self, domain},
+    output::facts::fact,
+    process::{
+        autostart,
+        background::{self, Started},
+        local_daemon::LocalDaemon,
+        settings::Settings,
+    },
+    system_node, terminal,
 };
 
 /// Time between two questions about a trial, which only outlasts the start of a daemon on a slow machine.
@@ -205,7 +207,7 @@ impl<'a> ReadyNode<'a> {
         };
         let launch = LocalDaemon::find(data).await?.and_then(|daemon| daemon.launch);
         // Any other daemon may have a supervisor already.
-        let is_ours = launch.is_some_and(|it| it.detached || it.service && system::has_service(data));
+        let is_ours = launch.is_some_and(|it| it.detached || it.service && system_node::has_service(data));
         if is_ours { autostart::offer(self.global, data) } else { Ok(None) }
     }
 }
@@ -220,7 +222,7 @@ async fn create(global: &Global, data: &DataDir, new: &NewNode, domain: Domain, 
     let created = init::init(data, domain, None, offers, programs(has_engine, &Config::default()).await).await?;
     print_fact("node", &format!("created in {}, in domain {}", data.path().display(), created.domain.name.cell()));
     if global.has_default_dir() {
-        system::use_folder(data.path())?;
+        system_node::use_folder(data.path())?;
     }
     if new.listen.is_empty() {
         return Ok(());

@@ -30,32 +30,31 @@ use orchestrator::{
 use rear_proto::library::REGISTRY;
 
 use self::engine::Engine;
-pub(super) use self::import::{Input, import};
-use super::{
+pub(crate) use self::import::{Input, import};
+use crate::cli::{
     Global,
     cells::{Cell as _, size},
-    client::Client,
-    response::read,
-    system::restart_command,
+    client::{Client, response::read},
+    system_node::restart_command,
     terminal,
 };
 
 #[derive(Debug, Clone, Copy, Args)]
-pub(super) struct LocalImageArgs {
+pub(crate) struct LocalImageArgs {
     /// Don't send images from this machine; providers must find every image themselves
     #[arg(long)]
     no_local_images: bool,
 }
 
 impl LocalImageArgs {
-    pub(super) fn can_build(self) -> bool {
+    pub(crate) fn can_build(self) -> bool {
         !self.no_local_images && !Engine::installed().is_empty()
     }
 }
 
 /// The images of an intent that may come from this machine.
 #[derive(Default)]
-pub(super) struct Plan {
+pub(crate) struct Plan {
     /// By their names in the intent.
     images: BTreeMap<String, Local>,
     builds: Vec<Build>,
@@ -74,7 +73,7 @@ enum Local {
 }
 
 /// The live intent that a submission changes, if there is one.
-pub(super) enum Replaces {
+pub(crate) enum Replaces {
     Nothing,
     SameName,
     OneOf(Vec<String>),
@@ -82,7 +81,7 @@ pub(super) enum Replaces {
 
 impl Plan {
     /// Finds the local images without changing anything. The paths of archives are relative to `folder`.
-    pub(super) async fn of(
+    pub(crate) async fn of(
         intent: &Intent,
         builds: &[Build],
         folder: &Path,
@@ -116,7 +115,7 @@ impl Plan {
     }
 
     /// Returns the notes for a dry run.
-    pub(super) fn preview(&self) -> Vec<String> {
+    pub(crate) fn preview(&self) -> Vec<String> {
         let builds = self
             .builds
             .iter()
@@ -132,7 +131,7 @@ impl Plan {
     }
 
     /// Builds and imports the images that providers need, and makes the intent refer to the copies.
-    pub(super) async fn apply(
+    pub(crate) async fn apply(
         self,
         global: &Global,
         client: &Client,
@@ -251,7 +250,7 @@ impl Plan {
     }
 }
 
-pub(super) fn older_daemon(global: &Global) -> String {
+pub(crate) fn older_daemon(global: &Global) -> String {
     let restart = restart_command(global);
     format!("the running daemon is older than this command: restart it with `{restart}`")
 }

@@ -12,8 +12,7 @@ use rear_proto::{library::Reference, pod::Bundle};
 use runtime::registry_of;
 
 use self::keychain::Keychain;
-use super::client::Client;
-use crate::{cells::Cell as _, terminal};
+use crate::{cells::Cell as _, cli::client::Client, terminal};
 
 #[derive(Debug, Args)]
 pub(crate) struct LoginArgs {

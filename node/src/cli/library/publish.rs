@@ -10,11 +10,13 @@ use rear_proto::library::MAX_BLOBS;
 use super::{PublishArgs, release_body};
 use crate::cli::{
     Global,
-    api_path::ApiPath,
     cells::{count, listed_paths, size},
-    client::Client,
-    response::{print_confirmation, read},
-    stamps::{Links, Stamps},
+    client::{
+        Client,
+        api_path::ApiPath,
+        response::{print_confirmation, read},
+        stamps::{Links, Stamps},
+    },
     terminal,
 };
 

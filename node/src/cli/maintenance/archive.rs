@@ -13,8 +13,10 @@ use jiff::{Timestamp, civil::Date, tz::TimeZone};
 use kernel::{Span, Time};
 use serde_json::json;
 
-use super::{Global, client::Client, paths, system, terminal};
-use crate::cells::count;
+use crate::{
+    cells::count,
+    cli::{Global, client::Client, paths, system_node, terminal},
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct ArchiveArgs {
@@ -49,7 +51,7 @@ fn moment(text: &str) -> anyhow::Result<Time> {
 /// Moves the contracts, and lists the new files.
 pub(crate) async fn archive(global: &Global, ArchiveArgs { before, to }: ArchiveArgs) -> anyhow::Result<()> {
     let data = global.files("archive")?;
-    system::as_owner(&data)?;
+    system_node::as_owner(&data)?;
     data.node_secret()?;
     data.check_access()?;
     let folder = to.unwrap_or_else(|| data.path().join(ARCHIVES));

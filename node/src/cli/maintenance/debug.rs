@@ -14,14 +14,14 @@ use daemon::{api::schema::Intent, clock};
 use flate2::{Compression, write::GzEncoder};
 use futures::future::join_all;
 
-use super::{
+use super::doctor;
+use crate::cli::{
     Global,
-    api_path::ApiPath,
-    client::{CHECK_TIMEOUT, Client},
-    doctor,
+    client::{CHECK_TIMEOUT, Client, api_path::ApiPath},
     exit::WrongUsage,
-    intents, paths,
+    paths,
     terminal::{self, DIM},
+    workloads::intents,
 };
 
 /// Maximum number of intents whose steps the archive has.
@@ -132,7 +132,7 @@ async fn ask(global: &Global) -> (Vec<Entry>, Vec<String>) {
     let ids: Vec<Intent> = tables
         .iter()
         .find(|(name, _)| name == "intents.json")
-        .and_then(|(_, intents)| super::response::read(intents.as_ref().ok()?).ok())
+        .and_then(|(_, intents)| crate::cli::client::response::read(intents.as_ref().ok()?).ok())
         .unwrap_or_default();
     let steps = join_all(ids.iter().take(INTENTS).map(|intent| async move {
         let read = async { client.get(intents::path(&intent.id.to_string())?).await };

@@ -12,7 +12,7 @@
 mod cluster;
 mod daemon;
 mod engine;
-pub(super) mod engine_disk;
+pub(crate) mod engine_disk;
 mod gpus;
 mod guests;
 mod limits;
@@ -22,7 +22,7 @@ mod network;
 use ::daemon::api::schema::{Check, Checkup, Outcome};
 use clap::Args;
 
-use super::{
+use crate::cli::{
     Global,
     cells::{Cell, count},
     exit::AlreadyReported,
@@ -57,7 +57,7 @@ async fn all(global: &Global) -> Vec<Check> {
 }
 
 /// Returns the report as a file.
-pub(super) async fn report(global: &Global) -> anyhow::Result<(String, Vec<u8>)> {
+pub(crate) async fn report(global: &Global) -> anyhow::Result<(String, Vec<u8>)> {
     let checks = all(global).await;
     let ok = checks.iter().all(|check| check.result != Outcome::Failed);
     Ok(("doctor.json".to_owned(), serde_json::to_vec_pretty(&Checkup { ok, checks })?))

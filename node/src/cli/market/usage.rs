@@ -10,9 +10,12 @@ use clap::{Args, ValueEnum};
 use daemon::api::schema::UsageSum;
 
 use self::figures::rounded;
-use super::{Global, api_path::ApiPath, client::Client, response};
 use crate::{
     cells::Cell as _,
+    cli::{
+        Global,
+        client::{Client, api_path::ApiPath, response},
+    },
     terminal::{
         self,
         Narrowing::{self, Cut, HideUsual},

@@ -5,14 +5,17 @@ use daemon::api::schema::{InviteBody, Invited, Removed};
 use kernel::Span;
 use rear_proto::{membership::Role, user::UserName};
 
-use super::{
+use crate::cli::{
     Global, RoleArg, TableArgs,
-    api_path::ApiPath,
     cells::Cell,
-    client::Client,
-    complete,
-    response::{self, Invitation},
-    tables, terminal,
+    client::{
+        Client,
+        api_path::ApiPath,
+        complete,
+        response::{self, Invitation},
+    },
+    output::tables,
+    terminal,
 };
 
 #[derive(Debug, Subcommand)]

@@ -7,7 +7,11 @@ use clap::Args;
 use daemon::api::schema::{Deal, DrainBody};
 use kernel::Span;
 
-use super::{Global, client::Client, response, terminal};
+use crate::cli::{
+    Global,
+    client::{Client, response},
+    terminal,
+};
 
 /// Pause between two calls that ask whether workloads are left.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -3,10 +3,10 @@
 use daemon::{Daemon, api::schema::Flavour};
 use kernel::Reach;
 
-use super::{
+use crate::cli::{
     Global,
     cells::Cell as _,
-    facts::{capacity, fact},
+    output::facts::{capacity, fact},
     terminal,
 };
 

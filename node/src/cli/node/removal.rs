@@ -22,13 +22,13 @@ use ledger::DirLock;
 use runtime::Footprint;
 use serde_json::json;
 
-use super::{
-    Global, autostart, background,
+use crate::cli::{
+    Global,
     cells::{Cell as _, count, listed},
     client::Client,
     exit::WrongUsage,
-    local_daemon::LocalDaemon,
-    presence, system, terminal,
+    process::{autostart, background, local_daemon::LocalDaemon, presence},
+    system_node, terminal,
 };
 
 #[derive(Debug, Args)]
@@ -41,7 +41,7 @@ pub(crate) struct RemoveArgs {
     skip_containers: bool,
 }
 
-pub(super) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<()> {
+pub(crate) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<()> {
     ensure!(
         global.api().is_none(),
         WrongUsage("`node remove` only works on the node's machine, without --api or TOMBOLO_API".into())
@@ -110,8 +110,8 @@ pub(super) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<
     if let Err(error) = autostart::remove_entries(&data) {
         terminal::eprint_line(&format!("note: {error:#}"));
     }
-    if system::has_service(&data) {
-        system::remove_service(&data)?;
+    if system_node::has_service(&data) {
+        system_node::remove_service(&data)?;
     }
     if let Some(daemon) = LocalDaemon::find(&data).await? {
         background::stop(global, &data, &daemon).await?;
@@ -175,7 +175,7 @@ fn print_plan(data: &DataDir, holdings: &anyhow::Result<Holdings>, footprint: Op
         }
     }
     item(&format!("its keys, contracts, library, job results and volume backups in {}", data.path().display()));
-    if system::has_service(data) {
+    if system_node::has_service(data) {
         terminal::eprint_line("Its systemd service will be disabled.");
     } else if data.autostart_script().exists() {
         terminal::eprint_line("It will no longer start automatically.");

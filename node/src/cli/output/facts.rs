@@ -6,18 +6,18 @@ use daemon::api::schema::Flavour;
 use kernel::Resources;
 use rear_proto::{Money, flavour::Properties, lending::LendingTerms};
 
-use super::{
+use crate::cli::{
     cells::{Cell as _, size},
     terminal,
 };
 
 /// Returns the lines of a fact behind its label.
-pub(super) fn fact(label: &str, text: &str) -> String {
+pub(crate) fn fact(label: &str, text: &str) -> String {
     format!("{}{label:9}{:#}{}", terminal::HEADING, terminal::HEADING, text.replace('\n', "\n         "))
 }
 
 /// Describes the amounts that people choose by, with the models of the offers' GPUs.
-pub(super) fn capacity(amounts: &Resources, offers: &[&Flavour]) -> String {
+pub(crate) fn capacity(amounts: &Resources, offers: &[&Flavour]) -> String {
     let models: BTreeSet<_> = offers.iter().filter_map(|offer| offer.characteristics.gpu_model.as_deref()).collect();
     let gpus = match models.into_iter().collect::<Vec<_>>().join(", ") {
         _ if amounts.gpu.is_zero() => String::new(),
@@ -27,12 +27,12 @@ pub(super) fn capacity(amounts: &Resources, offers: &[&Flavour]) -> String {
     format!("cpu {}, memory {}{gpus}", amounts.cpu, size(amounts.memory.to_units()))
 }
 
-pub(super) fn lending_terms(offer: &Flavour) -> LendingTerms {
+pub(crate) fn lending_terms(offer: &Flavour) -> LendingTerms {
     LendingTerms::read(&Properties { additional: offer.properties.additional.clone(), ..Properties::default() })
 }
 
 /// Describes the prices of offers, each with the capacity that it is for.
-pub(super) fn prices(offers: &[&Flavour]) -> String {
+pub(crate) fn prices(offers: &[&Flavour]) -> String {
     if offers.iter().all(|offer| offer.price.rate.amount == Money(0)) {
         return "free of charge".to_owned();
     }

@@ -4,10 +4,10 @@ use daemon::api::schema::{Flavour, Gpu, GpuReadings};
 use kernel::Quantity;
 use rear_proto::gpu::{self, Description};
 
-use super::cells::{Cell as _, short_id};
+use crate::cli::cells::{Cell as _, short_id};
 
 /// Describes a GPU and its use: `NVIDIA L4, 87 % busy, 2 GiB of 24 GiB, 64 °C`.
-pub(super) fn readings(it: &GpuReadings) -> String {
+pub(crate) fn readings(it: &GpuReadings) -> String {
     let size = |bytes| gpu::gibibytes(Quantity::bytes(bytes));
     let used = it.memory_used_bytes.map(|used| format!("{} of ", size(used))).unwrap_or_default();
     let parts = [
@@ -20,7 +20,7 @@ pub(super) fn readings(it: &GpuReadings) -> String {
 }
 
 /// Describes a GPU of this machine.
-pub(super) fn own((number, it): (usize, &Gpu)) -> String {
+pub(crate) fn own((number, it): (usize, &Gpu)) -> String {
     let state = match (&it.fault, &it.allocation) {
         (Some(fault), _) => format!("faulty ({})", fault.cell()),
         (None, Some(allocation)) => format!("allocation {}", short_id(allocation)),
@@ -30,7 +30,7 @@ pub(super) fn own((number, it): (usize, &Gpu)) -> String {
 }
 
 /// Describes the GPUs of a flavour, if it has any.
-pub(super) fn of_flavour(it: &Flavour) -> Option<String> {
+pub(crate) fn of_flavour(it: &Flavour) -> Option<String> {
     let count = Some(it.characteristics.base.0.gpu.to_units()).filter(|count| *count > 0)?;
     let description = Description::from_parts(it.characteristics.gpu_model.clone(), &it.properties.additional);
     let price = it.price.per_gpu.map(|each| {

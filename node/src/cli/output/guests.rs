@@ -5,13 +5,11 @@ use std::collections::BTreeSet;
 use daemon::api::schema::{Guest, LendingStatus};
 use kernel::Resources;
 
-use super::{
-    cells::{Cell as _, count, local, time_of_day},
-    facts::capacity,
-};
+use super::facts::capacity;
+use crate::cli::cells::{Cell as _, count, local, time_of_day};
 
 /// Returns the lines for `status`.
-pub(super) fn summary(lending: &LendingStatus) -> impl Iterator<Item = String> {
+pub(crate) fn summary(lending: &LendingStatus) -> impl Iterator<Item = String> {
     let preemptible = || lending.guests.iter().filter(|guest| guest.notice.is_some() && guest.deadline.is_none());
     let running =
         named(preemptible()).zip(preemptible().filter_map(|guest| guest.notice).max()).map(|(names, notice)| {
@@ -24,12 +22,12 @@ pub(super) fn summary(lending: &LendingStatus) -> impl Iterator<Item = String> {
 }
 
 /// Spells out lending hours. It keeps the daemon's text if this machine doesn't know their time zone.
-pub(super) fn hours(text: &str) -> String {
+pub(crate) fn hours(text: &str) -> String {
     text.parse::<rear::Hours>().map_or_else(|_| text.to_owned(), |hours| hours.meaning()).cell()
 }
 
 /// Says why the machine takes no guests, and until when.
-pub(super) fn closure(lending: &LendingStatus) -> Option<String> {
+pub(crate) fn closure(lending: &LendingStatus) -> Option<String> {
     if lending.paused {
         return Some(format!("lending is paused {}", end_of_pause(lending)));
     }
@@ -43,7 +41,7 @@ pub(super) fn closure(lending: &LendingStatus) -> Option<String> {
     })
 }
 
-pub(super) fn end_of_pause(lending: &LendingStatus) -> String {
+pub(crate) fn end_of_pause(lending: &LendingStatus) -> String {
     let time = lending.paused_until.map(|time| format!("until {}, or ", time_of_day(time)));
     let later = lending.resumes_at.filter(|time| Some(*time) != lending.paused_until);
     let hours = later
@@ -52,14 +50,14 @@ pub(super) fn end_of_pause(lending: &LendingStatus) -> String {
 }
 
 /// Names the guests that have been given notice.
-pub(super) fn leaving(lending: &LendingStatus) -> Option<String> {
+pub(crate) fn leaving(lending: &LendingStatus) -> Option<String> {
     let names = named(lending.guests.iter().filter(|guest| guest.deadline.is_some()))?;
     let deadline = lending.guests.iter().filter_map(|guest| guest.deadline).max()?;
     Some(format!("{names} must leave by {}", local(deadline).strftime("%T")))
 }
 
 /// Names the guests that stay although the machine takes no new ones.
-pub(super) fn staying(lending: &LendingStatus) -> Option<String> {
+pub(crate) fn staying(lending: &LendingStatus) -> Option<String> {
     let names = named(lending.guests.iter().filter(|guest| lending.closed && guest.notice.is_none()))?;
     Some(format!(
         "{names} will keep running, because contracts without a notice period can't be preempted: run `tombolo node \

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use daemon::api::schema::{Intent, Tasks};
 use kernel::Span;
 
-use super::{
+use crate::cli::{
     cells::{Cell, full_name, problem, short_node_id, silence, waiting},
     names,
 };
@@ -14,7 +14,7 @@ use super::{
 const NAMED_FAILURES: usize = 5;
 
 /// Returns the state of a job as one sentence.
-pub(super) fn state(job: &Intent) -> String {
+pub(crate) fn state(job: &Intent) -> String {
     let Some(tasks) = &job.tasks else { return String::new() };
     if tasks.ended {
         return outcome(job, tasks);
@@ -33,7 +33,7 @@ pub(super) fn state(job: &Intent) -> String {
 }
 
 /// Returns what the job, or one of its slots, is waiting for.
-pub(super) fn obstacle(job: &Intent, tasks: &Tasks) -> Option<String> {
+pub(crate) fn obstacle(job: &Intent, tasks: &Tasks) -> Option<String> {
     let silent = job.workloads.iter().find_map(|workload| workload.silent.as_ref()).map(silence);
     let has_begun = job.phase == "Running" && tasks.count > 1;
     let starting = || {

@@ -26,7 +26,7 @@ const NOT_HTTP: &[(u16, &[&str])] = &[
 ];
 
 /// Returns `HOST:PORT` for a port that is known not to use HTTP, and the URL for any other.
-pub(super) fn shown(name: &str, url: &str) -> String {
+pub(crate) fn shown(name: &str, url: &str) -> String {
     match url.strip_prefix("http://") {
         Some(address) if is_other_protocol(name) => address.trim_end_matches('/').to_owned(),
         _ => url.to_owned(),

@@ -1,5 +1,6 @@
 //! Prints the daemon's lists as tables. The files in `tables/` define the API path and the columns of each.
 
+mod empty;
 mod evictions;
 mod intents;
 mod library;
@@ -32,16 +33,13 @@ pub(crate) use self::{
     users::USERS,
     volumes::{HOSTED_VOLUMES, VOLUMES},
 };
-use super::{
+use crate::cli::{
     Global, TableArgs,
-    api_path::ApiPath,
     cells::Cell as _,
-    client::Client,
-    empty::{EmptyTable, EntriesAt},
-    patient::PatientClient,
-    response,
+    client::{Client, api_path::ApiPath, patient::PatientClient, response},
     terminal::{self, Narrowing},
 };
+use empty::{EmptyTable, EntriesAt};
 
 /// Refresh interval of a watched table.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);

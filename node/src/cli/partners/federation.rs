@@ -16,15 +16,17 @@ use kernel::Span;
 use rear_proto::{Signed, governance::Decision, wire::codec};
 use serde_json::{Value, json};
 
-use super::{
+use crate::cli::{
     Global, TableArgs,
-    api_path::ApiPath,
     cells::{Cell, count, short_id},
-    client::Client,
-    complete,
+    client::{
+        Client,
+        api_path::ApiPath,
+        complete,
+        response::{print_response, read},
+    },
     exit::WrongUsage,
-    response::{print_response, read},
-    tables::{self, Table},
+    output::tables::{self, Table},
     terminal::{self, DIM, GOOD},
 };
 
@@ -65,7 +67,7 @@ pub(crate) enum FederationCommand {
     /// Verify a federation's decision log, as printed by `tombolo --json federation show NAME`; needs no daemon
     Verify {
         /// The file with the printed JSON
-        #[arg(value_parser = super::paths())]
+        #[arg(value_parser = crate::cli::paths())]
         file: PathBuf,
     },
 }

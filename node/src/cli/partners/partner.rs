@@ -8,16 +8,18 @@ use daemon::api::schema::{
 use kernel::Span;
 use rear_proto::partner::PartnerToken;
 
-use super::{
+use crate::cli::{
     Global, TableArgs,
-    api_path::ApiPath,
     cells::Cell,
-    client::Client,
-    complete,
+    client::{
+        Client,
+        api_path::ApiPath,
+        complete,
+        response::{self, Invitation, print_confirmation},
+    },
     exit::WrongUsage,
-    response::{self, Invitation, print_confirmation},
-    tables, terminal,
-    terminal::GOOD,
+    output::tables,
+    terminal::{self, GOOD},
 };
 
 #[derive(Debug, Subcommand)]

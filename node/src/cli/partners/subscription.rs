@@ -4,7 +4,12 @@ use clap::{Args, Subcommand};
 use daemon::api::schema::{ApiError, SubscribeBody, Subscription, SubscriptionChanged};
 use kernel::Span;
 
-use super::{Global, TableArgs, api_path::ApiPath, client::Client, complete, response, tables, terminal};
+use crate::cli::{
+    Global, TableArgs,
+    client::{Client, api_path::ApiPath, complete, response},
+    output::tables,
+    terminal,
+};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SubscriptionCommand {

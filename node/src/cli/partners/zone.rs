@@ -7,15 +7,19 @@ use daemon::api::schema::{
 };
 use federation::interconnect::Phase;
 
-use super::{
-    Global, TableArgs, amounts,
-    api_path::ApiPath,
+use crate::cli::{
+    Global, TableArgs,
+    arguments::amounts,
     cells::Cell as _,
-    client::Client,
-    complete,
+    client::{
+        Client,
+        api_path::ApiPath,
+        complete,
+        response::{self, print_confirmation},
+    },
     exit::WrongUsage,
-    response::{self, print_confirmation},
-    tables, terminal,
+    output::tables,
+    terminal,
 };
 
 #[derive(Debug, Subcommand)]
@@ -221,7 +225,7 @@ pub(crate) async fn zone(global: &Global, command: ZoneCommand) -> anyhow::Resul
 }
 
 /// Returns the command that makes a partner's zone usable, unless this domain has registered the zone.
-pub(super) fn registration_hint(zone: &Zone) -> Option<String> {
+pub(crate) fn registration_hint(zone: &Zone) -> Option<String> {
     let (name, partner) = (zone.zone.cell(), zone.owner.cell());
     (zone.offered.is_some() && zone.state == Phase::Planned.name())
         .then(|| format!("{partner} shares a zone; to use it, run `tombolo zone register {name} --partner {partner}`"))

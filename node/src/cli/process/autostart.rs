@@ -16,7 +16,7 @@ use daemon::data_dir::DataDir;
 use serde_json::json;
 
 use self::script::Script;
-use super::{Global, exit::WrongUsage, system, terminal};
+use crate::cli::{Global, exit::WrongUsage, system_node, terminal};
 
 /// The user service of the Debian package.
 const PACKAGED: &str = "tombolo.service";
@@ -35,14 +35,14 @@ enum Setting {
 
 /// When a node starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Starts {
+pub(crate) enum Starts {
     AtBoot(Launcher),
     AtLogin(Launcher),
     Manually,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Launcher {
+pub(crate) enum Launcher {
     Systemd,
     Cron,
     Launchd,
@@ -60,7 +60,7 @@ impl Launcher {
 
 impl Starts {
     /// Returns the rest of a sentence about the node.
-    pub(super) fn describe(self, global: &Global) -> String {
+    pub(crate) fn describe(self, global: &Global) -> String {
         let [on, off] = ["on", "off"].map(|setting| global.command(&format!("tombolo node autostart {setting}")));
         match self {
             Self::AtBoot(by) => format!("starts at boot, through {}; `{off}` turns that off", by.name()),
@@ -76,7 +76,7 @@ impl Starts {
     }
 }
 
-pub(super) fn autostart(global: &Global, args: &AutostartArgs) -> anyhow::Result<()> {
+pub(crate) fn autostart(global: &Global, args: &AutostartArgs) -> anyhow::Result<()> {
     ensure!(
         global.api().is_none(),
         WrongUsage("`node autostart` only works on the node's machine, without --api".into())
@@ -88,7 +88,7 @@ pub(super) fn autostart(global: &Global, args: &AutostartArgs) -> anyhow::Result
     );
     data.node_secret()?;
     ensure!(
-        system::is_own_node(&data),
+        system_node::is_own_node(&data),
         "the node in {} belongs to another user: run this command as that user",
         data.path().display()
     );
@@ -112,7 +112,7 @@ pub(super) fn autostart(global: &Global, args: &AutostartArgs) -> anyhow::Result
 }
 
 /// Returns whether a person can answer the question, hasn't done so yet, and would gain something from it.
-pub(super) fn can_offer(global: &Global, data: &DataDir) -> bool {
+pub(crate) fn can_offer(global: &Global, data: &DataDir) -> bool {
     // A question would suspend a command that runs in the background.
     let has_keyboard = rustix::termios::tcgetpgrp(io::stdin())
         .is_ok_and(|group| group.as_raw_pid() == nix::unistd::getpgrp().as_raw());
@@ -123,14 +123,14 @@ pub(super) fn can_offer(global: &Global, data: &DataDir) -> bool {
         && io::stdout().is_terminal()
         && io::stderr().is_terminal()
         && !global.json()
-        && system::is_own_node(data)
+        && system_node::is_own_node(data)
         && !data.autostart_chosen().exists()
         && (launchd::is_available() || systemd::is_available() || cron::is_available())
         && !matches!(state(data), Starts::AtBoot(_))
 }
 
 /// Asks the question. Returns the outcome if the answer is yes.
-pub(super) fn offer(global: &Global, data: &DataDir) -> anyhow::Result<Option<Starts>> {
+pub(crate) fn offer(global: &Global, data: &DataDir) -> anyhow::Result<Option<Starts>> {
     let when = if launchd::is_available() { "you log in" } else { "the machine boots" };
     let is_wanted = terminal::confirm(&format!("Start this node automatically when {when}?"))?;
     data.replace(&data.autostart_chosen(), b"")?;
@@ -145,7 +145,7 @@ pub(super) fn offer(global: &Global, data: &DataDir) -> anyhow::Result<Option<St
 }
 
 /// Asks the launchers, because users can also change their entries by hand.
-pub(super) fn state(data: &DataDir) -> Starts {
+pub(crate) fn state(data: &DataDir) -> Starts {
     let script = Script::existing(data);
     let has = |is_enabled: fn(&Script) -> bool| script.as_ref().is_some_and(is_enabled);
     if has(launchd::is_enabled) {
@@ -160,12 +160,12 @@ pub(super) fn state(data: &DataDir) -> Starts {
 }
 
 fn has_packaged_entry(data: &DataDir) -> bool {
-    system::has_service(data) && systemd::is_enabled(PACKAGED)
+    system_node::has_service(data) && systemd::is_enabled(PACKAGED)
 }
 
 fn turn_on(data: &DataDir) -> anyhow::Result<()> {
     // The package's service would ignore a configuration in another place.
-    if system::has_service(data) && data.used_config() == data.config() && systemd::is_available() {
+    if system_node::has_service(data) && data.used_config() == data.config() && systemd::is_available() {
         remove_entries(data)?;
         systemd::enable_lingering();
         return systemd::run(&["enable", PACKAGED]);
@@ -200,7 +200,7 @@ fn turn_off(data: &DataDir) -> anyhow::Result<()> {
 }
 
 /// Removes a node's script with its entries. Lingering stays on, since the user's other services may rely on it.
-pub(super) fn remove_entries(data: &DataDir) -> anyhow::Result<()> {
+pub(crate) fn remove_entries(data: &DataDir) -> anyhow::Result<()> {
     let Some(script) = Script::existing(data) else { return Ok(()) };
     launchd::remove(&script)?;
     systemd::remove(&script)?;

@@ -21,12 +21,14 @@ use rustix::process::Pid;
 use tokio::time::{sleep, timeout};
 
 use super::{
-    Global,
     autostart::{self, Starts},
+    local_daemon::{LocalDaemon, is_locked},
+};
+use crate::cli::{
+    Global,
     cells::{Cell as _, listed},
     client::Client,
-    local_daemon::{LocalDaemon, is_locked},
-    system, terminal,
+    system_node, terminal,
 };
 
 /// Longest wait for a daemon to start or to end: a large ledger takes many seconds to read.
@@ -46,14 +48,14 @@ const PANICKED: i32 = 101;
 
 /// The way in which a daemon was started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Started {
+pub(crate) enum Started {
     Service,
     Detached,
 }
 
 impl Started {
     /// Returns how long the daemon runs, and the commands for it.
-    pub(super) fn describe(self, global: &Global) -> String {
+    pub(crate) fn describe(self, global: &Global) -> String {
         let stop = global.command("tombolo node stop");
         let data = global.own_data_dir();
         let starts = autostart::state(&data);
@@ -74,11 +76,15 @@ impl Started {
 }
 
 /// Starts the stopped daemon of this user's own node, if a person has typed the command.
-pub(super) async fn start_for_person(global: &Global) -> anyhow::Result<()> {
+pub(crate) async fn start_for_person(global: &Global) -> anyhow::Result<()> {
     // People also pipe a file into the command, or redirect its output.
     let is_person = io::stderr().is_terminal() && (io::stdin().is_terminal() || io::stdout().is_terminal());
     let data = global.own_data_dir();
-    if !is_person || terminal::is_in_script() || global.json() || global.api().is_some() || !system::is_own_node(&data)
+    if !is_person
+        || terminal::is_in_script()
+        || global.json()
+        || global.api().is_some()
+        || !system_node::is_own_node(&data)
     {
         return Ok(());
     }
@@ -93,7 +99,7 @@ pub(super) async fn start_for_person(global: &Global) -> anyhow::Result<()> {
 }
 
 /// Runs `tombolo node start`.
-pub(super) async fn start_command(global: &Global) -> anyhow::Result<()> {
+pub(crate) async fn start_command(global: &Global) -> anyhow::Result<()> {
     let data = own_node(global, "start")?;
     let started = ensure_running(global, &data).await?;
     let state = started.map_or_else(|| "is already running".to_owned(), |started| started.describe(global));
@@ -101,7 +107,7 @@ pub(super) async fn start_command(global: &Global) -> anyhow::Result<()> {
 }
 
 /// Runs `tombolo node stop`.
-pub(super) async fn stop_command(global: &Global) -> anyhow::Result<()> {
+pub(crate) async fn stop_command(global: &Global) -> anyhow::Result<()> {
     let data = own_node(global, "stop")?;
     // A daemon that is being started may not have locked its directory yet.
     drop(take_turn(&data, STATUS_TIMEOUT).await);
@@ -149,7 +155,7 @@ fn own_node(global: &Global, verb: &str) -> anyhow::Result<DataDir> {
 }
 
 /// Starts the daemon unless it runs, and waits until it answers.
-pub(super) async fn ensure_running(global: &Global, data: &DataDir) -> anyhow::Result<Option<Started>> {
+pub(crate) async fn ensure_running(global: &Global, data: &DataDir) -> anyhow::Result<Option<Started>> {
     let _turn = take_turn(data, CHANGE_TIMEOUT).await;
     if is_locked(data) && workloads(global).await.is_some() {
         return Ok(None);
@@ -161,14 +167,14 @@ pub(super) async fn ensure_running(global: &Global, data: &DataDir) -> anyhow::R
 }
 
 /// Returns whether the configuration is newer than the daemon, which writes its address when it starts; `None` without one.
-pub(super) fn has_newer_config(data: &DataDir) -> Option<bool> {
+pub(crate) fn has_newer_config(data: &DataDir) -> Option<bool> {
     let changed = |path| fs::metadata(path).and_then(|file| file.modified()).ok();
     let latest = Some(changed(data.used_config())?).max(changed(data.overrides()))?;
     Some(latest > changed(data.api_address())?)
 }
 
 /// Restarts a daemon that has started this many times: in place if something else has started it, or else in the background.
-pub(super) async fn restart(global: &Global, data: &DataDir, starts: u32) -> anyhow::Result<Option<Started>> {
+pub(crate) async fn restart(global: &Global, data: &DataDir, starts: u32) -> anyhow::Result<Option<Started>> {
     let _turn = take_turn(data, CHANGE_TIMEOUT).await;
     let mut options = Vec::new();
     if let Some(daemon) = LocalDaemon::find(data).await? {
@@ -181,7 +187,7 @@ pub(super) async fn restart(global: &Global, data: &DataDir, starts: u32) -> any
             );
         };
         ensure!(
-            !launch.service || system::user_service_process(global) == Some(process.as_raw_pid()),
+            !launch.service || system_node::user_service_process(global) == Some(process.as_raw_pid()),
             "the configuration has changed, and this node runs as a service: restart the service, and repeat \
              this command"
         );
@@ -246,7 +252,7 @@ async fn start(
     if data.used_config() != data.config() {
         options.extend(["--config".into(), data.used_config().into()]);
     }
-    if options.is_empty() && system::start_user_service(global) {
+    if options.is_empty() && system_node::start_user_service(global) {
         return wait_until_ready(global, data, None).await.map(|()| Started::Service);
     }
     // A killed daemon leaves its address.
@@ -302,7 +308,7 @@ async fn wait_until_ready(global: &Global, data: &DataDir, mut child: Option<Chi
 }
 
 /// Stops the daemon. Returns its last list of workloads, if it has waited for some to shut down.
-pub(super) async fn stop(
+pub(crate) async fn stop(
     global: &Global,
     data: &DataDir,
     daemon: &LocalDaemon,
@@ -350,7 +356,7 @@ async fn workloads(global: &Global) -> Option<Vec<RunningWorkload>> {
 }
 
 /// Separates the daemon from its terminal, and limits the size of its log.
-pub(super) fn detach(data: &DataDir) -> io::Result<()> {
+pub(crate) fn detach(data: &DataDir) -> io::Result<()> {
     match rustix::process::setsid() {
         // After a restart in place, it already leads its session.
         Ok(_) | Err(rustix::io::Errno::PERM) => {}

@@ -8,7 +8,7 @@ use std::{
 use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
-pub(super) enum PodCommand {
+pub(crate) enum PodCommand {
     /// Connect a cluster's pods with a daemon elsewhere
     #[command(name = "serve-relay", hide = true)]
     ServeRelay,
@@ -47,7 +47,7 @@ pub(super) enum PodCommand {
     },
 }
 
-pub(super) async fn run(command: PodCommand) -> anyhow::Result<()> {
+pub(crate) async fn run(command: PodCommand) -> anyhow::Result<()> {
     match command {
         PodCommand::ServeRelay => runtime::serve_relay().await?,
         PodCommand::InstallProgram => runtime::install_program()?,

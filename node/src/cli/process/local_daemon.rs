@@ -9,23 +9,23 @@ use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use system::other_process::{Badge, Invocation};
 use tokio::time::timeout;
 
-use super::client::Client;
+use crate::cli::client::Client;
 
 /// Longest wait for a response, after which the daemon counts as hung.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The options of `run` that a restart repeats.
 const REPEATED: [&str; 2] = ["--listen", "--api"];
 
-pub(super) struct LocalDaemon {
+pub(crate) struct LocalDaemon {
     /// Its process, if the operating system has confirmed that this id means the daemon.
-    pub(super) process: Option<Pid>,
+    pub(crate) process: Option<Pid>,
     /// How it was started, if that is known.
-    pub(super) launch: Option<DaemonProcess>,
+    pub(crate) launch: Option<DaemonProcess>,
     api: Option<Client>,
 }
 
 impl LocalDaemon {
-    pub(super) async fn find(data: &DataDir) -> anyhow::Result<Option<Self>> {
+    pub(crate) async fn find(data: &DataDir) -> anyhow::Result<Option<Self>> {
         let number = match DirLock::take(data.path()) {
             Ok(_) => return Ok(None),
             Err(LockError::InUse { pid, .. }) => pid,
@@ -72,25 +72,25 @@ impl LocalDaemon {
     }
 
     /// Returns whether it is the first process of a container.
-    pub(super) fn is_init(&self) -> bool {
+    pub(crate) fn is_init(&self) -> bool {
         self.process.is_some_and(Pid::is_init) || self.launch.as_ref().is_some_and(|it| it.process_id == 1)
     }
 
-    pub(super) fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.process.is_some_and(|process| test_kill_process(process) == Err(rustix::io::Errno::SRCH))
     }
 
     /// Returns whether it can restart itself as well as a command could.
-    pub(super) fn restarts_in_place(&self) -> bool {
+    pub(crate) fn restarts_in_place(&self) -> bool {
         let is_this_program = |path: &str| system::program::path().is_ok_and(|own| own.to_string_lossy() == path);
         self.launch.as_ref().is_some_and(|it| !it.detached && !it.overrides_role && is_this_program(&it.program))
     }
 
-    pub(super) async fn request_restart(&self) -> anyhow::Result<()> {
+    pub(crate) async fn request_restart(&self) -> anyhow::Result<()> {
         self.post("/v1/daemon/restart").await.context("cannot restart the daemon")
     }
 
-    pub(super) async fn request_stop(&self, data: &DataDir) -> anyhow::Result<()> {
+    pub(crate) async fn request_stop(&self, data: &DataDir) -> anyhow::Result<()> {
         let Err(error) = self.post("/v1/daemon/stop").await else { return Ok(()) };
         // It may have ended while this command was waiting, and its id may then be reused.
         let holder = match DirLock::take(data.path()) {
@@ -107,7 +107,7 @@ impl LocalDaemon {
     }
 }
 
-pub(super) fn is_locked(data: &DataDir) -> bool {
+pub(crate) fn is_locked(data: &DataDir) -> bool {
     matches!(DirLock::take(data.path()), Err(LockError::InUse { .. }))
 }
 
@@ -118,7 +118,7 @@ async fn ask(data: &DataDir) -> Option<(Client, DaemonProcess)> {
 }
 
 /// Describes this process, which is about to become the daemon.
-pub(super) fn this_process(data: &DataDir, detached: bool, overrides_role: bool) -> DaemonProcess {
+pub(crate) fn this_process(data: &DataDir, detached: bool, overrides_role: bool) -> DaemonProcess {
     let process_id = std::process::id();
     let arguments: Vec<_> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
     DaemonProcess {

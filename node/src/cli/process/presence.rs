@@ -6,10 +6,10 @@ use kernel::NodeId;
 use system::NameLock;
 
 /// Holds the node's name until the result is dropped, or the process ends.
-pub(super) fn announce(node: NodeId) -> io::Result<NameLock> {
+pub(crate) fn announce(node: NodeId) -> io::Result<NameLock> {
     NameLock::take(&format!("tombolo/{node}"))
 }
 
-pub(super) fn is_announced(node: NodeId) -> bool {
+pub(crate) fn is_announced(node: NodeId) -> bool {
     announce(node).is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
 }

@@ -16,23 +16,23 @@ use rear_proto::membership::Role;
 use rustix::fs::{Access, access};
 
 /// The configuration of a node, with changes that aren't stored yet.
-pub(super) struct Settings {
-    pub(super) path: PathBuf,
+pub(crate) struct Settings {
+    pub(crate) path: PathBuf,
     /// The values before the changes.
-    pub(super) config: Config,
+    pub(crate) config: Config,
     /// The same without the overrides.
     in_file: Box<Config>,
-    pub(super) overrides: Overrides,
-    pub(super) is_read_only: bool,
+    pub(crate) overrides: Overrides,
+    pub(crate) is_read_only: bool,
     text: String,
     /// The names of the changed settings.
-    pub(super) changes: Vec<String>,
+    pub(crate) changes: Vec<String>,
     /// Whether the daemon must restart even without changes.
-    pub(super) needs_restart: bool,
+    pub(crate) needs_restart: bool,
 }
 
 impl Settings {
-    pub(super) fn read(data: &DataDir) -> anyhow::Result<Self> {
+    pub(crate) fn read(data: &DataDir) -> anyhow::Result<Self> {
         let path = data.used_config();
         let in_file = Config::read(&path)?;
         let (overrides, _) = Overrides::read(data, &in_file)?;
@@ -49,7 +49,7 @@ impl Settings {
     }
 
     /// Stores the changes, and returns the file that has them.
-    pub(super) fn write(&self, data: &DataDir) -> anyhow::Result<PathBuf> {
+    pub(crate) fn write(&self, data: &DataDir) -> anyhow::Result<PathBuf> {
         if !self.is_read_only {
             // The path may be a link to a file that the user keeps elsewhere.
             data.replace(&fs::canonicalize(&self.path)?, self.text.as_bytes())?;
@@ -59,7 +59,7 @@ impl Settings {
     }
 
     /// Changes the text by a function that fails if the text has an unusual form. `name` names the change for people.
-    pub(super) fn change(&mut self, name: &str, change: impl FnOnce(&str) -> Option<String>) -> anyhow::Result<()> {
+    pub(crate) fn change(&mut self, name: &str, change: impl FnOnce(&str) -> Option<String>) -> anyhow::Result<()> {
         let path = self.path.display();
         let text = change(&self.text).with_context(|| {
             format!("cannot change {name} in {path}: check the value, or edit the file and restart the node")
@@ -76,12 +76,12 @@ impl Settings {
         Ok(())
     }
 
-    pub(super) fn set(&mut self, section: &str, key: &str, value: impl Into<toml::Value>) -> anyhow::Result<()> {
+    pub(crate) fn set(&mut self, section: &str, key: &str, value: impl Into<toml::Value>) -> anyhow::Result<()> {
         self.change(key, |text| with_setting(text, section, key, value))
     }
 
     /// Changes a setting, even if the file is read-only.
-    pub(super) fn choose(&mut self, setting: Setting) -> anyhow::Result<()> {
+    pub(crate) fn choose(&mut self, setting: Setting) -> anyhow::Result<()> {
         let name = setting.name();
         let is_overridden = if self.is_read_only {
             let path = self.path.display();
@@ -98,7 +98,7 @@ impl Settings {
     }
 
     /// Makes the node a supernode.
-    pub(super) fn promote(&mut self, status: &Status) -> anyhow::Result<()> {
+    pub(crate) fn promote(&mut self, status: &Status) -> anyhow::Result<()> {
         // `node run` overrides the role in the file.
         self.needs_restart |= status.role.as_deref() != Some(Role::Supernode.name());
         if self.config.role == Role::Supernode {
@@ -115,7 +115,7 @@ impl Settings {
     }
 
     /// Says which settings of the file don't apply, if there are any.
-    pub(super) fn describe_overrides(&self) -> Option<String> {
+    pub(crate) fn describe_overrides(&self) -> Option<String> {
         let names = self.overrides.names();
         let (last, others) = names.split_last()?;
         let (names, them) = match others {

@@ -15,17 +15,18 @@ use rear_proto::Code;
 use tokio::{sync::mpsc, task::spawn_blocking};
 
 use super::{
-    Global,
-    api_path::ApiPath,
-    cells::listed_paths,
-    client::Client,
-    exit::WrongUsage,
     replica::ReplicaArgs,
-    terminal,
     volume::{
         export,
         remote::{Patience, interruptible},
     },
+};
+use crate::cli::{
+    Global,
+    cells::listed_paths,
+    client::{Client, api_path::ApiPath},
+    exit::WrongUsage,
+    terminal,
 };
 
 /// An archive without entries.
@@ -133,7 +134,7 @@ async fn upload(client: &Client, files: ApiPath, from: &str, to: &str) -> anyhow
     let sent = client.upload_pieces(path, stream::poll_fn(move |context| packed.poll_recv(context))).await;
     let changed = match packing.await? {
         // The daemon has closed the connection, and `sent` has the reason.
-        Err(error) if super::exit::is_closed(&error) => return sent.map(drop),
+        Err(error) if crate::cli::exit::is_closed(&error) => return sent.map(drop),
         packed => packed?,
     };
     sent?;

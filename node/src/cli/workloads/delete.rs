@@ -11,12 +11,10 @@ use daemon::{
 use kernel::{IntentId, Span};
 use serde_json::json;
 
-use super::{
+use super::intents::{notes_of_kept, path, wait_for_change};
+use crate::cli::{
     Global,
-    client::Client,
-    complete,
-    intents::{notes_of_kept, path, wait_for_change},
-    response::read,
+    client::{Client, complete, response::read},
     terminal,
 };
 

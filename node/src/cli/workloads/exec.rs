@@ -14,12 +14,11 @@ use tokio::{
     sync::{mpsc, watch},
 };
 
-use super::{
+use super::replica::ReplicaArgs;
+use crate::cli::{
     Global,
-    client::Client,
-    complete,
+    client::{Client, complete},
     exit::{JobFailed, OwnError},
-    replica::ReplicaArgs,
     terminal,
 };
 

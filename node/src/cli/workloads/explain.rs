@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use daemon::api::schema::{ExplainedWorkload, Explanation};
 use kernel::Span;
 
-use super::{
+use super::intents;
+use crate::cli::{
     Global,
     cells::Cell,
-    client::Client,
-    intents, names,
-    response::read,
+    client::{Client, response::read},
+    names,
     terminal::{self, HEADING},
 };
 
@@ -35,9 +35,9 @@ fn lines(explanation: &Explanation, is_verbose: bool) -> Vec<String> {
             None => format!("It has been waiting for {waited}, and is still trying."),
         });
     }
-    lines.extend(position.as_ref().map(|it| format!("It is {}.", super::cells::position(it))));
+    lines.extend(position.as_ref().map(|it| format!("It is {}.", crate::cli::cells::position(it))));
     lines.extend(reason.as_ref().map(|reason| format!("Reason: {}", names::in_text(&reason.cell()))));
-    lines.extend(explanation.schedules.iter().map(|it| format!("Schedule: {}", super::cells::schedule(it))));
+    lines.extend(explanation.schedules.iter().map(|it| format!("Schedule: {}", crate::cli::cells::schedule(it))));
     let has_ended = matches!(&**phase, "Succeeded" | "Failed" | "Deleted");
     for workload in workloads {
         lines.push(String::new());

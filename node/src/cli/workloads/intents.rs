@@ -11,14 +11,13 @@ use federation::WarningKind;
 use kernel::IntentId;
 use serde_json::Value;
 
-use super::{
+use super::services;
+use crate::cli::{
     Global, TableArgs,
-    api_path::ApiPath,
     cells::{self, Cell, places_of_kept, short_node_id, silence, size},
-    client::Client,
-    complete, names, port_address,
-    response::read,
-    services, tables,
+    client::{Client, api_path::ApiPath, complete, response::read},
+    names,
+    output::{port_address, tables},
     terminal::{self, DIM, HEADING},
 };
 
@@ -79,7 +78,7 @@ async fn list(global: &Global, args: &TableArgs) -> anyhow::Result<()> {
 }
 
 /// Prints the warnings that explain why intents find no capacity where they used to.
-pub(super) async fn warn_of_lost_access(global: &Global) -> anyhow::Result<()> {
+pub(crate) async fn warn_of_lost_access(global: &Global) -> anyhow::Result<()> {
     if global.json() {
         return Ok(());
     }
@@ -92,7 +91,7 @@ pub(super) async fn warn_of_lost_access(global: &Global) -> anyhow::Result<()> {
 }
 
 /// Returns the intent when its version exceeds `after`, or after a timeout.
-pub(super) async fn wait_for_change(
+pub(crate) async fn wait_for_change(
     client: &Client,
     id: IntentId,
     after: u64,
@@ -103,7 +102,7 @@ pub(super) async fn wait_for_change(
 }
 
 /// Returns the API path of an intent, by its id, the start of it, or its name.
-pub(super) fn path(id: &str) -> Result<ApiPath, ApiError> {
+pub(crate) fn path(id: &str) -> Result<ApiPath, ApiError> {
     ApiPath::from("/v1/intents").push_name("ID", id)
 }
 
@@ -129,12 +128,12 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     intent
         .position
         .iter()
-        .try_for_each(|it| terminal::print_line(&format!("position: {}", super::cells::position(it))))?;
+        .try_for_each(|it| terminal::print_line(&format!("position: {}", crate::cli::cells::position(it))))?;
     for schedule in &intent.schedules {
         terminal::print_line(&format!("schedule: {}", cells::schedule(schedule)))?;
     }
     if intent.tasks.is_some() {
-        terminal::print_line(&format!("tasks: {}", super::job_state::state(&intent)))?;
+        terminal::print_line(&format!("tasks: {}", crate::cli::output::job_state::state(&intent)))?;
     }
     // Earlier daemons don't have the calls for use, GPUs and events.
     let usage: Option<Usage> = client.read(path(id)?.push("usage")).await.ok();
@@ -155,7 +154,11 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
         terminal::print_line(&format!("stopped services: {}", intent.stopped.join(", ").cell()))?;
     }
     for gpu in client.read::<Vec<ReplicaGpu>>(path(id)?.push("gpus")).await.unwrap_or_default() {
-        terminal::print_line(&format!("{}: {}", gpu.workload.cell(), super::gpus::readings(&gpu.readings)))?;
+        terminal::print_line(&format!(
+            "{}: {}",
+            gpu.workload.cell(),
+            crate::cli::output::gpus::readings(&gpu.readings)
+        ))?;
     }
     notes_of_kept(&intent).iter().try_for_each(|note| terminal::print_line(note))?;
     print_addresses(&intent)?;
@@ -172,7 +175,7 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
 }
 
 /// Says where the data of an ended intent is, and names the commands for it.
-pub(super) fn notes_of_kept(intent: &Intent) -> Vec<String> {
+pub(crate) fn notes_of_kept(intent: &Intent) -> Vec<String> {
     let (mut notes, id) = (places_of_kept(intent), intent.id);
     // These commands are for the whole intent.
     if !notes.is_empty() && (is_deleted(intent) || !is_live(intent)) {
@@ -183,7 +186,7 @@ pub(super) fn notes_of_kept(intent: &Intent) -> Vec<String> {
 }
 
 /// Returns the intents of this name.
-pub(super) async fn named(client: &Client, name: &str) -> anyhow::Result<Vec<Intent>> {
+pub(crate) async fn named(client: &Client, name: &str) -> anyhow::Result<Vec<Intent>> {
     let mut all: Vec<Intent> = client.read(ApiPath::from("/v1/intents").with_query("name", name)?).await?;
     // The daemon of an earlier version sends all of them.
     all.retain(|it| it.name == name);
@@ -191,11 +194,11 @@ pub(super) async fn named(client: &Client, name: &str) -> anyhow::Result<Vec<Int
 }
 
 /// One that is still being deleted has its earlier phase, but only stopped replicas.
-pub(super) fn is_deleted(intent: &Intent) -> bool {
+pub(crate) fn is_deleted(intent: &Intent) -> bool {
     intent.phase == "Deleted" || !intent.workloads.is_empty() && intent.workloads.iter().all(|it| it.state == "stopped")
 }
 
-pub(super) fn is_live(intent: &Intent) -> bool {
+pub(crate) fn is_live(intent: &Intent) -> bool {
     !matches!(&*intent.phase, "Failed" | "Succeeded" | "Deleted")
 }
 
@@ -240,14 +243,14 @@ fn print_event(IntentEvent { at, text, count, .. }: &IntentEvent) -> anyhow::Res
 }
 
 /// Prints a step of the protocol.
-pub(super) fn print_step(step: &Step) -> anyhow::Result<()> {
+pub(crate) fn print_step(step: &Step) -> anyhow::Result<()> {
     let Step { step: number, node, manager, at_ms, what, .. } = step;
     let (node, manager, what) = (short_node_id(node), manager.cell(), what.cell());
     Ok(terminal::print_line(&format!("{at_ms:>6} ms  step {number:>2}  {node:9}  {manager:4}  {DIM}{what}{DIM:#}"))?)
 }
 
 /// Prints the addresses of an intent's ports on this machine.
-pub(super) fn print_addresses(intent: &Intent) -> anyhow::Result<()> {
+pub(crate) fn print_addresses(intent: &Intent) -> anyhow::Result<()> {
     for address in cells::addresses(intent) {
         let name = format!("{} {}", address.workload.cell(), address.name.cell());
         // Only browsers and curl find the names of pages, so other programs need the bare address.

@@ -52,8 +52,13 @@ use daemon::api::schema::Intent;
 
 pub(super) use self::packing::upload_for_document;
 use self::{follow::Follow, interrupts::Interrupt};
-use super::{
-    Global, TableArgs, cells::Cell as _, client::Client, complete, exit::OwnError, intents, response::read, tables,
+use super::intents;
+use crate::cli::{
+    Global, TableArgs,
+    cells::Cell as _,
+    client::{Client, complete, response::read},
+    exit::OwnError,
+    output::tables,
     terminal,
 };
 
@@ -128,7 +133,7 @@ pub(crate) struct Selection {
 }
 
 impl Selection {
-    pub(super) const fn all(name: String) -> Self {
+    pub(crate) const fn all(name: String) -> Self {
         Self { name, ranges: Vec::new() }
     }
 
@@ -185,7 +190,7 @@ pub(crate) async fn job(global: &Global, command: JobCommand) -> anyhow::Result<
 }
 
 /// Prints the output of tasks.
-pub(super) async fn logs(global: &Global, selection: Selection, waits: bool) -> anyhow::Result<()> {
+pub(crate) async fn logs(global: &Global, selection: Selection, waits: bool) -> anyhow::Result<()> {
     Follow { prints: true, waits, has_summary: false, ..Follow::of(selection) }.run(global).await
 }
 

@@ -10,20 +10,21 @@ use kernel::{IntentId, Span};
 use serde_json::json;
 
 use super::{
-    Global,
-    cells::Cell as _,
-    client::Client,
-    complete, intents,
-    patient::PatientClient,
-    response::read,
-    services,
+    intents, services,
     submit::{
-        moving,
         progress::{Patience, wait_until_running},
+        volume_copies,
     },
-    terminal,
 };
-use crate::exit::AlreadyReported;
+use crate::{
+    cli::{
+        Global,
+        cells::Cell as _,
+        client::{Client, complete, patient::PatientClient, response::read},
+        terminal,
+    },
+    exit::AlreadyReported,
+};
 
 /// How long `move` waits for the services after the copy: enough to pull a large image.
 const START_TIMEOUT: Span = Span::secs(600);
@@ -124,7 +125,7 @@ pub(crate) async fn move_to(global: &Global, args: MoveArgs) -> anyhow::Result<(
     terminal::eprint_line(
         "note: the new provider recreates the containers from their images, so files outside volumes are not moved",
     );
-    moving::follow(&mut client, id, Some(args.timeout)).await?;
+    volume_copies::follow(&mut client, id, Some(args.timeout)).await?;
     let Intent { name, move_failure, domains, .. } = read(&client.get(intents::path(&id.to_string())?).await?)?;
     if let Some(failure) = move_failure {
         bail!("{}: {}", name.cell(), failure.cell());

@@ -17,9 +17,12 @@ use daemon::{
 };
 use serde_json::Value;
 
-use super::{
-    Global, api_path::ApiPath, cells::Cell, client::Client, complete, intents::path, job, patient::PatientClient,
-    response::read, services, terminal,
+use super::{intents::path, job, services};
+use crate::cli::{
+    Global,
+    cells::Cell,
+    client::{Client, api_path::ApiPath, complete, patient::PatientClient, response::read},
+    terminal,
 };
 
 /// Maximum time for which the daemon delays a response to wait for a line.

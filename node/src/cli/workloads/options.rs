@@ -12,7 +12,7 @@ use rear_proto::{
     selector::{Bounds, Field, Filter, WordTest},
 };
 
-use super::paths;
+use crate::cli::paths;
 
 /// The most bytes of a file with variables.
 const MAX_ENV_FILE: usize = 64 << 10;

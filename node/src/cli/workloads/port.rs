@@ -6,7 +6,13 @@ use clap::{Args, Subcommand};
 use daemon::api::schema::{IntentServices, PortBody, PublishedPort};
 use orchestrator::intent::label;
 
-use super::{Global, cells::Cell as _, client::Client, complete, intents, response::read, services, terminal};
+use super::{intents, services};
+use crate::cli::{
+    Global,
+    cells::Cell as _,
+    client::{Client, complete, response::read},
+    terminal,
+};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PortCommand {

@@ -4,7 +4,11 @@ use anyhow::Context as _;
 use clap::Args;
 use daemon::api::schema::Intent;
 
-use super::{api_path::ApiPath, client::Client, complete, exit::WrongUsage, intents};
+use super::intents;
+use crate::cli::{
+    client::{Client, api_path::ApiPath, complete},
+    exit::WrongUsage,
+};
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct ReplicaArgs {

@@ -3,7 +3,13 @@
 use clap::Args;
 use daemon::api::schema::Restarted;
 
-use super::{Global, cells::Cell as _, client::Client, complete, replica::ReplicaArgs, response::read, terminal};
+use super::replica::ReplicaArgs;
+use crate::cli::{
+    Global,
+    cells::Cell as _,
+    client::{Client, complete, response::read},
+    terminal,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct RestartArgs {

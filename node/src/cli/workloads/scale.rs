@@ -8,16 +8,18 @@ use kernel::Span;
 use serde_json::json;
 
 use super::{
-    Global,
-    cells::Cell as _,
-    client::Client,
-    complete, intents,
-    response::read,
-    services,
+    intents, services,
     submit::progress::{Patience, wait_until_running},
-    terminal,
 };
-use crate::exit::{AlreadyReported, WrongUsage};
+use crate::{
+    cli::{
+        Global,
+        cells::Cell as _,
+        client::{Client, complete, response::read},
+        terminal,
+    },
+    exit::{AlreadyReported, WrongUsage},
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct ScaleArgs {
@@ -56,7 +58,7 @@ pub(crate) async fn scale(global: &Global, args: ScaleArgs) -> anyhow::Result<()
         for (name, number) in &wanted.replicas {
             let workload = services::workload_of(&services, name);
             let names = services::sharing(&services, workload).unwrap_or_else(|| name.cell());
-            let replicas = super::cells::count((*number).into(), "replica");
+            let replicas = crate::cli::cells::count((*number).into(), "replica");
             let was = before.replicas.get(workload).filter(|was| *was != number);
             let was = was.map_or_else(|| "as before".to_owned(), |was| format!("before: {was}"));
             terminal::print_line(&format!("{names}: {replicas} ({was})"))?;

@@ -6,7 +6,11 @@ use daemon::api::schema::{IntentServices, PublishedPort, Workload};
 use kernel::IntentId;
 use orchestrator::intent::{current_name, label};
 
-use super::{api_path::ApiPath, cells::Cell as _, client::Client, terminal};
+use crate::cli::{
+    cells::Cell as _,
+    client::{Client, api_path::ApiPath},
+    terminal,
+};
 
 /// Returns the services of an intent; none if the daemon is too old to list them.
 pub(super) async fn of(client: &Client, id: IntentId) -> IntentServices {

@@ -3,9 +3,9 @@
 mod compose;
 mod earlier_daemon;
 mod image;
-pub(super) mod moving;
-mod plan;
-pub(super) mod progress;
+pub(crate) mod plan;
+pub(crate) mod progress;
+pub(crate) mod volume_copies;
 
 use std::{
     collections::BTreeMap,
@@ -34,20 +34,17 @@ use self::{
     image::{Document, ImageArgs},
     progress::{Patience, wait_until_running},
 };
-use super::{
+use super::{intents, job, services, volume::backup};
+use crate::cli::{
     Global,
-    api_path::ApiPath,
     cells::Cell,
-    client::Client,
+    client::{Client, api_path::ApiPath, patient::PatientClient, response::read},
     exit::AlreadyReported,
-    intents, job,
-    local_images::{LocalImageArgs, Plan, Replaces},
-    logins::LoginArgs,
-    patient::PatientClient,
-    response::read,
-    services,
+    library::{
+        local_images::{LocalImageArgs, Plan, Replaces},
+        logins::LoginArgs,
+    },
     terminal::{self, DIM},
-    volume::backup,
 };
 
 #[derive(Debug, Args)]
@@ -188,7 +185,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     if args.dry_run {
         return intents.iter().zip(&images).try_for_each(|(described, images)| plan::show(global, described, images));
     }
-    super::background::start_for_person(global).await?;
+    crate::cli::process::background::start_for_person(global).await?;
     let client = Client::find(global)?;
     if document.is_some() && !args.replace && !args.delete_data && args.user.is_none() {
         refuse_taken_names(&client, &intents).await?;
@@ -281,7 +278,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     let mut client = PatientClient::find(global)?;
     let mut failed = false;
     for (id, Described { intent, .. }) in ids.iter().zip(&intents) {
-        moving::follow(&mut client, *id, args.timeout).await?;
+        volume_copies::follow(&mut client, *id, args.timeout).await?;
         failed |= !wait_until_running(global, client.now(), *id, args.patience(intent)).await?;
     }
     if failed { Err(AlreadyReported.into()) } else { Ok(()) }

@@ -1,11 +1,11 @@
 //! `tombolo volume`: its subcommands, and the ones that copy no data.
 
-pub(super) mod backup;
-pub(super) mod export;
+pub(crate) mod backup;
+pub(crate) mod export;
 mod import;
-pub(super) mod meter;
+pub(crate) mod meter;
 mod output;
-pub(super) mod remote;
+pub(crate) mod remote;
 mod select;
 mod staging;
 
@@ -17,8 +17,17 @@ use daemon::api::schema::{HostedVolume, ResizeBody, Volume};
 use kernel::Quantity;
 use serde_json::json;
 
-use super::{Global, TableArgs, amounts, client::Client, complete, exit::WrongUsage, tables, terminal};
-use crate::cells::{self, Cell as _};
+use crate::{
+    cells::{self, Cell as _},
+    cli::{
+        Global, TableArgs,
+        arguments::amounts,
+        client::{Client, complete},
+        exit::WrongUsage,
+        output::tables,
+        terminal,
+    },
+};
 use meter::{report, waiting};
 use remote::Patience;
 

@@ -7,14 +7,13 @@ use daemon::{api::schema::Intent, clock::Stopwatch};
 use kernel::Span;
 use tokio::time::timeout;
 
-use super::{
+use super::intents;
+use crate::cli::{
     Global,
     cells::Cell,
-    complete,
+    client::{complete, patient::PatientClient, response::read},
     exit::{AlreadyReported, JobFailed},
-    intents, names,
-    patient::PatientClient,
-    response::read,
+    names,
     terminal::{self, BAD, GOOD},
 };
 

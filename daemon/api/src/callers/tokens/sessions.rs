@@ -14,7 +14,7 @@ use super::{StoredToken, Tokens, remove};
 use crate::{
     State,
     answer::Answer,
-    caller::Caller,
+    callers::caller::Caller,
     schema::{ExchangeBody, ResumeBody, Revoked, Scope, Session, SessionBody, SessionCode},
 };
 

@@ -14,13 +14,12 @@ use rear_proto::{Code, Refusal};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::{
+use super::{jobs, result, task_values};
+use crate::{
     State,
     answer::Answer,
-    jobs::{jobs, result},
-    resolve,
     schema::{OutputTail, TaskDetails, TaskPage, TaskStatus},
-    task_values,
+    tables::resolve,
 };
 
 /// The most tasks in a response. Each costs a read from the disk.

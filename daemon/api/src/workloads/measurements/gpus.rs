@@ -9,12 +9,12 @@ use futures::future::join_all;
 use kernel::IntentId;
 use rear_proto::{local::Placement, pod::ContainerUsage};
 
-use super::{State, answer::Answer, resolve, schema::ReplicaGpu};
+use crate::{State, answer::Answer, schema::ReplicaGpu, tables::resolve};
 
 /// Time for the answer of a provider: people wait for it.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-pub(super) async fn of_intent(state: State, Path(id): Path<String>) -> Answer<Vec<ReplicaGpu>> {
+pub(crate) async fn of_intent(state: State, Path(id): Path<String>) -> Answer<Vec<ReplicaGpu>> {
     let id = resolve::intent(&state, &id).await?;
     let here =
         state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("networking is not available on this node"))?;

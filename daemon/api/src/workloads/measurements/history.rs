@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, VecDeque};
 use kernel::{IntentId, Span, Time};
 use rear_proto::pod::PodUsage;
 
-use super::schema::{NodePoint, UsagePoint};
+use crate::schema::{NodePoint, UsagePoint};
 
 /// The least time between two points.
-pub(super) const POINT_INTERVAL: Span = Span::secs(30);
+pub(crate) const POINT_INTERVAL: Span = Span::secs(30);
 /// The time that the points cover.
 const HOUR: Span = Span::secs(3600);
 /// The most points of one series, even if the clock is set.
@@ -18,7 +18,7 @@ const MAX_POINTS: usize = 121;
 
 /// The measurements.
 #[derive(Debug, Default)]
-pub(super) struct History {
+pub(crate) struct History {
     node: VecDeque<NodePoint>,
     intents: BTreeMap<IntentId, Series>,
 }
@@ -33,16 +33,16 @@ struct Series {
 
 /// The use of a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Reading {
+pub(crate) struct Reading {
     /// The processor time of its containers since their start, in nanoseconds.
     cpu_time: Option<u64>,
-    pub(super) millicores: Option<u64>,
-    pub(super) memory_bytes: u64,
+    pub(crate) millicores: Option<u64>,
+    pub(crate) memory_bytes: u64,
 }
 
 impl Reading {
     /// Converts a provider's answer; `before` is the previous reading, with its age.
-    pub(super) fn new(usage: &PodUsage, before: Option<(Self, Span)>) -> Option<Self> {
+    pub(crate) fn new(usage: &PodUsage, before: Option<(Self, Span)>) -> Option<Self> {
         let containers = Some(&usage.containers).filter(|containers| !containers.is_empty())?;
         let cpu_time = containers.iter().try_fold(0, |sum, it| Some(it.cpu_time?.saturating_add(sum)));
         let millicores = match cpu_time {
@@ -59,7 +59,7 @@ impl Reading {
 
 impl History {
     /// Adds a point of this node, and forgets everything that is older than an hour.
-    pub(super) fn add_node(&mut self, point: NodePoint) {
+    pub(crate) fn add_node(&mut self, point: NodePoint) {
         push(&mut self.node, point);
         let is_recent = |at: Time| at <= point.at + POINT_INTERVAL && point.at.since(at) <= HOUR;
         self.node.retain(|it| is_recent(it.at));
@@ -70,16 +70,16 @@ impl History {
     }
 
     /// Forgets the intents other than these.
-    pub(super) fn keep_only(&mut self, is_known: impl Fn(&IntentId) -> bool) {
+    pub(crate) fn keep_only(&mut self, is_known: impl Fn(&IntentId) -> bool) {
         self.intents.retain(|id, _| is_known(id));
     }
 
-    pub(super) fn node(&self) -> impl Iterator<Item = NodePoint> {
+    pub(crate) fn node(&self) -> impl Iterator<Item = NodePoint> {
         self.node.iter().copied()
     }
 
     /// Adds the answers of an intent's providers, by replica.
-    pub(super) fn add(&mut self, id: IntentId, now: Time, answers: Vec<(String, PodUsage)>) {
+    pub(crate) fn add(&mut self, id: IntentId, now: Time, answers: Vec<(String, PodUsage)>) {
         let series = self.intents.entry(id).or_default();
         let age = now.since(series.at);
         let reading = |(replica, usage): (String, PodUsage)| {
@@ -97,15 +97,15 @@ impl History {
     }
 
     /// Returns the time of the latest readings of an intent.
-    pub(super) fn read_at(&self, id: &IntentId) -> Option<Time> {
+    pub(crate) fn read_at(&self, id: &IntentId) -> Option<Time> {
         self.intents.get(id).map(|series| series.at)
     }
 
-    pub(super) fn reading(&self, id: &IntentId, replica: &str) -> Option<Reading> {
+    pub(crate) fn reading(&self, id: &IntentId, replica: &str) -> Option<Reading> {
         self.intents.get(id)?.latest.get(replica).copied()
     }
 
-    pub(super) fn points(&self, id: &IntentId) -> Vec<UsagePoint> {
+    pub(crate) fn points(&self, id: &IntentId) -> Vec<UsagePoint> {
         self.intents.get(id).into_iter().flat_map(|series| series.points.iter().copied()).collect()
     }
 }

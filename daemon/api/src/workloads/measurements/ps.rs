@@ -12,10 +12,10 @@ use orchestrator::view::Condition;
 use parking_lot::Mutex;
 use vfabric::{ProgramState, messages::Instance};
 
-use super::{
+use super::history::Reading;
+use crate::{
     State,
     answer::Answer,
-    history::Reading,
     schema::{Row as _, RunningWorkload, StoredWorkload},
 };
 
@@ -30,9 +30,9 @@ const AT_ONCE: usize = 32;
 
 /// The latest readings by row, which all clients share.
 #[derive(Default)]
-pub(super) struct Meter(Mutex<BTreeMap<String, (Reading, Stopwatch)>>);
+pub(crate) struct Meter(Mutex<BTreeMap<String, (Reading, Stopwatch)>>);
 
-pub(super) async fn list(state: State) -> Answer<Vec<RunningWorkload>> {
+pub(crate) async fn list(state: State) -> Answer<Vec<RunningWorkload>> {
     let library = state.0.library.clone();
     let cluster = state.0.surroundings.as_ref().and_then(|here| here.cluster.clone());
     let read = move |managers: &Managers, now| {
@@ -66,7 +66,7 @@ pub(super) async fn list(state: State) -> Answer<Vec<RunningWorkload>> {
     Ok(axum::Json(rows))
 }
 
-pub(super) async fn stored(state: State) -> Answer<Vec<StoredWorkload>> {
+pub(crate) async fn stored(state: State) -> Answer<Vec<StoredWorkload>> {
     Ok(axum::Json(state.0.agent.read(daemon_views::ps::stored).await?))
 }
 

@@ -10,13 +10,13 @@ use futures::{StreamExt as _, stream};
 use kernel::{IntentId, Span, Time};
 use orchestrator::view::Running;
 
-use super::{
+use super::history::POINT_INTERVAL;
+use crate::{
     State,
     answer::Answer,
-    history::POINT_INTERVAL,
-    inside::pod_place,
-    resolve,
     schema::{NodePoint, ReplicaUsage, Usage},
+    tables::resolve,
+    workloads::inside::pod_place,
 };
 
 /// Time for the answers about one intent: people wait for them.
@@ -29,7 +29,7 @@ const AT_ONCE: usize = 16;
 const FRESH: Span = Span::secs(2);
 
 /// Measures regularly, until the agent ends. Only running replicas cause questions to an engine or a provider.
-pub(super) async fn follow(state: State) -> Result<(), NodeStopping> {
+pub(crate) async fn follow(state: State) -> Result<(), NodeStopping> {
     let mut last = IntentId([0; 16]);
     loop {
         let read = move |managers: &Managers, now| {
@@ -76,7 +76,7 @@ async fn measure(state: &State, id: IntentId, now: Time, replicas: &[Running]) {
     state.0.history.lock().add(id, now, answers.into_iter().flatten().collect());
 }
 
-pub(super) async fn of_intent(state: State, Path(id): Path<String>) -> Answer<Usage> {
+pub(crate) async fn of_intent(state: State, Path(id): Path<String>) -> Answer<Usage> {
     let id = resolve::intent(&state, &id).await?;
     let (now, running) = state.0.agent.read(move |managers, now| (now, managers.orchestrator.running(&id))).await?;
     measure(&state, id, now, &running).await;
@@ -94,7 +94,7 @@ pub(super) async fn of_intent(state: State, Path(id): Path<String>) -> Answer<Us
     Ok(axum::Json(Usage { replicas: replicas.collect(), history: history.points(&id) }))
 }
 
-pub(super) async fn of_node(state: State) -> Answer<Vec<NodePoint>> {
+pub(crate) async fn of_node(state: State) -> Answer<Vec<NodePoint>> {
     let present = state.0.agent.read(capacity::node).await?;
     Ok(axum::Json(state.0.history.lock().node().filter(|point| point.at < present.at).chain([present]).collect()))
 }

@@ -168,7 +168,7 @@ mod tests {
     use std::ffi::OsString;
 
     use super::EXAMPLES;
-    use crate::cli::{help::EVERYDAY, parse};
+    use crate::cli::{arguments::help::EVERYDAY, parse};
 
     fn words(arguments: &str) -> Vec<OsString> {
         format!("tombolo {arguments}").split(' ').map(OsString::from).collect()

@@ -11,8 +11,10 @@ use crate::cli::{
     Global,
     cells::Cell as _,
     client::Client,
-    lend::{self, pool},
-    setup::{ReadyNode, print_fact},
+    lending::{
+        lend::{self, pool},
+        setup::{ReadyNode, print_fact},
+    },
     terminal,
 };
 
@@ -50,7 +52,9 @@ pub(super) async fn joined(
     };
     let facts =
         [("pool", pool::describe(&pool, false)), ("borrows", borrows), ("next", global.command("tombolo discover"))];
-    Ok(facts.iter().try_for_each(|(label, text)| terminal::print_line(&crate::cli::facts::fact(label, text)))?)
+    Ok(facts
+        .iter()
+        .try_for_each(|(label, text)| terminal::print_line(&crate::cli::output::facts::fact(label, text)))?)
 }
 
 /// Waits until this domain is admitted and has access at all members. Returns the pool, and the members that lend.

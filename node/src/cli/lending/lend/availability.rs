@@ -14,11 +14,11 @@ use rear::{DEFAULT_NOTICE, Hours, MAX_NOTICE};
 
 use crate::cli::{
     Global, cells,
-    client::Client,
+    client::{Client, response},
     exit::{NoDaemon, WrongUsage},
-    guests, response,
-    setup::ReadyNode,
-    system, terminal,
+    lending::setup::ReadyNode,
+    output::guests,
+    system_node, terminal,
 };
 
 /// Time between two checks for remaining guests, which people don't notice.
@@ -96,7 +96,7 @@ pub(super) async fn pause(global: &Global, duration: Option<Span>) -> anyhow::Re
     let client = Client::find(global).context(NOT_FREED)?;
     let lending = preempt_all(&client, duration).await.map_err(|error| match error.downcast_ref::<NoDaemon>() {
         Some(cause) => {
-            let start = system::start_command(global);
+            let start = system_node::start_command(global);
             NoDaemon(format!("{NOT_FREED}: {cause}: start it with `{start}`, and repeat this command")).into()
         }
         None => error,

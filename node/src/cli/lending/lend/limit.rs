@@ -7,9 +7,8 @@ use daemon::api::schema::{ApiError, Lent, LoanBody, LoanLimit, LoanStatus};
 use kernel::Resource;
 
 use crate::cli::{
-    api_path::ApiPath,
     cells::{self, Cell as _},
-    client::Client,
+    client::{Client, api_path::ApiPath},
     terminal,
 };
 

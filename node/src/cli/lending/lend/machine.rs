@@ -12,7 +12,7 @@ use daemon::{
 };
 use rear_proto::{Kind, price::Rate};
 
-use crate::cli::{client::Client, exit::WrongUsage, settings::Settings, setup, terminal};
+use crate::cli::{client::Client, exit::WrongUsage, lending::setup, process::settings::Settings, terminal};
 
 /// The port of an address without one.
 const USUAL_PORT: u16 = 7401;

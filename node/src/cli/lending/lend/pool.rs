@@ -7,7 +7,12 @@ use daemon::api::schema::{ApiError, Federation, Pool};
 use federation::governance::State;
 use rear_proto::limits;
 
-use crate::cli::{Global, api_path::ApiPath, cells::Cell as _, client::Client, response, terminal};
+use crate::cli::{
+    Global,
+    cells::Cell as _,
+    client::{Client, api_path::ApiPath, response},
+    terminal,
+};
 
 /// Parses the name or the id of a pool.
 pub(super) fn name(text: &str) -> Result<String, &'static str> {

@@ -6,8 +6,7 @@ use super::terms;
 use crate::cli::{
     Global,
     cells::{Cell as _, count},
-    client::Client,
-    response,
+    client::{Client, response},
 };
 
 pub(super) async fn stop(global: &Global, body: &EndLoanBody) -> anyhow::Result<()> {

@@ -9,9 +9,11 @@ use rear_proto::{Kind, Money, library, price};
 
 use crate::cli::{
     cells::{self, Cell},
-    facts::{capacity, lending_terms, prices},
-    guests,
-    settings::Settings,
+    output::{
+        facts::{capacity, lending_terms, prices},
+        guests,
+    },
+    process::settings::Settings,
 };
 
 const FULL_CLUSTER: &str = "nothing yet, since no machine in the cluster has capacity to spare\nto reserve less for \

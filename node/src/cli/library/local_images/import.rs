@@ -23,7 +23,7 @@ use super::{
     watched::Watched,
 };
 use crate::{
-    cli::{api_path::ApiPath, blob_writer, client::Client},
+    cli::client::{Client, api_path::ApiPath, blob_writer},
     terminal,
 };
 

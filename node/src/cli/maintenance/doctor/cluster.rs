@@ -21,9 +21,9 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const DYNAMIC_RESOURCES: &str = "resource.k8s.io";
 
 /// The manifests with the rights that this program needs, and their roles.
-const PROVIDER: (&str, &str) = (include_str!("../../../../deploy/kubernetes/provider.yaml"), "tombolo");
+const PROVIDER: (&str, &str) = (include_str!("../../../../../deploy/kubernetes/provider.yaml"), "tombolo");
 const VIRTUAL_NODES: (&str, &str) =
-    (include_str!("../../../../deploy/kubernetes/virtual-nodes.yaml"), "tombolo-virtual-nodes");
+    (include_str!("../../../../../deploy/kubernetes/virtual-nodes.yaml"), "tombolo-virtual-nodes");
 
 pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
     const ID: &str = "cluster";

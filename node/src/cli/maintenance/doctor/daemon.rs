@@ -15,14 +15,12 @@ use rear_proto::{
 };
 use serde_json::Value;
 
-use super::{
-    super::{
-        Global,
-        client::{CHECK_TIMEOUT, Client},
-        exit::NoDaemon,
-        system::start_command,
-    },
-    Check, limits, network,
+use super::{Check, limits, network};
+use crate::cli::{
+    Global,
+    client::{CHECK_TIMEOUT, Client},
+    exit::NoDaemon,
+    system_node::start_command,
 };
 
 /// The tables that the checks read.
@@ -181,7 +179,7 @@ fn overload(status: &Status) -> Check {
 /// Checks whether the configuration is newer than the daemon.
 fn restart(global: &Global) -> Check {
     const ID: &str = "restart";
-    match crate::cli::background::has_newer_config(&global.data_dir()) {
+    match crate::cli::process::background::has_newer_config(&global.data_dir()) {
         Some(true) => Check::warning(ID, "config.toml has changed since the daemon started", "restart the daemon"),
         Some(false) => Check::ok(ID, "the daemon uses the current configuration"),
         None => Check::skipped(ID, "the daemon and this command use different data directories"),

@@ -9,10 +9,8 @@ use std::{
 
 use daemon::{clock::Stopwatch, config::Config, data_dir::DataDir, measure, open_files};
 
-use super::{
-    super::{Global, settings::Settings, system},
-    Check,
-};
+use super::Check;
+use crate::cli::{Global, process::settings::Settings, system_node};
 
 /// Time for storing a small file from which on a disk is slow: each contract waits for it several times.
 const SLOW: Duration = Duration::from_millis(100);
@@ -39,7 +37,7 @@ pub(super) fn checks(global: &Global) -> (Vec<Check>, Option<Config>) {
     if !has_node {
         return (checks, None);
     }
-    checks.extend(system::check_folder(global));
+    checks.extend(system_node::check_folder(global));
     let config = match Config::read(&data.used_config()) {
         Ok(config) => config,
         Err(error) => {

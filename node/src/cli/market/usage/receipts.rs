@@ -15,7 +15,10 @@ use serde_json::{Value, json};
 use super::figures::rounded;
 use crate::{
     cells::{Cell as _, count},
-    cli::{Global, api_path::ApiPath, client::Client, response},
+    cli::{
+        Global,
+        client::{Client, api_path::ApiPath, response},
+    },
     terminal::{
         self,
         Narrowing::{self, Cut, HideUsual},

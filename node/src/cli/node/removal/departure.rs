@@ -9,10 +9,10 @@ use daemon::api::schema::{
 use tokio::time::{sleep, timeout};
 
 use crate::cli::{
-    api_path::ApiPath,
     cells::{Cell as _, listed},
-    client::Client,
-    intents, response, terminal,
+    client::{Client, api_path::ApiPath, response},
+    terminal,
+    workloads::intents,
 };
 
 /// The default of `node drain`.

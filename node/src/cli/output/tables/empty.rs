@@ -2,7 +2,7 @@
 
 use daemon::api::schema::Status;
 
-use super::{Global, cells::Cell, client::Client};
+use crate::cli::{Global, cells::Cell, client::Client};
 
 /// Describes a table for the case that it has no entries.
 #[derive(Debug, Clone, Copy)]

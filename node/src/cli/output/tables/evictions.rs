@@ -2,10 +2,9 @@
 
 use daemon::{api::schema::Eviction, clock};
 
-use super::{NOTHING, Table};
+use super::{NOTHING, Table, empty::EmptyTable};
 use crate::{
     cells::{Cell as _, ago},
-    cli::empty::EmptyTable,
     terminal::Narrowing::Cut,
 };
 

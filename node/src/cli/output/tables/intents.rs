@@ -3,10 +3,10 @@
 use daemon::{api::schema::Intent, clock};
 use kernel::Time;
 
-use super::{NOTHING, Table};
+use super::{NOTHING, Table, empty::EmptyTable};
 use crate::{
     cells::{Cell, addresses, duration, places_of_kept, problem, short_id, silence, state, waiting},
-    cli::{empty::EmptyTable, job_state, port_address},
+    cli::output::{job_state, port_address},
     terminal::Narrowing::{Cut, Hide},
 };
 

@@ -2,10 +2,12 @@
 
 use daemon::api::schema::{LibrarySubscription, Revision};
 
-use super::Table;
+use super::{
+    Table,
+    empty::{EmptyTable, EntriesAt},
+};
 use crate::{
     cells::{Cell, ago, size},
-    cli::empty::{EmptyTable, EntriesAt},
     terminal::Narrowing::{Cut, Hide, Shorten},
 };
 

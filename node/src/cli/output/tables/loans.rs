@@ -3,10 +3,12 @@
 use daemon::api::schema::LoanStatus;
 use kernel::{Quantity, Resource};
 
-use super::Table;
+use super::{
+    Table,
+    empty::{EmptyTable, EntriesAt},
+};
 use crate::{
     cells::{Cell, short_size, time_of_day},
-    cli::empty::{EmptyTable, EntriesAt},
     terminal::Narrowing::{Cut, Hide, HideUsual},
 };
 

@@ -4,10 +4,10 @@ use daemon::api::schema::{Allocation, Candidate, Contract, Flavour, KeptAllocati
 use kernel::Span;
 use rear_proto::selector::SERVICE;
 
-use super::{NOTHING, Table};
+use super::{NOTHING, Table, empty::EmptyTable};
 use crate::{
     cells::{Cell, ago, duration, local, short_id, short_node_id, size},
-    cli::{empty::EmptyTable, gpus},
+    cli::output::gpus,
     terminal::Narrowing::{Cut, Hide, HideUsual, Shorten},
 };
 

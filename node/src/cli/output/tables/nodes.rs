@@ -3,13 +3,13 @@
 use daemon::api::schema::{Member, Peer, Status, Token};
 use kernel::NodeId;
 
-use super::{NOTHING, Table};
+use super::{
+    NOTHING, Table,
+    empty::{EmptyTable, EntriesAt},
+};
 use crate::{
     cells::{Cell, ago, connected_count, duration, federation_names, short_node_id, size},
-    cli::{
-        empty::{EmptyTable, EntriesAt},
-        gpus, guests,
-    },
+    cli::output::{gpus, guests},
     terminal::Narrowing::{Cut, Hide},
 };
 

@@ -5,10 +5,12 @@ use daemon::api::schema::{
     PartnershipRequest, Proposal, SignedDecision, Subscription, Zone,
 };
 
-use super::{NOTHING, Table};
+use super::{
+    NOTHING, Table,
+    empty::{EmptyTable, EntriesAt},
+};
 use crate::{
     cells::{Cell, ago, connected_count, count, duration, limits, shared_with, short_id},
-    cli::empty::{EmptyTable, EntriesAt},
     terminal::Narrowing::{Cut, Hide, Shorten},
 };
 
@@ -111,7 +113,7 @@ pub(crate) const ZONES: Table<Zone> = Table {
         ("LIMIT", |it| it.offered.as_ref().and_then(|it| it.limit.as_ref()).map(limits).cell()),
     ],
     narrowings: &[Hide("WHERE"), Hide("NODES"), Cut("SHARED WITH", 16)],
-    note: crate::cli::zone::registration_hint,
+    note: crate::cli::partners::zone::registration_hint,
     warning: |it| it.warning.as_deref(),
     ..Table::PLAIN
 };

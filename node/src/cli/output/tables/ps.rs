@@ -5,10 +5,12 @@ use daemon::{
     clock,
 };
 
-use super::Table;
+use super::{
+    Table,
+    empty::{EmptyTable, EntriesAt},
+};
 use crate::{
     cells::{self, Cell, duration, short_size},
-    cli::empty::{EmptyTable, EntriesAt},
     terminal::Narrowing::{Abbreviate, Cut, HideUsual, Shorten},
 };
 

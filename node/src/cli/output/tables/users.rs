@@ -3,8 +3,8 @@
 use daemon::api::schema::User;
 use kernel::Quantity;
 
-use super::{NOTHING, Table};
-use crate::{cli::empty::EmptyTable, terminal::Narrowing::Hide};
+use super::{NOTHING, Table, empty::EmptyTable};
+use crate::terminal::Narrowing::Hide;
 
 pub(crate) const USERS: Table<User> = Table {
     path: "/v1/users",

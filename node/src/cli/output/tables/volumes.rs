@@ -5,10 +5,12 @@ use daemon::{
     clock,
 };
 
-use super::Table;
+use super::{
+    Table,
+    empty::{EmptyTable, EntriesAt},
+};
 use crate::{
     cells::{Cell, duration, short_node_id, size},
-    cli::empty::{EmptyTable, EntriesAt},
     terminal::Narrowing::{Cut, Hide, Shorten},
 };
 

@@ -5,7 +5,7 @@ use std::{env, fs, path::PathBuf, process::Command};
 use anyhow::Context as _;
 
 use super::script::{Script, delete, write_entry};
-use crate::cli::system::user_services;
+use crate::cli::system_node::user_services;
 
 pub(super) fn is_available() -> bool {
     user_services(&["show-environment"]).is_some()

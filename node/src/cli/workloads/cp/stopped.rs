@@ -8,7 +8,7 @@ use orchestrator::intent::label;
 
 use crate::{
     cells::Cell as _,
-    cli::{client::Client, intents},
+    cli::{client::Client, workloads::intents},
 };
 
 /// Returns the volume that holds `path`, and the path inside it; `None` if the service has no volumes to try.

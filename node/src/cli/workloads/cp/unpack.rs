@@ -10,7 +10,7 @@ use std::{
 use anyhow::Context as _;
 use archive::{Entry, Kind};
 
-use crate::cli::written::Written;
+use crate::cli::workloads::written_files::Written;
 
 /// Bytes that are written at once.
 const BUFFER: usize = 256 << 10;

@@ -4,11 +4,13 @@ use anyhow::Context as _;
 use jiff::SpanRelativeTo;
 use kernel::{Quantity, Span};
 
-pub(super) use crate::cli::amounts::{cores, gpus};
+pub(super) use crate::cli::arguments::amounts::{cores, gpus};
 
 /// Reads a size. For jobs, `512m` means mebibytes, as it does for Docker and Slurm.
 pub(super) fn bytes(text: &str) -> anyhow::Result<Quantity> {
-    crate::cli::amounts::bytes(&text.strip_suffix('m').map_or_else(|| text.to_owned(), |number| format!("{number}Mi")))
+    crate::cli::arguments::amounts::bytes(
+        &text.strip_suffix('m').map_or_else(|| text.to_owned(), |number| format!("{number}Mi")),
+    )
 }
 
 /// Reads `1h30m`, `90min`, `1.5h`, or Slurm's `01:30:00` and `2-12:00:00`.

@@ -14,7 +14,8 @@ use crate::cli::{
     Global,
     cells::{Cell as _, ago, size},
     client::Client,
-    intents, terminal,
+    terminal,
+    workloads::intents,
 };
 
 /// The most checkpoints that `job show` lists, as for failed tasks.

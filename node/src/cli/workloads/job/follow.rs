@@ -33,14 +33,11 @@ use super::{
 };
 use crate::cli::{
     Global,
-    api_path::ApiPath,
     cells::{Cell, full_name},
-    client::Client,
+    client::{Client, api_path::ApiPath, patient::PatientClient, response::read},
     exit::{JobFailed, is_closed},
-    intents,
-    patient::PatientClient,
-    response::read,
     terminal,
+    workloads::intents,
 };
 
 /// The pause between two looks at the counts of a job.

@@ -23,8 +23,8 @@ use worker::archive::MAX_FILES;
 
 use super::destinations::result_folders;
 use crate::cli::{
+    client::stamps::{Links, Stamps},
     paths,
-    stamps::{Links, Stamps},
 };
 
 /// The file with further rules, written like `.gitignore`.

@@ -10,7 +10,7 @@ use std::{
 
 use tokio::{signal::unix::SignalKind, task::JoinHandle};
 
-use crate::cli::{api_path::ApiPath, client::Client};
+use crate::cli::client::{Client, api_path::ApiPath};
 
 /// The effect of Ctrl-C.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -27,11 +27,8 @@ use super::{
     preview, scattering, stdin, values,
 };
 use crate::cli::{
-    api_path::ApiPath,
-    blob_writer,
     cells::{count, listed_paths, size},
-    client::{Client, Unresponsive},
-    response::read,
+    client::{Client, Unresponsive, api_path::ApiPath, blob_writer, response::read},
     terminal,
 };
 
@@ -57,7 +54,7 @@ pub(super) struct Input {
 }
 
 /// Uploads the files that a document names, relative to `base`, and completes its intent.
-pub(in crate::cli) async fn upload_for_document(
+pub(in crate::cli::workloads) async fn upload_for_document(
     client: &Client,
     intent: &mut Intent,
     base: &Path,

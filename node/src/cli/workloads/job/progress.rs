@@ -17,8 +17,11 @@ use rear_proto::price::Money;
 use crate::cli::{
     cells::{Cell, count, full_name, short_node_id},
     exit::OWN_ERROR,
-    job_state::{obstacle, state},
-    port_address, terminal,
+    output::{
+        job_state::{obstacle, state},
+        port_address,
+    },
+    terminal,
 };
 
 /// A single task that starts within this time needs no word.

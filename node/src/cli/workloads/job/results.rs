@@ -26,7 +26,7 @@ use super::{
     staging::{Staging, move_file},
     table::{self, Table},
 };
-use crate::cli::written::Written;
+use crate::cli::workloads::written_files::Written;
 
 /// The content of an entry in an archive.
 pub(super) enum Content<'a> {

@@ -17,7 +17,13 @@ use super::{
     preview::note,
     scattering, stored,
 };
-use crate::cli::{Global, client::Client, complete, intents, logins::LoginArgs, terminal};
+use crate::cli::{
+    Global,
+    client::{Client, complete},
+    library::logins::LoginArgs,
+    terminal,
+    workloads::intents,
+};
 
 #[derive(Debug, Args)]
 #[command(mut_arg("in", |arg| arg.help("Replace all of the job's input files, using the same syntax as `job run --in`; the tasks keep their --each values and standard input")))]

@@ -17,14 +17,14 @@ use super::{
 };
 use crate::cli::{
     Global,
-    api_path::ApiPath,
-    background,
-    client::Client,
-    local_images::{LocalImageArgs, Plan, Replaces},
-    logins::LoginArgs,
-    options::{Variables, constraints, option_of},
-    response::read,
+    client::{Client, api_path::ApiPath, response::read},
+    library::{
+        local_images::{LocalImageArgs, Plan, Replaces},
+        logins::LoginArgs,
+    },
+    process::background,
     terminal,
+    workloads::options::{Variables, constraints, option_of},
 };
 
 #[derive(Debug, Args)]

@@ -13,7 +13,7 @@ use worker::{
 };
 
 use super::input::{File, Listing};
-use crate::cli::{client::Client, intents};
+use crate::cli::{client::Client, workloads::intents};
 
 /// Removes and returns the files at or below these paths, sorted by name. Their folders stay.
 pub(super) fn take(listing: &mut Listing, paths: &BTreeSet<PathBuf>) -> anyhow::Result<Vec<File>> {

@@ -8,10 +8,9 @@ use rear_proto::tasks::STOP_GRACE;
 use crate::cli::{
     Global,
     cells::{Cell as _, count},
-    intents, names,
-    patient::PatientClient,
-    response::read,
-    terminal,
+    client::{patient::PatientClient, response::read},
+    names, terminal,
+    workloads::intents,
 };
 
 /// The pause between two looks at the job.

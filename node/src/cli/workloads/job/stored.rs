@@ -3,7 +3,11 @@
 use daemon::api::schema::{ApiError, StoredResults};
 use kernel::Digest;
 
-use crate::cli::{api_path::ApiPath, cells::count, intents, response::read};
+use crate::cli::{
+    cells::count,
+    client::{api_path::ApiPath, response::read},
+    workloads::intents,
+};
 
 /// The most tasks that the error names.
 const NAMED: usize = 10;

@@ -17,7 +17,7 @@ use daemon::{
 use super::MAX_FILE;
 use crate::{
     cells::{self, Cell},
-    cli::{local_images::LocalImageArgs, paths},
+    cli::{library::local_images::LocalImageArgs, paths},
     terminal::{self, DIM},
 };
 

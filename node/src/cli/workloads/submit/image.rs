@@ -16,8 +16,8 @@ use serde::Serialize;
 
 use crate::{
     cli::{
-        amounts,
-        options::{Variables, constraints, option_of},
+        arguments::amounts,
+        workloads::options::{Variables, constraints, option_of},
     },
     terminal,
 };

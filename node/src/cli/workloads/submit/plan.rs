@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::{
     cells::Cell,
-    cli::{Global, local_images::Plan},
+    cli::{Global, library::local_images::Plan},
     terminal::{self, DIM, HEADING},
 };
 

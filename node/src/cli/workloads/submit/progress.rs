@@ -15,9 +15,8 @@ use crate::{
     cells::{self, Cell, count},
     cli::{
         Global,
-        client::Client,
-        intents::{print_addresses, print_step, wait_for_change},
-        response::read,
+        client::{Client, response::read},
+        workloads::intents::{print_addresses, print_step, wait_for_change},
     },
     terminal::{self, BAD, DIM, GOOD},
 };

@@ -8,7 +8,10 @@ use kernel::{IntentId, Span};
 
 use crate::{
     cells::{Cell as _, full_name},
-    cli::{intents, patient::PatientClient, response::read, volume::meter},
+    cli::{
+        client::{patient::PatientClient, response::read},
+        workloads::{intents, volume::meter},
+    },
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -20,9 +20,8 @@ use crate::{
     cells::{Cell as _, count, size},
     cli::{
         Global,
-        api_path::ApiPath,
-        client::{BlockingBody, Client},
-        complete, response, tables,
+        client::{BlockingBody, Client, api_path::ApiPath, complete, response},
+        output::tables,
         terminal::{self, Narrowing},
     },
 };

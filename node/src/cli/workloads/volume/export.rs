@@ -21,7 +21,12 @@ use super::{
 };
 use crate::{
     cells::size,
-    cli::{Global, client::Client, complete, exit::WrongUsage, paths},
+    cli::{
+        Global,
+        client::{Client, complete},
+        exit::WrongUsage,
+        paths,
+    },
 };
 
 #[derive(Debug, Args)]

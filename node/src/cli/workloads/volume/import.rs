@@ -21,7 +21,12 @@ use super::{
 };
 use crate::{
     cells::{Cell as _, count, size},
-    cli::{Global, client::Client, complete, exit::WrongUsage, paths, terminal},
+    cli::{
+        Global,
+        client::{Client, complete},
+        exit::WrongUsage,
+        paths, terminal,
+    },
 };
 
 #[derive(Debug, Args)]

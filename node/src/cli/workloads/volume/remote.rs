@@ -16,7 +16,11 @@ use volume_sync::{Error, Progress, Volumes};
 use super::{meter, select};
 use crate::{
     cells::Cell as _,
-    cli::{Global, client::Client, patient::is_restarting, terminal},
+    cli::{
+        Global,
+        client::{Client, patient::is_restarting},
+        terminal,
+    },
     signals,
 };
 

@@ -8,7 +8,7 @@ use orchestrator::intent::full_name;
 
 use crate::{
     cells::Cell as _,
-    cli::{api_path::ApiPath, client::Client},
+    cli::client::{Client, api_path::ApiPath},
 };
 
 /// Shorter texts, such as `db`, are names rather than the start of an id.

@@ -7,7 +7,7 @@ use super::{Check, TIMEOUT};
 
 const ID: &str = "liqo";
 /// The chart's roles for Liqo. The manifests lack them.
-const ROLES: &str = include_str!("../../../../../deploy/kubernetes/chart/templates/liqo.yaml");
+const ROLES: &str = include_str!("../../../../../../deploy/kubernetes/chart/templates/liqo.yaml");
 
 /// Returns the rights that the settings for Liqo need.
 pub(super) fn rights(config: &Config) -> Vec<Right> {

@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal as _};
 use super::{Follower, MAX_NOTES};
 use crate::cli::{
     cells::{Cell as _, full_name},
-    job::unpacking::Uses,
+    workloads::job::unpacking::Uses,
 };
 
 impl Follower<'_> {

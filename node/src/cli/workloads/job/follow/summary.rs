@@ -6,8 +6,8 @@ use super::Follower;
 use crate::cli::{
     cells::{count, full_name, size},
     exit::JobFailed,
-    job::{progress, stored},
-    job_state,
+    output::job_state,
+    workloads::job::{progress, stored},
 };
 
 impl Follower<'_> {

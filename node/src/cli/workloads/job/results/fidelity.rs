@@ -21,7 +21,7 @@ use worker::{
 };
 
 use super::{tests::Fetch, *};
-use crate::cli::job::input::Sources;
+use crate::cli::workloads::job::input::Sources;
 
 const CASES: u64 = 16;
 /// Times before this one were set on purpose. Later ones are those of the run itself.

@@ -5,7 +5,7 @@ use daemon::api::schema::{Failure, ResultArchive};
 use tar::{EntryType, Header};
 
 use super::*;
-use crate::cli::job::unpacking::{Unpacker, Uses};
+use crate::cli::workloads::job::unpacking::{Unpacker, Uses};
 
 /// A start after all files were written.
 const LATER: Time = Time(u64::MAX);

@@ -1,0 +1,10 @@
+//! The options and values that commands share, and the help.
+
+pub(super) mod amounts;
+pub(super) mod global;
+pub(super) mod habits;
+pub(super) mod help;
+#[cfg(test)]
+mod manual;
+#[cfg(test)]
+mod reference;
