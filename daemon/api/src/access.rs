@@ -1,7 +1,8 @@
 //! Routes and rights: each route states the scope that its callers need, since there is no other way to add one.
 
-mod boxed_handler;
 pub(super) mod user_rights;
+
+use std::sync::Arc;
 
 use axum::{
     Router,
@@ -13,6 +14,7 @@ use axum::{
     routing::{MethodFilter, MethodRouter, on},
 };
 use daemon_http::problem::Problem;
+use futures::{FutureExt as _, future::BoxFuture};
 
 use super::{
     State,
@@ -21,7 +23,6 @@ use super::{
     schema::Scope,
     tables::list::{self, Lister, RowType},
 };
-use boxed_handler::BoxedHandler;
 
 /// Maximum size of the body of a call without a token: enough for a code and a key.
 const MAX_PUBLIC_BODY: usize = 4 << 10;
@@ -200,4 +201,24 @@ async fn require_json(request: Request, next: Next) -> Result<Response, (StatusC
 fn bearer(credentials: &str) -> Option<&str> {
     let (scheme, token) = credentials.split_once(' ')?;
     scheme.eq_ignore_ascii_case("Bearer").then(|| token.trim_matches(' '))
+}
+
+type Responding = BoxFuture<'static, Response>;
+
+/// Gives all handlers one type, because axum's routing code is compiled once for each type of handler.
+#[derive(Clone)]
+struct BoxedHandler(Arc<dyn Fn(Request, State) -> Responding + Send + Sync>);
+
+impl BoxedHandler {
+    fn new<T: 'static>(handler: impl Handler<T, State>) -> Self {
+        Self(Arc::new(move |request, state| handler.clone().call(request, state).boxed()))
+    }
+}
+
+impl Handler<(), State> for BoxedHandler {
+    type Future = Responding;
+
+    fn call(self, request: Request, state: State) -> Responding {
+        (self.0)(request, state)
+    }
 }

@@ -1,5 +1,7 @@
 //! Responses of the handlers, and commands of the operator to the agent.
 
+use std::time::Duration;
+
 use agent::{Command, CommandResponse};
 use daemon_http::problem::Problem;
 use federation::commands::{CommandResult, OperatorCommand};
@@ -7,6 +9,9 @@ use serde_json::Value;
 
 use super::{State, schema::Done};
 pub(crate) use daemon_http::problem::unexpected;
+
+/// The longest delay of a response that waits for a change.
+pub(crate) const MAX_WAIT: Duration = Duration::from_secs(30);
 
 /// The result of a handler.
 pub(crate) type Answer<T = Value> = Result<axum::Json<T>, Problem>;
@@ -56,4 +61,17 @@ pub(crate) async fn make_secret(state: &State) -> Result<String, Problem> {
         return Err(unexpected_result());
     };
     Ok(hex::encode(secret))
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::{http::StatusCode, response::IntoResponse as _};
+
+    use super::*;
+
+    #[test]
+    fn an_unexpected_response_of_the_agent_is_an_internal_error() {
+        let problem = unexpected(&CommandResponse::Renewed);
+        assert_eq!(problem.into_response().status(), StatusCode::INTERNAL_SERVER_ERROR);
+    }
 }

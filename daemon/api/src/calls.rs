@@ -13,16 +13,20 @@ use super::{
         tokens::{self, sessions},
         users,
     },
-    events, interconnect, library,
+    events, interconnect,
+    lending::{availability, evictions, joining, loan_list, loans, pools},
+    library,
     market::{self, accounting},
-    node::{doctor, overview, reachability},
+    node::{self, doctor, overview, process, reachability},
     openapi,
     partners::{self, federations, operators, subscriptions, zones},
     schema::Scope,
-    submission::{applications, local_images, manifests},
+    submission::{applications, local_images, manifests, uploads},
     workloads::{
-        backups, explain, inside, jobs, lifecycle,
-        measurements::{gpus, usage},
+        backups, explain, inside, intents,
+        jobs::{self, tasks},
+        lifecycle, logs,
+        measurements::{gpus, ps, usage},
         ports, scale, volumes,
     },
 };
@@ -38,8 +42,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
     use Scope::{Admin, Operate, Read};
     let api = Routes::new()
         .group("This node")
-        .list(Read, "/v1/status", market::status, "The identity and state of this node, as a list with one row")
-        .list(Read, "/v1/peers", market::peers, "The nodes to which this one is or was connected")
+        .list(Read, "/v1/status", node::status, "The identity and state of this node, as a list with one row")
+        .list(Read, "/v1/peers", node::peers, "The nodes to which this one is or was connected")
         .get(Read, "/v1/map", overview::map, "The nodes of this domain and its partners, with their capacity")
         .list(
             Read,
@@ -49,29 +53,29 @@ pub(super) fn guarded(modules: usize) -> Routes {
         )
         .list(Read, "/v1/lending", overview::lending, "The capacity that this node has provided to each customer in \
              the last 30 days")
-        .list(Read, "/v1/ps", super::workloads::measurements::ps::list, "The workloads that run on this node and the workloads that this node \
+        .list(Read, "/v1/ps", ps::list, "The workloads that run on this node and the workloads that this node \
              has placed on other nodes, with their resource usage")
-        .list(Read, "/v1/hosted/data", super::workloads::measurements::ps::stored, "The disk space of the workloads on this machine, including kept data")
+        .list(Read, "/v1/hosted/data", ps::stored, "The disk space of the workloads on this machine, including kept data")
         .list(Read, "/v1/usage", accounting::report, "Hours and costs by month, day, partner and user")
         .list(
             Read,
             "/v1/receipts",
-            super::market::receipts::list,
+            accounting::receipts,
             "The monthly usage totals that this node and its partners have signed",
         )
         .post(
             Operate,
             "/v1/receipts",
-            super::market::receipts::sign,
+            accounting::sign,
             "Signs receipts for the usage so far with all connected partners",
         )
         .list(Read, "/v1/hosted", overview::hosted, "Workloads of other nodes that run here")
         .list(Read, "/v1/virtual-nodes", overview::virtual_nodes, "The virtual nodes in this node's Kubernetes cluster")
-        .get(Read, "/metrics", market::metrics, "Metrics for Prometheus")
-        .get(Admin, "/v1/log", market::log, "The last 2,000 lines of the daemon's log")
-        .get(Admin, "/v1/daemon", super::node::process::show, "The daemon's process, and how it was started")
-        .post(Admin, "/v1/daemon/stop", super::node::process::stop, "Begins to stop the daemon; its containers keep running")
-        .post(Admin, "/v1/daemon/restart", super::node::process::restart, "Begins to restart the daemon, in the same process")
+        .get(Read, "/metrics", node::metrics, "Metrics for Prometheus")
+        .get(Admin, "/v1/log", node::log, "The last 2,000 lines of the daemon's log")
+        .get(Admin, "/v1/daemon", process::show, "The daemon's process, and how it was started")
+        .post(Admin, "/v1/daemon/stop", process::stop, "Begins to stop the daemon; its containers keep running")
+        .post(Admin, "/v1/daemon/restart", process::restart, "Begins to restart the daemon, in the same process")
         .get(Read, "/v1/events", events::stream, "Streams changes to this node's state as server-sent events")
         .list(Admin, "/v1/tokens", tokens::list, "The API tokens that have been created")
         .post(Admin, "/v1/tokens", tokens::create, "Creates a token")
@@ -88,31 +92,31 @@ pub(super) fn guarded(modules: usize) -> Routes {
         )
         .get(Operate, "/v1/doctor", doctor::check, "Runs the checks of `tombolo doctor`")
         .group("Intents")
-        .list(Read, "/v1/intents", market::intents, "All intents, without the `steps` field")
-        .post(Operate, "/v1/intents", market::submit, "Submits an intent")
+        .list(Read, "/v1/intents", intents::list, "All intents, without the `steps` field")
+        .post(Operate, "/v1/intents", uploads::submit, "Submits an intent")
         .get(
             Read,
             "/v1/intents/{id}",
-            market::intent,
+            intents::show,
             "Returns an intent; if `after` is set, first waits until the intent's `version` is greater than `after`",
         )
-        .put(Operate, "/v1/intents/{id}", market::update, "Updates an active intent")
+        .put(Operate, "/v1/intents/{id}", uploads::update, "Updates an active intent")
         .delete(
             Operate,
             "/v1/intents/{id}",
-            market::delete_intent,
+            intents::delete,
             "Deletes an intent; providers keep its data for a while, unless `deleteData` is set",
         )
         .delete(
             Operate,
             "/v1/intents/{id}/data",
-            market::delete_data,
+            intents::delete_data,
             "Deletes the data that providers keep for an intent; any replica that was waiting for that data then starts with empty volumes",
         )
         .post(
             Operate,
             "/v1/intents/{id}/restore",
-            market::restore,
+            intents::restore,
             "Starts a deleted or ended intent again, with the data that providers keep",
         )
         .get(
@@ -121,14 +125,14 @@ pub(super) fn guarded(modules: usize) -> Routes {
             explain::explain,
             "Explains why an intent is waiting, or how it was placed; this call asks other nodes for their offers",
         )
-        .list(Read, "/v1/intents/{id}/events", market::intent_events, "The last 32 events of an intent, oldest first")
+        .list(Read, "/v1/intents/{id}/events", intents::events, "The last 32 events of an intent, oldest first")
         .get(
             Read,
             "/v1/intents/{id}/usage",
             usage::of_intent,
             "An intent's CPU and memory usage, now and over the last hour",
         )
-        .get(Operate, "/v1/intents/{id}/logs", market::logs, "Lines of a replica's log")
+        .get(Operate, "/v1/intents/{id}/logs", logs::show, "Lines of a replica's log")
         .list(
             Read,
             "/v1/intents/{id}/gpus",
@@ -178,9 +182,9 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .delete(Operate, "/v1/backups/{name}/{number}", backups::delete, "Deletes a backup")
         .group("Jobs")
         .post(Operate, "/v1/inputs", jobs::input, "Creates a job's input from uploaded files")
-        .get(Operate, "/v1/intents/{id}/tasks", super::workloads::jobs::tasks::list, "One page of a job's tasks, sorted by state: \
+        .get(Operate, "/v1/intents/{id}/tasks", tasks::list, "One page of a job's tasks, sorted by state: \
              failed, running, succeeded, then pending")
-        .get(Operate, "/v1/intents/{id}/tasks/{task}", super::workloads::jobs::tasks::show, "A task, with the last part of the output from \
+        .get(Operate, "/v1/intents/{id}/tasks/{task}", tasks::show, "A task, with the last part of the output from \
              its most recent finished attempt")
         .get(Operate, "/v1/intents/{id}/results", jobs::results, "The result of each finished attempt to run a job's tasks")
         .get(Operate, "/v1/intents/{id}/results/{digest}", jobs::archive, "Downloads a task's result archive")
@@ -215,7 +219,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(
             Admin,
             "/v1/archives",
-            super::market::archives::add,
+            accounting::archive,
             "Removes contracts from the node's ledger after `tombolo archive` has saved them to a file",
         )
         .post(Operate, "/v1/release", market::release, "Releases a reservation, a contract or an allocation")
@@ -230,11 +234,11 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .list(Read, "/v1/ratings", market::ratings, "Ratings of other nodes")
         .group("Domain")
         .get(Read, "/v1/domain", overview::domain, "The capacity of the whole domain, and a page of its nodes")
-        .list(Read, "/v1/domain/members", market::members, "The domain's present and former nodes, this one first")
-        .delete(Admin, "/v1/domain/members/{node}", market::remove, "Removes a node from the domain")
-        .get(Read, "/v1/domain/names", market::names, "The names of the domain's nodes, by their ids")
-        .post(Admin, "/v1/domain/invite", market::invite, "Creates a token that lets one node join")
-        .post(Admin, "/v1/domain/rejoin", super::lending::joining::rejoin, "Replaces this node's expired certificate, using a new token")
+        .list(Read, "/v1/domain/members", node::members, "The domain's present and former nodes, this one first")
+        .delete(Admin, "/v1/domain/members/{node}", node::remove, "Removes a node from the domain")
+        .get(Read, "/v1/domain/names", node::names, "The names of the domain's nodes, by their ids")
+        .post(Admin, "/v1/domain/invite", node::invite, "Creates a token that lets one node join")
+        .post(Admin, "/v1/domain/rejoin", joining::rejoin, "Replaces this node's expired certificate, using a new token")
         .group("Partners")
         .list(Read, "/v1/partners", partners::list, "Partner domains")
         .post(Admin, "/v1/partners", operators::plan, "Adds a partner, with the details that its operator has provided")
@@ -269,35 +273,35 @@ pub(super) fn guarded(modules: usize) -> Routes {
         )
         .post(Admin, "/v1/partners/{name}/suspend", partners::suspend, "Suspends a partnership")
         .post(Admin, "/v1/partners/{name}/resume", partners::resume, "Resumes a partnership")
-        .list(Read, "/v1/loans", super::lending::loan_list::list, "Loans in both directions, and open invitations")
-        .post(Admin, "/v1/loans", super::lending::loans::lend, "Lends a machine, and creates an invitation for the borrower")
-        .get(Admin, "/v1/loans/limit", super::lending::loans::limit, "A borrower's existing resource limit, which still applies if you lend to \
+        .list(Read, "/v1/loans", loan_list::list, "Loans in both directions, and open invitations")
+        .post(Admin, "/v1/loans", loans::lend, "Lends a machine, and creates an invitation for the borrower")
+        .get(Admin, "/v1/loans/limit", loans::limit, "A borrower's existing resource limit, which still applies if you lend to \
              that borrower again")
-        .post(Admin, "/v1/loans/terms", super::lending::availability::terms, "Changes the notice period or the lending hours")
-        .post(Operate, "/v1/loans/pause", super::lending::availability::pause, "Pauses lending, and gives borrowers' workloads notice to leave this machine")
-        .post(Operate, "/v1/loans/resume", super::lending::availability::resume, "Resumes lending after a pause")
-        .list(Read, "/v1/evictions", super::lending::evictions::list, "The workloads that have been evicted from this machine")
-        .post(Operate, "/v1/evictions", super::lending::evictions::evict, "Stops a workload of another node, and keeps it off this machine")
-        .delete(Operate, "/v1/evictions/{name}", super::lending::evictions::undo, "Allows an evicted workload back on this machine; \
+        .post(Admin, "/v1/loans/terms", availability::terms, "Changes the notice period or the lending hours")
+        .post(Operate, "/v1/loans/pause", availability::pause, "Pauses lending, and gives borrowers' workloads notice to leave this machine")
+        .post(Operate, "/v1/loans/resume", availability::resume, "Resumes lending after a pause")
+        .list(Read, "/v1/evictions", evictions::list, "The workloads that have been evicted from this machine")
+        .post(Operate, "/v1/evictions", evictions::evict, "Stops a workload of another node, and keeps it off this machine")
+        .delete(Operate, "/v1/evictions/{name}", evictions::undo, "Allows an evicted workload back on this machine; \
              takes the workload's name or the eviction's id")
-        .post(Admin, "/v1/loans/end", super::lending::loans::end, "Ends a loan, and the borrower's contracts")
+        .post(Admin, "/v1/loans/end", loans::end, "Ends a loan, and the borrower's contracts")
         .post(
             Admin,
             "/v1/loans/accept",
-            super::lending::joining::accept,
+            joining::accept,
             "Accepts an invitation to borrow or to join a pool, and requests access to the inviter's zones",
         )
-        .post(Admin, "/v1/loans/reply", super::lending::joining::reply, "Creates a reply token for an inviter that this node \
+        .post(Admin, "/v1/loans/reply", joining::reply, "Creates a reply token for an inviter that this node \
              can't reach; the inviter uses the token to connect to this node instead")
-        .list(Read, "/v1/pools", super::lending::pools::list, "The pools that this domain belongs to or is joining")
-        .post(Admin, "/v1/pools", super::lending::pools::found, "Founds a pool")
+        .list(Read, "/v1/pools", pools::list, "The pools that this domain belongs to or is joining")
+        .post(Admin, "/v1/pools", pools::found, "Founds a pool")
         .post(
             Admin,
             "/v1/pools/{pool}/invitations",
-            super::lending::pools::invite,
+            pools::invite,
             "Invites a domain to a pool that your domain has founded",
         )
-        .delete(Admin, "/v1/pools/{pool}/invitations/{name}", super::lending::pools::uninvite, "Withdraws an unused invitation to a pool")
+        .delete(Admin, "/v1/pools/{pool}/invitations/{name}", pools::uninvite, "Withdraws an unused invitation to a pool")
         .group("Zones")
         .get(Read, "/v1/federator", zones::federator, "The details that partners see about this domain")
         .put(Admin, "/v1/federator", zones::describe, "Changes the details that partners see about this domain")
@@ -376,11 +380,11 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .limit(DefaultBodyLimit::disable());
     let components = Routes::new()
         .group("Intents")
-        .post(Operate, "/v1/modules", market::upload, "Uploads a WebAssembly component")
+        .post(Operate, "/v1/modules", uploads::upload, "Uploads a WebAssembly component")
         .limit(DefaultBodyLimit::max(modules));
     let bundles = Routes::new()
         .group("Intents")
-        .post(Operate, "/v1/bundles", market::upload_bundle, "Stores the ConfigMaps and Secrets of a pod")
+        .post(Operate, "/v1/bundles", uploads::upload_bundle, "Stores the ConfigMaps and Secrets of a pod")
         .limit(DefaultBodyLimit::max(MAX_BUNDLE));
     let manifests = Routes::new()
         .group("Intents")
@@ -398,8 +402,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
 pub(super) fn public() -> Routes {
     Routes::new()
         .group("This node")
-        .public("/healthz", market::healthy, "Whether the daemon is running")
-        .public("/readyz", market::ready, "Whether the daemon is ready to answer requests")
+        .public("/healthz", node::healthy, "Whether the daemon is running")
+        .public("/readyz", node::ready, "Whether the daemon is ready to answer requests")
         .public_post("/v1/sessions/exchange", sessions::exchange, "Logs a browser in")
         .public_post(
             "/v1/sessions/resume",

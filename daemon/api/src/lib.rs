@@ -271,9 +271,9 @@ pub async fn serve(listener: TcpListener, state: State, stop: CancellationToken)
 
 /// Serves only the metrics, until stopped.
 pub async fn serve_metrics(listener: TcpListener, state: State, stop: CancellationToken) {
-    let router = Routes::new().get(Scope::Read, "/metrics", market::metrics, "").into_router();
+    let router = Routes::new().get(Scope::Read, "/metrics", node::metrics, "").into_router();
     let router = router.layer(middleware::from_fn_with_state(state.clone(), access::authorise));
-    let router = router.fallback(market::unknown).layer(middleware::map_response(described)).with_state(state);
+    let router = router.fallback(unknown).layer(middleware::map_response(described)).with_state(state);
     tokio::select! {
         result = axum::serve(daemon_http::listener::Bounded::new(listener), router) => if let Err(error) = result {
             tracing::error!(%error, "the metrics server stopped");
@@ -289,7 +289,7 @@ fn router(state: State) -> Router {
     guarded
         .merge(calls::public().into_router())
         .merge(ui::router())
-        .fallback(market::unknown)
+        .fallback(unknown)
         .layer(middleware::map_response(described))
         .layer(middleware::map_response_with_state(state.clone(), blame_shutdown))
         .with_state(state)
@@ -301,6 +301,10 @@ async fn blame_shutdown(state: State, response: Response) -> Result<Response, Pr
         return Err(NodeStopping.into());
     }
     Ok(response)
+}
+
+async fn unknown(uri: axum::http::Uri) -> Problem {
+    Problem::not_found(format!("unknown path {}", uri.path()))
 }
 
 #[cfg(test)]

@@ -1,103 +1,30 @@
-//! The handlers: each parses a request, sends it to the agent, and returns the response.
+//! The calls that offer, discover, reserve and release capacity by hand, and that list the results.
 
 pub(super) mod accounting;
-pub(super) mod archives;
-pub(super) mod receipts;
 
-use std::{collections::BTreeMap, str::FromStr, sync::Arc, time::Duration};
+use std::str::FromStr;
 
 use agent::{Command, CommandResponse};
-use axum::{
-    Extension,
-    http::{StatusCode, header},
-    response::{IntoResponse, Response},
-};
+use axum::Extension;
 use daemon_channels::accounts;
 use daemon_files::{config::add_runtimes, measure};
 use daemon_http::{
-    body::{Json, Path, Raw, UrlQuery},
+    body::{Json, Path},
     problem::Problem,
 };
 use daemon_views::{page::Page, tables as view};
-use kernel::{Digest, Key, NodeId, Quantity, Resources, Span};
+use kernel::{Key, Quantity, Resources};
 use rear::offer::Offer;
-use rear_proto::{Code, Mode, Refusal, Selector, library, membership::Role};
-use schemars::JsonSchema;
-use serde::Deserialize;
+use rear_proto::{Code, Mode, Refusal, Selector, library};
 
 use super::{
     State,
-    answer::{Answer, of_cache, unexpected},
-    callers::{caller::Caller, ownership},
-    operation::{Operation, Output},
-    partners::invitations,
-    schema::{
-        self, AmountsBody, Deal, DeleteQuery, DiscoverBody, DrainBody, InviteBody, Invited, Logs, OfferBody,
-        ReleaseBody, Removed, Renewed, ReserveBody, Scope, SubmitBody, Submitted, Uploaded,
-    },
-    submission::{posted_intent, runnable::check_images},
+    answer::{Answer, unexpected},
+    callers::caller::Caller,
+    lending::{evictions, loans},
+    schema::{self, AmountsBody, Deal, DiscoverBody, DrainBody, OfferBody, ReleaseBody, Renewed, ReserveBody, Scope},
     tables::resolve,
 };
-
-/// The longest delay of a response that waits for a change.
-pub(crate) const MAX_WAIT: Duration = Duration::from_secs(30);
-
-// -- tables ---------------------------------------------------------------------------------------------------
-
-pub(crate) async fn status(state: State) -> Result<Page<[schema::Status; 1]>, Problem> {
-    let backups = state.0.surroundings.as_ref().map(|it| it.backups.warnings()).unwrap_or_default();
-    let host = view::Host {
-        id: state.0.id,
-        domain: state.0.domain,
-        starts: state.0.starts,
-        refused_requests: state.0.agent.overloaded(),
-        warnings: state.repaired().await.into_iter().chain(backups).collect(),
-        cluster: state.0.surroundings.as_ref().and_then(|it| Some(it.cluster.as_ref()?.status())),
-    };
-    let page = state.0.reader.table("status", move |managers, now| view::status(managers, now, &host)).await?;
-    Ok(super::partners::federations::added_to_status(&state, page).await)
-}
-
-pub(crate) async fn peers(state: State) -> Result<Page<Vec<schema::Peer>>, Problem> {
-    let connections = state.0.surroundings.as_ref().map(|it| it.net.connections()).unwrap_or_default();
-    Ok(state.0.reader.table("peers", move |managers, now| view::peers(managers, now, &connections)).await?)
-}
-
-pub(crate) async fn members(state: State) -> Result<Page<Vec<schema::Member>>, Problem> {
-    Ok(state.0.reader.table("members", view::members).await?)
-}
-
-/// Returns the metrics for Prometheus.
-pub(crate) async fn metrics(state: State) -> Result<MetricsText, Problem> {
-    let surroundings = state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("this node has no metrics"))?;
-    let repaired = state.repaired().await.map(|warning| warning.kind);
-    Ok(MetricsText(surroundings.metrics.text(&state.0.agent, repaired, surroundings.net.relayed()).await?))
-}
-
-/// Metrics in the format OpenMetrics.
-pub(crate) struct MetricsText(String);
-
-impl IntoResponse for MetricsText {
-    fn into_response(self) -> Response {
-        let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-        ([(header::CONTENT_TYPE, kind)], self.0).into_response()
-    }
-}
-
-impl Output for MetricsText {
-    fn describe(operation: &mut Operation<'_>) {
-        operation.returns_text("application/openmetrics-text");
-    }
-}
-
-/// Returns the last lines of the log, without the colours of a terminal.
-pub(crate) async fn log() -> String {
-    daemon_host::recent_log::lines()
-}
-
-pub(crate) async fn names(state: State) -> Result<Page<BTreeMap<NodeId, String>>, Problem> {
-    Ok(state.0.reader.table("names", view::names).await?)
-}
 
 pub(crate) async fn flavours(state: State) -> Result<Page<Vec<schema::Flavour>>, Problem> {
     Ok(state.0.reader.table("flavours", view::flavours).await?)
@@ -126,161 +53,6 @@ pub(crate) async fn routers(state: State) -> Result<Page<Vec<schema::Router>>, P
 pub(crate) async fn ratings(state: State) -> Result<Page<Vec<schema::Rating>>, Problem> {
     Ok(state.0.reader.table("ratings", view::ratings).await?)
 }
-
-#[derive(Deserialize, JsonSchema)]
-pub(crate) struct IntentsQuery {
-    /// Only the caller's intents with this name, or those of a user if it has the form `NAME@USER`.
-    name: Option<String>,
-}
-
-pub(crate) async fn intents(
-    state: State,
-    UrlQuery(query): UrlQuery<IntentsQuery>,
-) -> Result<Page<Vec<schema::Intent>>, Problem> {
-    let intents = state.0.reader.intents().await?;
-    let name = query.name.map(|name| state.full_name(&name));
-    if name.is_none() && state.user().is_none() {
-        return Ok(intents.page());
-    }
-    Ok(intents.list(|view| state.has_access(view.user) && name.as_ref().is_none_or(|name| view.full_name() == *name)))
-}
-
-// -- intents --------------------------------------------------------------------------------------------------
-
-/// Stores an uploaded component.
-pub(crate) async fn upload(state: State, Raw(bytes): Raw) -> Answer<Uploaded> {
-    let size = bytes.len();
-    let cache = Arc::clone(&state.0.cache);
-    // Hashing and writing megabytes would block the serving tasks.
-    let stored = tokio::task::spawn_blocking(move || {
-        runtime::inspect(&bytes).map_err(|error| Problem::malformed(error.to_string()))?;
-        cache.put(&bytes).map_err(of_cache)
-    });
-    let digest = stored.await??;
-    Ok(axum::Json(Uploaded { digest: Digest(digest.0), size }))
-}
-
-/// Stores the contents of ConfigMaps and Secrets for an intent that follows.
-pub(crate) async fn upload_bundle(state: State, Raw(bytes): Raw) -> Answer<Uploaded> {
-    let (size, bundles) = (bytes.len(), Arc::clone(&state.0.bundles));
-    let digest = tokio::task::spawn_blocking(move || bundles.put(&bytes)).await??;
-    Ok(axum::Json(Uploaded { digest, size }))
-}
-
-pub(crate) async fn submit(
-    state: State,
-    UrlQuery(query): UrlQuery<schema::CreateQuery>,
-    Json(body): Json<SubmitBody>,
-) -> Answer<schema::Created> {
-    let contract = match &body.contract {
-        Some(id) => {
-            ownership::deny_to_users(&state, "use an existing contract")?;
-            Some(resolve::contract(&state, id).await?)
-        }
-        None => None,
-    };
-    let intent = posted_intent::parsed(&state, body.intent).await?;
-    super::submission::create(&state, intent, contract, query).await.map(axum::Json)
-}
-
-/// Changes a live intent.
-pub(crate) async fn update(
-    state: State,
-    Path(id): Path<String>,
-    UrlQuery(query): UrlQuery<schema::SubmitQuery>,
-    Json(body): Json<SubmitBody>,
-) -> Answer<Submitted> {
-    if body.contract.is_some() {
-        return Err(
-            Refusal::new(Code::Malformed, "an active workload can't be switched to a different contract").into()
-        );
-    }
-    let id = resolve::intent(&state, &id).await?;
-    let mut intent = posted_intent::read(&state, body.intent).await?;
-    check_images(&state, &intent).await?;
-    let before = state.0.agent.read(move |managers, _| managers.orchestrator.bundles_of(&id)).await?;
-    state.0.bundles.reuse(&before, &mut intent);
-    super::submission::update(&state, id, intent, query.delete_data).await?;
-    Ok(axum::Json(Submitted { id }))
-}
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) struct Wait {
-    /// Responds as soon as the intent's `version` exceeds this; one from an earlier run of the daemon counts as old.
-    after: Option<u64>,
-    /// How long to wait for that in milliseconds, at most 30,000.
-    wait_ms: Option<u64>,
-}
-
-pub(crate) async fn intent(
-    state: State,
-    Path(id): Path<String>,
-    UrlQuery(wait): UrlQuery<Wait>,
-) -> Answer<schema::Intent> {
-    let id = resolve::intent(&state, &id).await?;
-    if let Some(after) = wait.after {
-        let time = Duration::from_millis(wait.wait_ms.unwrap_or(0)).min(MAX_WAIT);
-        state.0.seen.wait(&id, after, time).await;
-    }
-    // Read before the intents: a change in between is then reported again instead of missed.
-    let version = state.0.seen.of(&id);
-    let intents = state.0.reader.intents().await?;
-    intents.shown(&id, version).map(axum::Json).ok_or_else(|| Problem::not_found(format!("there is no workload {id}")))
-}
-
-pub(crate) async fn intent_events(state: State, Path(id): Path<String>) -> Answer<Vec<schema::IntentEvent>> {
-    let id = resolve::intent(&state, &id).await?;
-    Ok(axum::Json(state.0.agent.read(move |managers, now| daemon_views::events::of_intent(managers, now, &id)).await?))
-}
-
-pub(crate) async fn delete_intent(
-    state: State,
-    Path(id): Path<String>,
-    UrlQuery(query): UrlQuery<DeleteQuery>,
-) -> Answer<Submitted> {
-    let id = resolve::intent(&state, &id).await?;
-    let command = if query.delete_data { Command::DeleteWithData(id) } else { Command::Delete(id) };
-    state.0.agent.command(command).await?;
-    Ok(axum::Json(Submitted { id }))
-}
-
-pub(crate) async fn delete_data(state: State, Path(id): Path<String>) -> Answer<Submitted> {
-    let id = resolve::intent(&state, &id).await?;
-    state.0.agent.command(Command::DeleteData(id)).await?;
-    Ok(axum::Json(Submitted { id }))
-}
-
-pub(crate) async fn restore(state: State, Path(id): Path<String>) -> Answer<Submitted> {
-    let id = resolve::restored(&state, &id).await?;
-    state.0.agent.command(Command::Restore(id)).await?;
-    Ok(axum::Json(Submitted { id }))
-}
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) struct LogsQuery {
-    /// The service or the replica; by default the first replica.
-    workload: Option<String>,
-    /// The number of the first line.
-    #[serde(default)]
-    from: u64,
-    /// How long to wait for a line in milliseconds, at most 30,000.
-    #[serde(default)]
-    wait_ms: u64,
-}
-
-pub(crate) async fn logs(state: State, Path(id): Path<String>, UrlQuery(query): UrlQuery<LogsQuery>) -> Answer<Logs> {
-    let intent = resolve::intent(&state, &id).await?;
-    if let Some(workload) = &query.workload {
-        resolve::not_empty("workload", workload)?;
-    }
-    let longest = u64::try_from(MAX_WAIT.as_millis()).unwrap_or(u64::MAX);
-    let wait = Span::millis(query.wait_ms.min(longest));
-    super::workloads::logs::read(&state, intent, query.workload, query.from, wait).await
-}
-
-// -- the market -----------------------------------------------------------------------------------------------
 
 /// Default and maximum number of flavours that `discover` returns.
 const DISCOVER_LIMIT: usize = 256;
@@ -408,9 +180,9 @@ pub(crate) async fn release(
         sales.find(|it| it.id.0 == id || it.contract.is_some_and(|it| it.0 == id)).map(|it| it.id)
     };
     let doomed = if body.delete_data { state.0.agent.read(sale).await? } else { None };
-    let evicted = if body.allow_return { None } else { super::lending::evictions::evict_borrower(&state, id).await? };
+    let evicted = if body.allow_return { None } else { evictions::evict_borrower(&state, id).await? };
     if let Some(sale) = doomed {
-        super::lending::loans::delete_data(&state, sale).await?;
+        loans::delete_data(&state, sale).await?;
     } else if evicted.is_none() {
         let command = if body.delete_data { Command::ReleaseWithData(id) } else { Command::Release(id) };
         return deal(state.0.agent.command(command).await?);
@@ -469,92 +241,5 @@ fn deal(response: CommandResponse) -> Answer<Deal> {
     match response {
         CommandResponse::Rear(response) => Ok(axum::Json(Deal::from(&response))),
         other => Err(unexpected(&other)),
-    }
-}
-
-// -- the domain -----------------------------------------------------------------------------------------------
-
-pub(crate) async fn invite(state: State, Json(body): Json<InviteBody>) -> Answer<Invited> {
-    let command = match (body.role.unwrap_or(Role::Node), body.user) {
-        (role, None) => Command::Invite { role, ttl: body.ttl() },
-        (Role::Node, Some(user)) => {
-            Command::Operate(federation::commands::OperatorCommand::InviteUser(user, body.ttl()))
-        }
-        (Role::Supernode | Role::Catalogue, Some(_)) => {
-            return Err(Problem::malformed(
-                "supernodes and catalogues serve all users, so they can't be invited for one user: leave out either the \
-                 user or the role",
-            ));
-        }
-    };
-    match state.0.agent.command(command).await? {
-        CommandResponse::Invited(token) => Ok(axum::Json(Invited {
-            command: Some(invitations::join_command(&token)),
-            warning: invitations::warning(&token.issuer.addresses),
-            token: token.to_string(),
-            role: token.role.name().into(),
-            issuer: token.issuer.node,
-            domain: token.domain.name,
-        })),
-        other => Err(unexpected(&other)),
-    }
-}
-
-pub(crate) async fn remove(state: State, Path(node): Path<String>) -> Answer<Removed> {
-    let node = resolve::node(&state, &node).await?;
-    state.0.agent.command(Command::Remove(node)).await?;
-    Ok(axum::Json(Removed { node, removed: true }))
-}
-
-// -- the machine ----------------------------------------------------------------------------------------------
-
-pub(crate) async fn healthy() -> &'static str {
-    "ok\n"
-}
-
-/// Returns 200 when the agent responds.
-pub(crate) async fn ready(state: State) -> Result<&'static str, StatusCode> {
-    state.0.agent.read(|_, _| ()).await.map_err(|_| StatusCode::SERVICE_UNAVAILABLE)?;
-    Ok("ready\n")
-}
-
-pub(crate) async fn unknown(uri: axum::http::Uri) -> Problem {
-    Problem::not_found(format!("unknown path {}", uri.path()))
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-
-    use axum::body::Bytes;
-    use kernel::Time;
-    use runtime::{Cache, CacheLimits};
-
-    use super::*;
-    use crate::Tokens;
-
-    #[tokio::test]
-    async fn upload_distinguishes_invalid_modules_from_disk_errors() {
-        let directory = tempfile::tempdir().unwrap();
-        let modules = directory.path().join("modules");
-        let cache = Arc::new(Cache::open(&modules, CacheLimits::default()).unwrap());
-        std::fs::remove_dir(&modules).unwrap();
-        let (agent, _inbox) = daemon_host::host::channel();
-        let bundles = Arc::new(daemon_channels::bundles::Bundles::new(directory.path().join("bundles")));
-        let tokens = Tokens::open(String::new(), directory.path().join("tokens"), Arc::new(Time::default)).unwrap();
-        let state = State::new(crate::Parts::bare(agent, cache, bundles, tokens));
-        let component = include_bytes!("../../../examples/batch.wasm");
-        for (body, status) in
-            [(&component[..], StatusCode::INSUFFICIENT_STORAGE), (b"text", StatusCode::UNPROCESSABLE_ENTITY)]
-        {
-            let problem = upload(state.clone(), Raw(Bytes::from_static(body))).await.unwrap_err();
-            assert_eq!(problem.into_response().status(), status);
-        }
-    }
-
-    #[test]
-    fn an_unexpected_response_of_the_agent_is_an_internal_error() {
-        let problem = unexpected(&CommandResponse::Renewed);
-        assert_eq!(problem.into_response().status(), StatusCode::INTERNAL_SERVER_ERROR);
     }
 }

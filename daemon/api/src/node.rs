@@ -4,3 +4,124 @@ pub(super) mod doctor;
 pub(super) mod overview;
 pub(super) mod process;
 pub(super) mod reachability;
+
+use std::collections::BTreeMap;
+
+use agent::{Command, CommandResponse};
+use axum::{
+    http::{StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use daemon_http::{
+    body::{Json, Path},
+    problem::Problem,
+};
+use daemon_views::{page::Page, tables as view};
+use kernel::NodeId;
+use rear_proto::membership::Role;
+
+use super::{
+    State,
+    answer::{Answer, unexpected},
+    operation::{Operation, Output},
+    partners::{federations, invitations},
+    schema::{self, InviteBody, Invited, Removed},
+    tables::resolve,
+};
+
+pub(crate) async fn status(state: State) -> Result<Page<[schema::Status; 1]>, Problem> {
+    let backups = state.0.surroundings.as_ref().map(|it| it.backups.warnings()).unwrap_or_default();
+    let host = view::Host {
+        id: state.0.id,
+        domain: state.0.domain,
+        starts: state.0.starts,
+        refused_requests: state.0.agent.overloaded(),
+        warnings: state.repaired().await.into_iter().chain(backups).collect(),
+        cluster: state.0.surroundings.as_ref().and_then(|it| Some(it.cluster.as_ref()?.status())),
+    };
+    let page = state.0.reader.table("status", move |managers, now| view::status(managers, now, &host)).await?;
+    Ok(federations::added_to_status(&state, page).await)
+}
+
+pub(crate) async fn peers(state: State) -> Result<Page<Vec<schema::Peer>>, Problem> {
+    let connections = state.0.surroundings.as_ref().map(|it| it.net.connections()).unwrap_or_default();
+    Ok(state.0.reader.table("peers", move |managers, now| view::peers(managers, now, &connections)).await?)
+}
+
+pub(crate) async fn members(state: State) -> Result<Page<Vec<schema::Member>>, Problem> {
+    Ok(state.0.reader.table("members", view::members).await?)
+}
+
+/// Returns the metrics for Prometheus.
+pub(crate) async fn metrics(state: State) -> Result<MetricsText, Problem> {
+    let surroundings = state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("this node has no metrics"))?;
+    let repaired = state.repaired().await.map(|warning| warning.kind);
+    Ok(MetricsText(surroundings.metrics.text(&state.0.agent, repaired, surroundings.net.relayed()).await?))
+}
+
+/// Metrics in the format OpenMetrics.
+pub(crate) struct MetricsText(String);
+
+impl IntoResponse for MetricsText {
+    fn into_response(self) -> Response {
+        let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+        ([(header::CONTENT_TYPE, kind)], self.0).into_response()
+    }
+}
+
+impl Output for MetricsText {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.returns_text("application/openmetrics-text");
+    }
+}
+
+/// Returns the last lines of the log, without the colours of a terminal.
+pub(crate) async fn log() -> String {
+    daemon_host::recent_log::lines()
+}
+
+pub(crate) async fn names(state: State) -> Result<Page<BTreeMap<NodeId, String>>, Problem> {
+    Ok(state.0.reader.table("names", view::names).await?)
+}
+
+pub(crate) async fn invite(state: State, Json(body): Json<InviteBody>) -> Answer<Invited> {
+    let command = match (body.role.unwrap_or(Role::Node), body.user) {
+        (role, None) => Command::Invite { role, ttl: body.ttl() },
+        (Role::Node, Some(user)) => {
+            Command::Operate(federation::commands::OperatorCommand::InviteUser(user, body.ttl()))
+        }
+        (Role::Supernode | Role::Catalogue, Some(_)) => {
+            return Err(Problem::malformed(
+                "supernodes and catalogues serve all users, so they can't be invited for one user: leave out either the \
+                 user or the role",
+            ));
+        }
+    };
+    match state.0.agent.command(command).await? {
+        CommandResponse::Invited(token) => Ok(axum::Json(Invited {
+            command: Some(invitations::join_command(&token)),
+            warning: invitations::warning(&token.issuer.addresses),
+            token: token.to_string(),
+            role: token.role.name().into(),
+            issuer: token.issuer.node,
+            domain: token.domain.name,
+        })),
+        other => Err(unexpected(&other)),
+    }
+}
+
+pub(crate) async fn remove(state: State, Path(node): Path<String>) -> Answer<Removed> {
+    let node = resolve::node(&state, &node).await?;
+    state.0.agent.command(Command::Remove(node)).await?;
+    Ok(axum::Json(Removed { node, removed: true }))
+}
+
+pub(crate) async fn healthy() -> &'static str {
+    "ok\n"
+}
+
+/// Returns 200 when the agent responds.
+pub(crate) async fn ready(state: State) -> Result<&'static str, StatusCode> {
+    state.0.agent.read(|_, _| ()).await.map_err(|_| StatusCode::SERVICE_UNAVAILABLE)?;
+    Ok("ready\n")
+}

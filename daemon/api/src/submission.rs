@@ -4,10 +4,10 @@ pub(super) mod applications;
 pub mod documents;
 pub(super) mod local_images;
 pub(super) mod manifests;
-mod naming;
 pub(super) mod posted_intent;
 pub(super) mod runnable;
 pub(super) mod survey;
+pub(super) mod uploads;
 
 use std::time::Duration;
 
@@ -55,7 +55,7 @@ pub(super) async fn create(
         let all = state.0.reader.intents().await?;
         let own = || all.views().filter(|view| view.user == state.user());
         if query.unique_name {
-            naming::make_unique(&mut intent, &Vec::from_iter(own().map(|view| &*view.name)));
+            make_unique(&mut intent, &Vec::from_iter(own().map(|view| &*view.name)));
         }
         let namesakes = own().filter(|view| view.name == intent.name && view.phase != Phase::Deleted);
         let earlier = namesakes.max_by_key(|view| view.arrived).map(|view| view.id);
@@ -120,4 +120,36 @@ async fn learn_images(state: State, id: IntentId, mut intent: Intent) -> Result<
     posted_intent::note_images(&state, &mut intent).await?;
     state.0.agent.command(Command::Control(id, Control::LearnImages(Box::new(intent)))).await?;
     Ok(())
+}
+
+/// Gives an intent the next number if its name is taken. A job's workload with the same name is renamed with it.
+fn make_unique(intent: &mut Intent, taken: &[&str]) {
+    let name = unique(&intent.name, taken);
+    if let [only] = &mut *intent.workloads
+        && only.tasks.is_some()
+        && only.workload.name == intent.name
+    {
+        only.workload.name.clone_from(&name);
+    }
+    intent.name = name;
+}
+
+fn unique(name: &str, taken: &[&str]) -> String {
+    if !taken.contains(&name) {
+        return name.to_owned();
+    }
+    let numbered = name.rsplit_once('-').and_then(|(stem, number)| Some((stem, number.parse::<u32>().ok()?)));
+    let (stem, number) = numbered.unwrap_or((name, 1));
+    let mut names = (u64::from(number) + 1..).map(|number| format!("{stem}-{number}"));
+    names.find(|name| !taken.contains(&&**name)).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn taken_name_gets_the_next_free_number() {
+        let taken = ["echo-1", "echo-2", "my-job", "big-4294967295"];
+        let names = ["echo-1", "echo-7", "my-job", "big-4294967295"].map(|name| super::unique(name, &taken));
+        assert_eq!(names, ["echo-3", "echo-7", "my-job-2", "big-4294967296"]);
+    }
 }

@@ -3,6 +3,7 @@
 pub(super) mod backups;
 pub(super) mod explain;
 pub(super) mod inside;
+pub(super) mod intents;
 pub(super) mod jobs;
 pub(super) mod lifecycle;
 pub(super) mod logs;

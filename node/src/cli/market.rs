@@ -130,10 +130,7 @@ pub(crate) async fn discover(global: &Global, args: DiscoverArgs) -> anyhow::Res
         let asked = if found.asked == 1 { "1 node was".to_owned() } else { format!("{} nodes were", found.asked) };
         terminal::print_line(&format!("no flavour matches; {asked} asked"))?;
         let zones: Vec<daemon::api::schema::Zone> = client.read("/v1/zones").await.unwrap_or_default();
-        zones
-            .iter()
-            .filter_map(super::partners::zone::registration_hint)
-            .try_for_each(|hint| terminal::print_line(&hint))?;
+        zones.iter().filter_map(tables::registration_hint).try_for_each(|hint| terminal::print_line(&hint))?;
     } else {
         tables::print(&CANDIDATES, &found.candidates)?;
     }

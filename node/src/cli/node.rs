@@ -3,13 +3,12 @@
 pub(super) mod domain;
 pub(super) mod drain;
 mod greeting;
-mod in_place;
 pub(super) mod removal;
 
 use std::{
     collections::BTreeSet,
     io::{self, IsTerminal as _},
-    net::SocketAddr,
+    os::unix::process::CommandExt as _,
     path::PathBuf,
 };
 
@@ -38,7 +37,10 @@ use rear_proto::{
 };
 use runtime::{MachineGpus, TrialStep};
 use serde_json::json;
-use tokio::task::unconstrained;
+use tokio::{
+    signal::unix::{SignalKind, signal},
+    task::unconstrained,
+};
 
 use super::{
     Global, RoleArg,
@@ -138,7 +140,7 @@ const OTHER_FILES: u64 = 1024;
 /// Creates a node.
 pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> {
     let wants_containers = args.runtime.iter().any(|runtime| *runtime != RuntimeArg::Wasm);
-    anyhow::ensure!(::system::IS_LINUX || !wants_containers, ::system::NEEDS_LINUX);
+    anyhow::ensure!(system::IS_LINUX || !wants_containers, system::NEEDS_LINUX);
     if args.system {
         return system_node::init(args.runtime.contains(&RuntimeArg::Docker));
     }
@@ -300,7 +302,7 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
     let RunArgs { config, role: configured, listen, detached } = args;
     // Handle signals from here on, so that even an early one ends the daemon cleanly.
     let (signal, late_signal) = (crate::signals::termination()?, crate::signals::termination()?);
-    let restart = in_place::requested()?;
+    let restart = restart_requested()?;
     let data = global.own_data_dir();
     // Check for a node first: without one, that is the error to report, not its missing configuration.
     system_node::as_owner(&data)?;
@@ -310,7 +312,7 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
         background::detach(&data).context("cannot detach from the terminal")?;
     }
     // Only needed if the API doesn't respond, and a node also starts on a full disk.
-    let _badge = ::system::other_process::Badge::take(&data.daemon_lock());
+    let _badge = system::other_process::Badge::take(&data.daemon_lock());
     let repairs = recreate(&data, config.is_none())?;
     let control =
         ProcessControl::new(local_daemon::this_process(&data, detached, role.is_some() || configured.is_some()));
@@ -371,7 +373,7 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
     let shutdown = shutdown_after(either, daemon.agent_handle.clone()).boxed();
     daemon.serve(shutdown).await?;
     let is_stopped = unconstrained(late_stop).now_or_never().is_some();
-    if restart.peek().is_some() && !is_stopped { in_place::start_again() } else { Ok(()) }
+    if restart.peek().is_some() && !is_stopped { start_again() } else { Ok(()) }
 }
 
 /// Applies the settings that `lend` could not write to the file, and forgets those that have changed there since.
@@ -406,10 +408,20 @@ pub(crate) fn has_reader() -> bool {
     io::stdout().is_terminal() && io::stderr().is_terminal()
 }
 
-/// Parses the address on which to serve the API.
-pub(crate) fn parse_api_address(text: &str) -> anyhow::Result<SocketAddr> {
-    let address = text.trim_start_matches("http://").trim_end_matches('/');
-    Ok(address
-        .parse()
-        .map_err(|_| WrongUsage(format!("--api {text}: `run` needs an address and a port, such as 127.0.0.1:7410")))?)
+/// Catches SIGUSR1 from now on. The future completes with the first one.
+fn restart_requested() -> anyhow::Result<impl Future<Output = ()>> {
+    let mut requests = signal(SignalKind::user_defined1()).context("cannot handle SIGUSR1")?;
+    Ok(async move {
+        requests.recv().await;
+    })
+}
+
+/// Runs this command again in this process, and only returns if that fails. A pod, a service manager or a terminal may
+/// depend on the process.
+fn start_again() -> anyhow::Result<()> {
+    let mut words = std::env::args_os();
+    let name = words.next().unwrap_or_default();
+    // An upgrade may have removed the program's folder.
+    let program = system::program::path().unwrap_or_else(|_| name.clone().into());
+    Err(std::process::Command::new(program).arg0(name).args(words).exec()).context("cannot restart the daemon")
 }

@@ -234,7 +234,7 @@ fn folder_setting(folder: &Path) -> String {
 
 fn program() -> std::path::PathBuf {
     let installed = Path::new(PROGRAM).exists().then(|| PROGRAM.into());
-    installed.or_else(|| ::system::program::path().ok()).unwrap_or_else(|| "tombolo".into())
+    installed.or_else(|| system::program::path().ok()).unwrap_or_else(|| "tombolo".into())
 }
 
 fn has_systemd() -> bool {

@@ -29,8 +29,7 @@ use tokio::time::timeout;
 
 use crate::{
     State,
-    answer::Answer,
-    market::MAX_WAIT,
+    answer::{Answer, MAX_WAIT},
     operation::{Input, Operation},
     schema::{
         Checkpoint, Failure, InputBody, JobInput, LibraryFile, ResultArchive, Results, RetryBody, ScatteredInput,

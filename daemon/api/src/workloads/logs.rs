@@ -1,6 +1,7 @@
 //! Reads the log of a replica: from its provider, or from the intent once the replica has ended.
 
 use agent::{Command, CommandResponse, Managers};
+use daemon_http::body::{Path, UrlQuery};
 use daemon_views::tables as view;
 use kernel::{IntentId, Span};
 use orchestrator::{Phase, view::LogPlace};
@@ -9,16 +10,42 @@ use rear_proto::{
     pod::Pod,
     workload::{Image, LogLine},
 };
+use schemars::JsonSchema;
+use serde::Deserialize;
 
 use super::{services, suspension};
 use crate::{
     State,
-    answer::{Answer, unexpected},
+    answer::{Answer, MAX_WAIT, unexpected},
     schema::{self, Logs},
+    tables::resolve,
 };
 
 /// The most chunks with only lines of other services that one call reads: several times the default size of a log.
 const MAX_SKIPPED_CHUNKS: usize = 32;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct LogsQuery {
+    /// The service or the replica; by default the first replica.
+    workload: Option<String>,
+    /// The number of the first line.
+    #[serde(default)]
+    from: u64,
+    /// How long to wait for a line in milliseconds, at most 30,000.
+    #[serde(default)]
+    wait_ms: u64,
+}
+
+pub(crate) async fn show(state: State, Path(id): Path<String>, UrlQuery(query): UrlQuery<LogsQuery>) -> Answer<Logs> {
+    let intent = resolve::intent(&state, &id).await?;
+    if let Some(workload) = &query.workload {
+        resolve::not_empty("workload", workload)?;
+    }
+    let longest = u64::try_from(MAX_WAIT.as_millis()).unwrap_or(u64::MAX);
+    let wait = Span::millis(query.wait_ms.min(longest));
+    read(&state, intent, query.workload, query.from, wait).await
+}
 
 /// The replica whose log is read.
 struct Which {
@@ -31,7 +58,7 @@ struct Which {
 }
 
 /// Returns lines of a service or a replica, starting with number `from`. Waits a while if there are none yet.
-pub(crate) async fn read(state: &State, intent: IntentId, name: Option<String>, from: u64, wait: Span) -> Answer<Logs> {
+async fn read(state: &State, intent: IntentId, name: Option<String>, from: u64, wait: Span) -> Answer<Logs> {
     let find = move |managers: &Managers, _| {
         let Some(name) = name else { return Ok(None) };
         let place = services::find(managers, &intent, &name)?;

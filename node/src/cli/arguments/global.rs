@@ -16,7 +16,7 @@ use daemon::{
 };
 use rear_proto::membership::Role;
 
-use crate::cli::terminal;
+use crate::cli::{exit::WrongUsage, terminal};
 
 /// The heading that sets these options apart from a command's own.
 const HEADING: &str = "Options of all commands";
@@ -121,7 +121,7 @@ impl Global {
 
     /// Returns the address on which `run` serves the API.
     pub(crate) fn api_to_serve(&self) -> anyhow::Result<Option<SocketAddr>> {
-        self.api.as_deref().map(crate::cli::node::parse_api_address).transpose()
+        self.api.as_deref().map(parse_api_address).transpose()
     }
 
     /// Returns the level from which on the log has lines: `usual`, or a lower one for `-v`.
@@ -204,4 +204,12 @@ impl From<RoleArg> for Role {
 /// Returns a parser for paths that expands a leading `~` to the home directory, in case the shell has not.
 pub(crate) fn paths() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().map(|path| home::expand(&path))
+}
+
+/// Parses the address on which to serve the API.
+fn parse_api_address(text: &str) -> anyhow::Result<SocketAddr> {
+    let address = text.trim_start_matches("http://").trim_end_matches('/');
+    Ok(address
+        .parse()
+        .map_err(|_| WrongUsage(format!("--api {text}: `run` needs an address and a port, such as 127.0.0.1:7410")))?)
 }

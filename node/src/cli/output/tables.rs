@@ -27,7 +27,7 @@ pub(crate) use self::{
     nodes::{MEMBERS, PEERS, STATUS, TOKENS},
     partners::{
         DECISIONS, FEDERATIONS, FEDERATOR, FELLOWS, KNOWN, NETWORKS, PARTNERS, PROPOSALS, REQUESTS, SUBSCRIPTIONS,
-        ZONES,
+        ZONES, registration_hint,
     },
     ps::{DISK, PS},
     users::USERS,

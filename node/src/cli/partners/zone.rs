@@ -2,15 +2,11 @@
 //! partners.
 
 use clap::{Args, Subcommand};
-use daemon::api::schema::{
-    ApiError, FederationShareBody, FederatorBody, PartnerBody, Secret, ShareBody, Zone, ZoneBody,
-};
-use federation::interconnect::Phase;
+use daemon::api::schema::{ApiError, FederationShareBody, FederatorBody, PartnerBody, Secret, ShareBody, ZoneBody};
 
 use crate::cli::{
     Global, TableArgs,
     arguments::amounts,
-    cells::Cell as _,
     client::{
         Client,
         api_path::ApiPath,
@@ -222,13 +218,6 @@ pub(crate) async fn zone(global: &Global, command: ZoneCommand) -> anyhow::Resul
         ZoneCommand::Register(of) => post_for_zone(global, of, "register", "registered").await,
         ZoneCommand::Deregister(of) => post_for_zone(global, of, "deregister", "deregistered").await,
     }
-}
-
-/// Returns the command that makes a partner's zone usable, unless this domain has registered the zone.
-pub(crate) fn registration_hint(zone: &Zone) -> Option<String> {
-    let (name, partner) = (zone.zone.cell(), zone.owner.cell());
-    (zone.offered.is_some() && zone.state == Phase::Planned.name())
-        .then(|| format!("{partner} shares a zone; to use it, run `tombolo zone register {name} --partner {partner}`"))
 }
 
 /// Returns the API path of a zone.

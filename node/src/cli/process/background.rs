@@ -10,7 +10,6 @@ use std::{
     time::Duration,
 };
 
-use ::system::NameLock;
 use anyhow::{Context as _, bail, ensure};
 use daemon::{
     api::schema::{RunningWorkload, Status},
@@ -18,6 +17,7 @@ use daemon::{
 };
 use kernel::Digest;
 use rustix::process::Pid;
+use system::NameLock;
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -269,7 +269,7 @@ async fn start(
         opened => opened,
     };
     let log = log.with_context(|| format!("cannot write {}", data.log().display()))?;
-    let mut command = Command::new(::system::program::path().context("cannot determine the path of this program")?);
+    let mut command = Command::new(system::program::path().context("cannot determine the path of this program")?);
     command.args(["run", "--detached", "--data-dir"]).arg(path::absolute(data.path())?).args(options);
     if let Some(folder) = folder {
         command.current_dir(folder);

@@ -1,7 +1,6 @@
 //! `tombolo submit`: reads intents and Kubernetes manifests, and submits them.
 
 mod compose;
-mod earlier_daemon;
 mod image;
 pub(crate) mod plan;
 pub(crate) mod progress;
@@ -25,7 +24,7 @@ use daemon::{
 };
 use kernel::{Digest, IntentId, Span};
 use manifests::InvalidManifests;
-use orchestrator::intent::{Component, DEFAULT_WAIT, Image, full_name};
+use orchestrator::intent::{Component, DEFAULT_WAIT, Image, Intent, full_name};
 use rear_proto::user::UserName;
 use serde_json::Value;
 
@@ -203,7 +202,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     for (Described { intent, origin, .. }, images) in intents.iter_mut().zip(images) {
         images.apply(global, &client, intent, args.replaces(origin)).await?;
         args.logins.attach(&client, intent).await;
-        earlier_daemon::adapt(&client, intent).await?;
+        adapt_to_earlier_daemon(&client, intent).await?;
     }
     for bytes in components.into_values() {
         client.upload("/v1/modules", bytes).await?;
@@ -469,4 +468,31 @@ fn valid_name(text: &str) -> String {
     let name: String = text.to_lowercase().chars().map(letter).take(63).collect();
     let name = name.trim_matches('-');
     if name.is_empty() { "app".to_owned() } else { name.to_owned() }
+}
+
+/// Removes the requests for privileges if the daemon hasn't been restarted since an upgrade. It would take them for a
+/// change, and replace the containers.
+async fn adapt_to_earlier_daemon(client: &Client, intent: &mut Intent) -> anyhow::Result<()> {
+    let mut plain = without_privilege_requests(intent.clone());
+    // It would refuse these fields.
+    for component in plain.workloads.iter_mut().chain(plain.schedules.iter_mut().flat_map(|it| &mut it.workloads)) {
+        component.depends_on.clear();
+        component.port_sources.clear();
+        component.volume_names.clear();
+        component.burstable.clear();
+    }
+    if plain != *intent && client.predates_0_4().await? {
+        *intent = plain;
+    }
+    Ok(())
+}
+
+fn without_privilege_requests(mut intent: Intent) -> Intent {
+    for workload in intent.all_workloads_mut() {
+        let Image::Pod(pod) = &mut workload.image else { continue };
+        for container in pod.init_containers.iter_mut().chain(&mut pod.containers) {
+            *container = std::mem::take(container).without_privilege_requests();
+        }
+    }
+    intent
 }

@@ -93,8 +93,8 @@ pub(super) async fn offer_machine(settings: &mut Settings, data: &DataDir, clien
         return Ok(());
     }
     let engine = runtime::check_engine().await;
-    if !::system::IS_LINUX {
-        terminal::eprint_line(&format!("note: {}", ::system::NEEDS_LINUX));
+    if !system::IS_LINUX {
+        terminal::eprint_line(&format!("note: {}", system::NEEDS_LINUX));
     } else if let Err(problem) = &engine
         && !runs_containers(&config)
     {

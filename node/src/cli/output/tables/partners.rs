@@ -4,6 +4,7 @@ use daemon::api::schema::{
     Federation, FederationMember, FederationNetwork, IntroducedDomain, ListedPartner, OwnFederator, Partner,
     PartnershipRequest, Proposal, SignedDecision, Subscription, Zone,
 };
+use federation::interconnect::Phase;
 
 use super::{
     NOTHING, Table,
@@ -113,7 +114,7 @@ pub(crate) const ZONES: Table<Zone> = Table {
         ("LIMIT", |it| it.offered.as_ref().and_then(|it| it.limit.as_ref()).map(limits).cell()),
     ],
     narrowings: &[Hide("WHERE"), Hide("NODES"), Cut("SHARED WITH", 16)],
-    note: crate::cli::partners::zone::registration_hint,
+    note: registration_hint,
     warning: |it| it.warning.as_deref(),
     ..Table::PLAIN
 };
@@ -209,3 +210,10 @@ pub(crate) const DECISIONS: Table<SignedDecision> = Table {
     ],
     ..Table::PLAIN
 };
+
+/// Returns the command that makes a partner's zone usable, unless this domain has registered the zone.
+pub(crate) fn registration_hint(zone: &Zone) -> Option<String> {
+    let (name, partner) = (zone.zone.cell(), zone.owner.cell());
+    (zone.offered.is_some() && zone.state == Phase::Planned.name())
+        .then(|| format!("{partner} shares a zone; to use it, run `tombolo zone register {name} --partner {partner}`"))
+}

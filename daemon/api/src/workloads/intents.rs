@@ -1,0 +1,90 @@
+//! The calls that list, show, delete and restore intents.
+
+use std::time::Duration;
+
+use agent::Command;
+use daemon_http::{
+    body::{Path, UrlQuery},
+    problem::Problem,
+};
+use daemon_views::page::Page;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::{
+    State,
+    answer::{Answer, MAX_WAIT},
+    schema::{self, DeleteQuery, Submitted},
+    tables::resolve,
+};
+
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct IntentsQuery {
+    /// Only the caller's intents with this name, or those of a user if it has the form `NAME@USER`.
+    name: Option<String>,
+}
+
+pub(crate) async fn list(
+    state: State,
+    UrlQuery(query): UrlQuery<IntentsQuery>,
+) -> Result<Page<Vec<schema::Intent>>, Problem> {
+    let intents = state.0.reader.intents().await?;
+    let name = query.name.map(|name| state.full_name(&name));
+    if name.is_none() && state.user().is_none() {
+        return Ok(intents.page());
+    }
+    Ok(intents.list(|view| state.has_access(view.user) && name.as_ref().is_none_or(|name| view.full_name() == *name)))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct Wait {
+    /// Responds as soon as the intent's `version` exceeds this; one from an earlier run of the daemon counts as old.
+    after: Option<u64>,
+    /// How long to wait for that in milliseconds, at most 30,000.
+    wait_ms: Option<u64>,
+}
+
+pub(crate) async fn show(
+    state: State,
+    Path(id): Path<String>,
+    UrlQuery(wait): UrlQuery<Wait>,
+) -> Answer<schema::Intent> {
+    let id = resolve::intent(&state, &id).await?;
+    if let Some(after) = wait.after {
+        let time = Duration::from_millis(wait.wait_ms.unwrap_or(0)).min(MAX_WAIT);
+        state.0.seen.wait(&id, after, time).await;
+    }
+    // Read before the intents: a change in between is then reported again instead of missed.
+    let version = state.0.seen.of(&id);
+    let intents = state.0.reader.intents().await?;
+    intents.shown(&id, version).map(axum::Json).ok_or_else(|| Problem::not_found(format!("there is no workload {id}")))
+}
+
+pub(crate) async fn events(state: State, Path(id): Path<String>) -> Answer<Vec<schema::IntentEvent>> {
+    let id = resolve::intent(&state, &id).await?;
+    Ok(axum::Json(state.0.agent.read(move |managers, now| daemon_views::events::of_intent(managers, now, &id)).await?))
+}
+
+pub(crate) async fn delete(
+    state: State,
+    Path(id): Path<String>,
+    UrlQuery(query): UrlQuery<DeleteQuery>,
+) -> Answer<Submitted> {
+    let id = resolve::intent(&state, &id).await?;
+    let command = if query.delete_data { Command::DeleteWithData(id) } else { Command::Delete(id) };
+    state.0.agent.command(command).await?;
+    Ok(axum::Json(Submitted { id }))
+}
+
+pub(crate) async fn delete_data(state: State, Path(id): Path<String>) -> Answer<Submitted> {
+    let id = resolve::intent(&state, &id).await?;
+    state.0.agent.command(Command::DeleteData(id)).await?;
+    Ok(axum::Json(Submitted { id }))
+}
+
+pub(crate) async fn restore(state: State, Path(id): Path<String>) -> Answer<Submitted> {
+    let id = resolve::restored(&state, &id).await?;
+    state.0.agent.command(Command::Restore(id)).await?;
+    Ok(axum::Json(Submitted { id }))
+}
