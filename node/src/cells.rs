@@ -4,8 +4,10 @@ use std::{borrow::Cow, path::PathBuf};
 
 use daemon::{
     api::schema::{
-        Address, Amounts, Endpoint, FederationState, Intent, KeptData, Limits, OwnZone, Position, Rate, Schedule,
-        Silent, Workload, ZoneUser,
+        Address, AllocationKind, AllocationStatus, Amounts, Condition, ContractState, Endpoint, FederationPhase,
+        FederationState, FlavourKind, GpuFault, GpuState, GpuVendor, Intent, KeptData, Limits, LoanState, NodeRole,
+        OwnZone, Partnership, PeerRealm, Phase, PortProtocol, Position, ProposalKind, Rate, Registration,
+        ReservationState, RunState, Schedule, Silent, VolumeState, Workload, ZoneState, ZoneUser,
     },
     clock,
 };
@@ -65,6 +67,21 @@ printed!(
     Key,
     NodeId
 );
+
+/// Enumerations of the API, whose unknown values may contain anything.
+macro_rules! named {
+    ($($kind:ident),*) => { $(impl Cell for $kind {
+        fn cell(&self) -> String {
+            self.name().cell()
+        }
+    })* };
+}
+
+named! {
+    AllocationKind, AllocationStatus, Condition, ContractState, FederationPhase, FlavourKind, GpuFault, GpuState,
+    GpuVendor, LoanState, NodeRole, Partnership, PeerRealm, Phase, PortProtocol, ProposalKind, Registration,
+    ReservationState, RunState, VolumeState, ZoneState
+}
 
 impl Cell for bool {
     fn cell(&self) -> String {
@@ -187,8 +204,8 @@ pub(crate) fn short_node_id(node: &(impl Cell + ?Sized)) -> String {
 
 /// Lists federations by name, with the state of those that are not active.
 pub(crate) fn federation_names(federations: &[FederationState]) -> String {
-    let name = |it: &FederationState| match &*it.state {
-        "Activated" => it.name.cell(),
+    let name = |it: &FederationState| match &it.state {
+        FederationPhase::Activated => it.name.cell(),
         state => format!("{} ({state})", it.name.cell()),
     };
     let names: Vec<String> = federations.iter().map(name).collect();
@@ -281,14 +298,14 @@ pub(crate) fn addresses(intent: &Intent) -> Vec<Address> {
 }
 
 /// Returns the state of an intent or a replica in its colour. Earlier daemons have only the `phase`.
-pub(crate) fn state(state: &str, phase: &str) -> String {
+pub(crate) fn state(state: &Condition, phase: &str) -> String {
     let style = match state {
-        "running" | "done" => GOOD,
-        "failed" | "restarting" | "silent" => BAD,
-        "stopped" | "deleted" => DIM,
-        _ => UNSETTLED,
+        Condition::Running | Condition::Done => GOOD,
+        Condition::Failed | Condition::Restarting | Condition::Silent => BAD,
+        Condition::Stopped | Condition::Deleted => DIM,
+        Condition::Waiting | Condition::Starting | Condition::Other(_) => UNSETTLED,
     };
-    let word = if state.is_empty() { phase.to_lowercase() } else { state.to_owned() };
+    let word = if state.name().is_empty() { phase.to_lowercase() } else { state.to_string() };
     format!("{style}{}{style:#}", word.cell())
 }
 

@@ -31,7 +31,7 @@ use super::{
     answer::{Answer, unexpected},
     schema::{
         AcceptBody, EnumValue, Federator, ListedPartner, Partner, PartnerInviteBody, PartnerInvited, PartnerRemoved,
-        Registrations, Supernode,
+        Partnership, Registrations, Supernode,
     },
 };
 
@@ -154,9 +154,9 @@ fn role(managers: &Managers, now: Time) -> Option<Role> {
 /// Returns a partner that was only planned, or that uses HTTP.
 fn planned_partner(managers: &Managers, domain: &DomainKey, link: &PartnerLink) -> Partner {
     let state = match (managers.federation.turned_down(domain), link.dial()) {
-        (Some(_), _) => "Rejected",
-        (None, Some(dial)) if dial.secret == [0; 16] => "Requested",
-        (None, _) => "Planned",
+        (Some(_), _) => Partnership::Rejected,
+        (None, Some(dial)) if dial.secret == [0; 16] => Partnership::Requested,
+        (None, _) => Partnership::Planned,
     };
     let registered = |role| link.federation(role) == Phase::Registered;
     let (uses, used_by) = (registered(Direction::Consumer), registered(Direction::Provider));
@@ -165,7 +165,7 @@ fn planned_partner(managers: &Managers, domain: &DomainKey, link: &PartnerLink) 
         name: link.name().to_owned(),
         domain: None,
         key: *domain,
-        state: if is_active { "Active" } else { state }.into(),
+        state: if is_active { Partnership::Active } else { state },
         last_heard_s: None,
         last_heard_at: None,
         uses: Some(uses),
@@ -189,7 +189,7 @@ fn partner(view: &PartnerView, link: Option<&PartnerLink>, here: Option<Role>, n
         name: view.name.clone(),
         domain: Some(view.domain.name.clone()),
         key: view.domain.key,
-        state: if dealings.has_left { "Left" } else { state_name(view, here) }.into(),
+        state: if dealings.has_left { Partnership::Left } else { partnership(view, here) },
         last_heard_s: view.last_heard.map(|at| now.since(at).as_secs()),
         last_heard_at: view.last_heard,
         uses: view.grants_access.map(|grants| grants && !has_deregistered),
@@ -203,8 +203,8 @@ fn partner(view: &PartnerView, link: Option<&PartnerLink>, here: Option<Role>, n
 /// Returns the registrations between the two domains, and the partner's description as an operator.
 fn dealings(link: Option<&PartnerLink>) -> Registrations {
     Registrations {
-        registered: link.map(|link| link.federation(Direction::Consumer).name().into()),
-        registered_by: link.map(|link| link.federation(Direction::Provider).name().into()),
+        registered: link.map(|link| link.federation(Direction::Consumer).into()),
+        registered_by: link.map(|link| link.federation(Direction::Provider).into()),
         has_left: link.is_some_and(PartnerLink::has_left),
         federator: link.and_then(PartnerLink::description).as_ref().map(Federator::from),
         shares_all: link.is_some_and(|link| link.shares_all().is_some()),
@@ -217,13 +217,13 @@ fn dealings(link: Option<&PartnerLink>) -> Registrations {
 ///
 /// It is reachable while one of its supernodes is connected: pings detect dead connections. Only supernodes connect to
 /// partners; other nodes only know the operator's decision.
-fn state_name(view: &PartnerView, here: Option<Role>) -> &'static str {
+fn partnership(view: &PartnerView, here: Option<Role>) -> Partnership {
     match view.state {
-        PartnerState::Suspended => "Suspended",
-        PartnerState::Removed => "Removed",
-        PartnerState::On if here != Some(Role::Supernode) => "On",
-        PartnerState::On if view.supernodes.iter().any(|(_, connected)| *connected) => "Active",
-        PartnerState::On => "Silent",
+        PartnerState::Suspended => Partnership::Suspended,
+        PartnerState::Removed => Partnership::Removed,
+        PartnerState::On if here != Some(Role::Supernode) => Partnership::On,
+        PartnerState::On if view.supernodes.iter().any(|(_, connected)| *connected) => Partnership::Active,
+        PartnerState::On => Partnership::Silent,
     }
 }
 
@@ -261,7 +261,7 @@ mod tests {
             (Suspended, &[], node, "Suspended"),
             (Removed, &[true], supernode, "Removed"),
         ] {
-            assert_eq!(state_name(&view(state, connected), here), name);
+            assert_eq!(partnership(&view(state, connected), here).name(), name);
         }
     }
 

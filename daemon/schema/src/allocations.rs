@@ -4,7 +4,7 @@ use kernel::{AllocationId, ContractId, FlavourId, NodeId, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Amounts, EnumValue};
+use super::{AllocationKind, AllocationStatus, Amounts};
 
 /// Capacity that is set aside for a contract or a workload, on this node or another one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -15,9 +15,9 @@ pub struct Allocation {
     /// capacity that it resells, or `Local` for its own workloads. `Found` marks workload data that is on the disk, but
     /// that the node has no record of.
     #[serde(rename = "type")]
-    pub kind: EnumValue,
+    pub kind: AllocationKind,
     /// `Inactive`, `Active`, `Released`, or `Kept` if only the data of the allocation's workloads is left.
-    pub status: EnumValue,
+    pub status: AllocationStatus,
     /// The contract that uses the allocation.
     pub contract: Option<ContractId>,
     /// The offer (flavour) of this node that the capacity comes from.
@@ -59,6 +59,6 @@ pub struct KeptAllocation {
 impl Allocation {
     /// Returns whether it can run workloads.
     pub fn is_live(&self) -> bool {
-        !matches!(&*self.status, "Released" | "Kept")
+        !matches!(self.status, AllocationStatus::Released | AllocationStatus::Kept)
     }
 }

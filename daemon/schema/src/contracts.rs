@@ -4,7 +4,7 @@ use kernel::{ContractId, Digest, FlavourId, NodeId, Span, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Amounts, EnumValue, Rate};
+use super::{Amounts, ContractState, EnumValue, Rate};
 
 /// A current or past contract, under which one node buys capacity from another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -34,7 +34,7 @@ pub struct Contract {
     /// be preempted.
     pub notice: Option<Span>,
     /// `Signed`, `Active`, `Released`, `Expired` or `Lost`.
-    pub state: EnumValue,
+    pub state: ContractState,
     /// Why the contract has ended.
     pub reason: Option<EnumValue>,
     /// For resold capacity, the digest of the contract under which the seller bought it.
@@ -47,7 +47,7 @@ pub struct Contract {
 impl Contract {
     /// Returns whether it is in force.
     pub fn is_live(&self) -> bool {
-        matches!(&*self.state, "Signed" | "Active")
+        matches!(self.state, ContractState::Signed | ContractState::Active)
     }
 
     /// Returns the other party than `me`.

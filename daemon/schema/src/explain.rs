@@ -4,7 +4,7 @@ use kernel::{IntentId, NodeId};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{EnumValue, Rate};
+use super::{EnumValue, PathKind, Phase, Rate};
 
 /// The explanation of an intent's state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -15,7 +15,7 @@ pub struct Explanation {
     /// The intent's name.
     pub name: String,
     /// The intent's phase.
-    pub phase: EnumValue,
+    pub phase: Phase,
     /// The reason for the intent's phase, if there is one.
     pub reason: Option<String>,
     /// The error code if `reason` describes a refused request, such as `QuotaExceeded`; `null` otherwise.
@@ -68,7 +68,7 @@ pub struct TrafficPath {
     pub via: NodeId,
     /// `direct`; `punched`, for a direct connection made by NAT hole punching; or `supernode`, if a supernode relays
     /// the traffic.
-    pub kind: EnumValue,
+    pub kind: PathKind,
 }
 
 /// An offer that meets all conditions.

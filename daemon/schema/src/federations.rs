@@ -4,7 +4,7 @@ use kernel::{Digest, DomainKey, FederationId, Span, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::EnumValue;
+use super::{EnumValue, FederationPhase, ProposalKind};
 
 /// A federation of domains.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -17,7 +17,7 @@ pub struct Federation {
     /// The federation's purpose.
     pub description: Option<String>,
     /// `Pending`, `Activated`, `Failed` or `Dissolved`.
-    pub state: EnumValue,
+    pub state: FederationPhase,
     /// What a proposal needs to pass: `OneVoteVeto` (nobody votes no), `Majority` (more than half vote yes) or `All`
     /// (everybody votes yes).
     pub policy: Option<EnumValue>,
@@ -107,7 +107,7 @@ pub struct Proposal {
     /// The proposal's id.
     pub id: Digest,
     /// The proposal's type, such as `AddMember`.
-    pub purpose: EnumValue,
+    pub purpose: ProposalKind,
     /// A human-readable description of the proposal's subject.
     pub about: String,
     /// The key of the domain that made the proposal.

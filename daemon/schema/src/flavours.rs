@@ -11,7 +11,7 @@ use rear_proto::{
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-use super::{Amounts, EnumValue, Price};
+use super::{Amounts, FlavourKind, Price};
 
 /// An offer of capacity, also called a flavour.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -22,7 +22,7 @@ pub struct Flavour {
     /// The offer's version, which changes with every update.
     pub epoch: String,
     /// `K8Slice`, `VM`, `Service` or `Sensor`.
-    pub kind: EnumValue,
+    pub kind: FlavourKind,
     /// The node that has the capacity. For an offer from another domain, this is the supernode that represents that
     /// domain.
     pub owner: NodeId,
@@ -183,7 +183,7 @@ impl From<&flavour::Flavour> for Flavour {
         Self {
             id: flavour.id,
             epoch: flavour.epoch.to_string(),
-            kind: flavour.kind.name().into(),
+            kind: FlavourKind::from(&flavour.kind),
             owner: flavour.owner,
             domain: flavour.domain.name.clone(),
             provider: flavour.provider.node,

@@ -5,7 +5,7 @@ use rear_proto::pod::UsedGpu;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::EnumValue;
+use super::{GpuFault, GpuState, GpuVendor};
 
 /// The model of a GPU, and its latest readings. A value is `null` if the driver doesn't report it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -30,15 +30,15 @@ pub struct Gpu {
     /// The name that the container engine uses for the GPU.
     pub device: String,
     /// `nvidia`, `amd` or `intel`.
-    pub vendor: Option<EnumValue>,
+    pub vendor: Option<GpuVendor>,
     /// The GPU's model and readings.
     #[serde(flatten)]
     pub readings: GpuReadings,
     /// `free`, `allocated`, `faulty` or `not-offered`.
-    pub state: EnumValue,
+    pub state: GpuState,
     /// What is wrong with a faulty GPU: `gone`, `memory-errors`, `overheated`, or `unchecked` if its health can't be
     /// checked.
-    pub fault: Option<EnumValue>,
+    pub fault: Option<GpuFault>,
     /// The allocation that the GPU is assigned to.
     pub allocation: Option<AllocationId>,
 }

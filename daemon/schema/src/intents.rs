@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Amounts, EnumValue, Position, Rate, Tasks};
+use super::{Amounts, Condition, EnumValue, Phase, Position, Rate, ReplicaStatus, Tasks};
 
 /// A request to run one or more workloads, together with its current status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -22,14 +22,14 @@ pub struct Intent {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<UserName>,
     /// `Pending`, `Discovering`, `Reserving`, `Peering`, `Deploying`, `Running`, `Succeeded`, `Failed` or `Deleted`.
-    pub phase: EnumValue,
+    pub phase: Phase,
     /// The reason for the intent's phase, if there is one.
     pub reason: Option<String>,
     /// A summary of the intent's state. If the replicas are in different states, the state that comes first in the
     /// following list is used: `failed`, `silent` (the provider isn't responding), `restarting`, `waiting`, `starting`,
     /// `running`, `done`, `stopped` or `deleted`.
     #[serde(default)]
-    pub state: EnumValue,
+    pub state: Condition,
     /// The total number of restarts across the intent's replicas.
     #[serde(default)]
     pub restarts: u32,
@@ -126,7 +126,7 @@ pub struct Workload {
     pub workload: String,
     /// A summary of the replica's state, with the same values as an intent's `state`.
     #[serde(default)]
-    pub state: EnumValue,
+    pub state: Condition,
     /// Number of times that the replica's program has restarted since this node started.
     #[serde(default)]
     pub restarts: u32,
@@ -139,7 +139,7 @@ pub struct Workload {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider: Option<String>,
     /// The replica's detailed status, such as `Starting`, `Running` or `BackingOff`.
-    pub status: String,
+    pub status: ReplicaStatus,
     /// The provider's reason for the replica's `status`, if any.
     pub reason: Option<String>,
     /// The cause of a failure or a restart: `NotStarted`, `TooLarge`, `Exited`, `Crashed`, `OutOfMemory`, `TimeLimit`,

@@ -7,7 +7,7 @@ use rear_proto::price::Money;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{EnumValue, LibraryFile, Rate};
+use super::{FailureCause, LibraryFile, Rate};
 
 /// The tasks of a job.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
@@ -99,7 +99,7 @@ pub struct FailedTask {
 #[serde(rename_all = "camelCase")]
 pub struct Failure {
     /// The cause of the failure, with the same values as a workload's `cause`.
-    pub cause: EnumValue,
+    pub cause: FailureCause,
     /// The program's exit code, if `cause` is `Exited`.
     pub exit_code: Option<i32>,
     /// The cause as a sentence.

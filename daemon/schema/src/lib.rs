@@ -6,7 +6,8 @@
 //! - Responses ignore unknown fields, so that clients can read those of newer daemons. Bodies reject them: a misspelt
 //!   option must not be ignored.
 //! - An `Option` without a value is `null`, unless its field is documented as left out.
-//! - Enumerations are an [`EnumValue`], since a newer daemon may have more values.
+//! - Enumerations must accept the values of newer daemons. Declare one in `enums.rs` if code makes decisions on it, and use
+//!   [`EnumValue`] if it is only printed.
 //!
 //! | file | contents |
 //! |---|---|
@@ -29,6 +30,7 @@
 //! | `tokens.rs`, `sessions.rs` | rights, and how a browser gets them |
 //! | `users.rs` | users and their limits |
 //! | `process.rs` | the daemon's process |
+//! | `enums.rs`, `open_enum.rs` | phases, states and other enumerations; the macro that declares them |
 //! | `rows.rs` | the key and the state of each kind of row |
 //! | `volatile.rs` | the mark of ages, and of other fields that change by themselves |
 //! | `doctor.rs`, `problem.rs` | results of checks; errors |
@@ -42,6 +44,7 @@ mod deals;
 mod discover;
 mod doctor;
 mod domain;
+mod enums;
 mod evictions;
 mod explain;
 mod federations;
@@ -55,6 +58,7 @@ mod library;
 mod loans;
 mod logs;
 mod members;
+mod open_enum;
 mod overview;
 mod partners;
 mod peers;
@@ -93,6 +97,12 @@ pub use deals::{ArchiveBody, Deal, DrainBody, ReleaseBody};
 pub use discover::{Candidate, DiscoverBody, Discovered, ExcludedOffer, ReportedOffer};
 pub use doctor::{Check, Checkup, Outcome};
 pub use domain::{DomainNode, DomainQuery, WholeDomain};
+pub use enums::{
+    AcceptedKind, AllocationKind, AllocationStatus, Condition, ContractState, EngineState, FailureCause,
+    FederationPhase, FlavourKind, GpuFault, GpuState, GpuVendor, LoanDirection, LoanState, LogStream, NodeRole,
+    Partnership, PathKind, PeerRealm, Phase, PortProtocol, ProposalKind, Registration, ReplicaStatus, ReservationState,
+    RunState, VolumeState, ZoneState,
+};
 pub use evictions::{EvictBody, Eviction};
 pub use explain::{ExplainedWorkload, Explanation, FailedCondition, MatchingOffer, TrafficPath};
 pub use federation::WarningKind;
@@ -158,7 +168,7 @@ pub use zones::{
     ZoneMembers, ZoneUser,
 };
 
-/// A value of an enumeration, such as `Running` or `supernode`. Not an enum, since a newer daemon may have more values.
+/// A value of an enumeration that is only printed, such as `hour`. Not an enum, since a newer daemon may have more values.
 pub type EnumValue = Cow<'static, str>;
 
 /// The response to a change. If the change affects a partner, the response says whether that partner has confirmed it.

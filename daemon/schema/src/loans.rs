@@ -4,7 +4,7 @@ use kernel::{FederationId, Span, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Amounts, AmountsBody, EnumValue, Flavour, Limits, Partner, Rate};
+use super::{AcceptedKind, Amounts, AmountsBody, Flavour, Limits, LoanDirection, LoanState, Partner, Rate};
 
 /// The body of `POST /v1/loans`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -169,7 +169,7 @@ pub struct TokenAccepted {
     /// The kind of token that was accepted: an `invitation`, a `reply` to an invitation that you sent, or a
     /// `reconnection` token with a partner's new addresses.
     #[serde(default)]
-    pub token_kind: Option<EnumValue>,
+    pub token_kind: Option<AcceptedKind>,
     /// The id of the pool that the invitation is for.
     #[serde(default)]
     pub pool: Option<FederationId>,
@@ -189,7 +189,7 @@ pub struct InvitationReply {
 #[serde(rename_all = "camelCase")]
 pub struct LoanStatus {
     /// `lent` or `borrowed`.
-    pub direction: EnumValue,
+    pub direction: LoanDirection,
     /// Your name for the borrower or lender.
     pub partner: String,
     /// The zone that contains the lent machines.
@@ -199,7 +199,7 @@ pub struct LoanStatus {
     /// `active`, `invited`, `pending` (the borrower is a partner, but hasn't accepted the loan yet), `paused` (by the
     /// lender, or because the time is outside the lending hours), `offline` (the partner isn't connected) or
     /// `suspended`.
-    pub state: EnumValue,
+    pub state: LoanState,
     /// The maximum resources that the borrower may use.
     pub limit: Limits,
     /// The resources that count towards the limit. These are the resources that the borrower's contracts reserve. If

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::EnumValue;
+use super::LogStream;
 
 /// Lines of a replica's log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -33,7 +33,7 @@ pub struct LogLine {
     /// The line's number, from 0.
     pub seq: u64,
     /// `stdout` or `stderr`.
-    pub stream: EnumValue,
+    pub stream: LogStream,
     /// The text, without the line break.
     pub text: String,
     /// The service that printed the line. Only included if the workload runs several services, and its provider records

@@ -4,7 +4,7 @@ use kernel::{ContractId, IntentId, NodeId, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Amounts, EnumValue, Rate};
+use super::{Amounts, EnumValue, Partnership, Rate};
 
 /// The nodes of this domain, and its partners.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -42,7 +42,7 @@ pub struct MapDomain {
     /// Your name for the partner.
     pub name: String,
     /// The partner's state, with the same values as in `GET /v1/partners`.
-    pub state: EnumValue,
+    pub state: Partnership,
     /// Number of offers from the partner that are known to this node.
     pub offers: usize,
     /// Number of contracts in force under which this node uses the partner's capacity.

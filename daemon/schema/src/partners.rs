@@ -4,7 +4,7 @@ use kernel::{DomainKey, NodeId, Span, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{EnumValue, Federator, an_hour};
+use super::{EnumValue, Federator, Partnership, Registration, an_hour};
 
 /// Another domain that this domain can share capacity with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -19,7 +19,7 @@ pub struct Partner {
     /// The state of the partnership: `Active` (connected), `Silent` (unreachable), `On`, `Suspended`, `Removed` (ended
     /// by you) or `Left` (ended by the partner). A partner that has never connected is `Planned`, `Requested` or
     /// `Rejected`. Nodes that aren't supernodes report `On` instead of `Active` or `Silent`.
-    pub state: EnumValue,
+    pub state: Partnership,
     /// Seconds since the partner's last message.
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_s: Option<u64>,
@@ -45,9 +45,9 @@ pub struct Partner {
 #[serde(rename_all = "camelCase", default)]
 pub struct Registrations {
     /// The state of this domain's request for access to the partner's zones, such as `Registered`.
-    pub registered: Option<EnumValue>,
+    pub registered: Option<Registration>,
     /// The state of the partner's request for access to this domain's zones, such as `Registered`.
-    pub registered_by: Option<EnumValue>,
+    pub registered_by: Option<Registration>,
     /// Whether the partner has ended the partnership.
     pub has_left: bool,
     /// The partner's description of itself.

@@ -4,7 +4,7 @@ use kernel::{NodeId, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::EnumValue;
+use super::{EnumValue, PathKind, PeerRealm};
 
 /// A node to which this one is or was connected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -21,7 +21,7 @@ pub struct Peer {
     pub domain: Option<String>,
     /// `own` for a node in this domain, `partner` for a partner's node, or `catalogue` for a catalogue in another
     /// domain.
-    pub realm: EnumValue,
+    pub realm: PeerRealm,
     /// The peer's addresses; empty if it only makes outgoing connections.
     pub addresses: Vec<String>,
     /// Whether the peer is connected.
@@ -71,11 +71,11 @@ pub struct Connection {
 
 impl Connection {
     /// Returns `relayed`, `punched` or `direct`.
-    pub const fn path(&self) -> &'static str {
+    pub const fn path(&self) -> PathKind {
         match (self.relay, self.punched) {
-            (Some(_), _) => "relayed",
-            (None, true) => "punched",
-            (None, false) => "direct",
+            (Some(_), _) => PathKind::Relayed,
+            (None, true) => PathKind::Punched,
+            (None, false) => PathKind::Direct,
         }
     }
 }

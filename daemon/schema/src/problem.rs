@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use rear_proto::Code;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -39,6 +40,16 @@ impl ApiError {
             refused.reason = if refused.title.is_empty() { status.to_string().into() } else { refused.title.clone() };
         }
         refused
+    }
+
+    /// Returns the code of the refusal; `None` for other errors, and for codes that this version doesn't know.
+    pub fn code(&self) -> Option<Code> {
+        Code::from_name(&self.reason)
+    }
+
+    /// Returns whether the call has failed because the daemon is stopping.
+    pub fn is_stopping(&self) -> bool {
+        self.reason == STOPPING
     }
 }
 

@@ -4,7 +4,7 @@ use kernel::{AllocationId, ContractId, IntentId, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Amounts, EnumValue};
+use super::{Amounts, EnumValue, RunState};
 
 /// A workload that runs on this machine, or that this node runs on another one.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
@@ -40,7 +40,7 @@ pub struct RunningWorkload {
     pub has_containers: bool,
     /// `starting`, `running`, `restarting`, `waiting` or `stopping`; `silent` if the provider isn't responding; or
     /// `unknown` if this node has restarted, can't measure the workload, and hasn't heard from its owner yet.
-    pub state: EnumValue,
+    pub state: RunState,
     /// When the workload was placed on its machine, in milliseconds since 1970.
     pub since: Option<Time>,
     /// The resources that are reserved for the workload.

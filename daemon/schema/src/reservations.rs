@@ -4,7 +4,7 @@ use kernel::{FlavourId, Key, NodeId, Span, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Amounts, AmountsBody, EnumValue, an_hour};
+use super::{Amounts, AmountsBody, ReservationState, an_hour};
 
 /// A part of an offer that is set aside for a buyer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -27,7 +27,7 @@ pub struct Reservation {
     #[serde(default)]
     pub purchase_by: Option<Time>,
     /// `Held`, `Purchased`, `Released` or `Expired`.
-    pub state: EnumValue,
+    pub state: ReservationState,
 }
 
 /// The body of `POST /v1/reservations`.

@@ -50,28 +50,28 @@ macro_rules! rows {
 }
 
 rows! {
-    Allocation, |it| "id" => ("{}", it.id), "status" => Some(&it.status);
+    Allocation, |it| "id" => ("{}", it.id), "status" => Some(it.status.name());
     ApplicationBackups, |it| "application" => ("{}", it.application);
     Candidate, |it| "id/provider" => ("{}/{}", it.seen.flavour.id, it.seen.flavour.provider),
         short: Some(it.seen.flavour.id.to_string());
-    Contract, |it| "id" => ("{}", it.id), "state" => Some(&it.state);
+    Contract, |it| "id" => ("{}", it.id), "state" => Some(it.state.name());
     Eviction, |it| "id" => ("{}", it.id), short: Some(it.name.clone());
-    Federation, |it| "id" => ("{}", it.id), "state" => Some(&it.state);
+    Federation, |it| "id" => ("{}", it.id), "state" => Some(it.state.name());
     Flavour, |it| "id" => ("{}", it.id);
     HostedVolume, |it| "allocation/workload/name" => ("{}/{}/{}", it.allocation, it.workload, it.name),
         "state" => Some(&it.state);
     HostedWorkload, |it| "contract/workload" => ("{}/{}", it.contract, it.workload),
         short: Some(it.contract.to_string()), "status" => it.status.as_deref();
-    Intent, |it| "id" => ("{}", it.id), "phase" => Some(&it.phase);
+    Intent, |it| "id" => ("{}", it.id), "phase" => Some(it.phase.name());
     IntentEvent, |it| "at/kind/workload" => ("{}/{}/{}", it.at.0, it.kind, it.workload.as_deref().unwrap_or_default()),
         "kind" => Some(&it.kind);
     IntroducedDomain, |it| "federationId/via" => ("{}/{}", it.federation_id, it.via), short: Some(it.domain.clone());
     Lending, |it| "customer" => ("{}", it.customer);
     LibrarySubscription, |it| "id" => ("{}", it.id);
     ListedPartner, |it| "name" => ("{}", it.partner.name), short: it.partner.domain.clone(),
-        "state" => Some(&it.partner.state);
+        "state" => Some(it.partner.state.name());
     LoanStatus, |it| "direction/partner/zone" => ("{}/{}/{}", it.direction, it.partner, it.zone),
-        short: Some(it.partner.clone()), "state" => Some(&it.state);
+        short: Some(it.partner.clone()), "state" => Some(it.state.name());
     Member, |it| "node" => ("{}", it.node);
     NodePoint, |it| "at" => ("{}", it.at.0);
     Obstacle, |it| "what" => ("{}", it.what);
@@ -82,12 +82,12 @@ rows! {
     Reachability, |it| "node" => ("{}", it.node);
     Receipt, |it| "month/node/signedAt" => ("{}/{}/{}", it.month, it.sides[1].node, it.sides[1].signed_at.0);
     ReplicaGpu, |it| "workload/number" => ("{}/{}", it.workload, it.number), short: Some(it.workload.clone());
-    Reservation, |it| "id" => ("{}", it.id), "state" => Some(&it.state);
+    Reservation, |it| "id" => ("{}", it.id), "state" => Some(it.state.name());
     Revision, |it| "item:revision" => ("{}:{}", it.item, it.revision),
         short: Some(it.digest.map_or_else(|| it.item.clone(), |digest| digest.to_string())), "state" => Some(&it.state);
     Router, |it| "contract" => ("{}", it.contract);
     RunningWorkload, |it| "contract/workload" => ("{}/{}", it.scope(), it.workload), short: Some(it.name.clone()),
-        "state" => Some(&it.state);
+        "state" => Some(it.state.name());
     Status, |it| "id" => ("{}", it.id);
     StoredWorkload, |it| "id/name" => ("{}/{}", it.id, it.name), short: Some(it.name.clone()),
         "state" => Some(&it.state);
@@ -98,6 +98,6 @@ rows! {
         [&it.month, &it.day, &it.partner, &it.user].map(|it| it.as_deref().unwrap_or_default()).join("/"),
         it.direction, it.currency.map(|it| it.to_string()).unwrap_or_default());
     User, |it| "name" => ("{}", it.name);
-    Volume, |it| "id" => ("{}", it.id), short: Some(it.name.clone()), "state" => Some(&it.state);
-    Zone, |it| "owner/zone" => ("{}/{}", it.owner, it.zone), short: Some(it.zone.clone()), "state" => Some(&it.state);
+    Volume, |it| "id" => ("{}", it.id), short: Some(it.name.clone()), "state" => Some(it.state.name());
+    Zone, |it| "owner/zone" => ("{}/{}", it.owner, it.zone), short: Some(it.zone.clone()), "state" => Some(it.state.name());
 }

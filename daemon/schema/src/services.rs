@@ -6,7 +6,7 @@ use kernel::IntentId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::EnumValue;
+use super::PortProtocol;
 
 /// The services of an intent.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
@@ -38,7 +38,7 @@ pub struct PublishedPort {
     /// The port number in the container.
     pub port: u16,
     /// `tcp` or `udp`.
-    pub protocol: EnumValue,
+    pub protocol: PortProtocol,
     /// The port's address on this machine; `null` while the service isn't running.
     pub address: Option<String>,
     /// The port number on this machine; `null` if that isn't known yet.

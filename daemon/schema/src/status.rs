@@ -6,7 +6,7 @@ use kernel::{DomainKey, IntentId, NodeId, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{EnumValue, Gpu, LendingStatus};
+use super::{EngineState, EnumValue, FederationPhase, Gpu, LendingStatus, NodeRole, WarningKind};
 
 /// The identity and state of this node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -18,7 +18,7 @@ pub struct Status {
     #[serde(default)]
     pub name: Option<String>,
     /// `node`, `supernode` or `catalogue`.
-    pub role: Option<EnumValue>,
+    pub role: Option<NodeRole>,
     /// The node's domain.
     pub domain: Domain,
     /// Whether the node may admit nodes to the domain.
@@ -76,7 +76,7 @@ pub struct Status {
     pub gpus: Vec<Gpu>,
     /// The state of Docker or Podman, if the node uses one of them: `testing`, `ready` or `unusable`.
     #[serde(default)]
-    pub engine: Option<EnumValue>,
+    pub engine: Option<EngineState>,
     /// A description of how Docker or Podman isolates other domains' containers, once `engine` is `ready`.
     #[serde(default)]
     pub isolation: Option<String>,
@@ -101,7 +101,7 @@ pub struct Status {
 impl Status {
     /// Returns whether the node is being drained.
     pub fn is_drained(&self) -> bool {
-        self.warnings.iter().any(|warning| warning.kind == federation::WarningKind::Draining.name())
+        self.warnings.iter().any(|warning| warning.is(WarningKind::Draining))
     }
 }
 
@@ -162,7 +162,7 @@ pub struct FederationState {
     /// The federation's name.
     pub name: Option<String>,
     /// `Pending`, `Activated`, `Failed` or `Dissolved`.
-    pub state: EnumValue,
+    pub state: FederationPhase,
 }
 
 /// Another node that uses this node's key.
@@ -203,6 +203,13 @@ pub struct NamedIntent {
     pub id: IntentId,
     /// The intent's name.
     pub name: String,
+}
+
+impl Warning {
+    /// Returns whether it is of this kind.
+    pub fn is(&self, kind: WarningKind) -> bool {
+        self.kind == kind.name()
+    }
 }
 
 impl From<federation::Warning> for Warning {

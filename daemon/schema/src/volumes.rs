@@ -5,7 +5,7 @@ use rear_proto::user::UserName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::EnumValue;
+use super::{EnumValue, VolumeState};
 
 /// The value of the `Upgrade` header for the stream to a volume.
 pub const VOLUME_PROTOCOL: &str = "tombolo-volume";
@@ -31,7 +31,7 @@ pub struct Volume {
     pub mounts: Vec<VolumeMount>,
     /// `InUse`; `Idle` if its services aren't running; `Unused` if no service mounts it; `Kept` if its application has been
     /// deleted; or `Missing` if the provider has lost it.
-    pub state: EnumValue,
+    pub state: VolumeState,
     /// The node that stores the volume, or the supernode through which that node is reached.
     pub node: NodeId,
     /// The volume's size limit; `null` if the volume counts towards its workload's storage limit instead, as volumes

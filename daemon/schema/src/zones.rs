@@ -6,7 +6,7 @@ use kernel::{FederationId, NodeId, Quantity};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Amounts, AmountsBody, EnumValue};
+use super::{Amounts, AmountsBody, EnumValue, ZoneState};
 
 /// A named group of a domain's nodes that can be shared with partners.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -32,7 +32,7 @@ pub struct Zone {
     pub owner: String,
     /// For one of this domain's zones: `Private`, `Shared`, or `KeptElsewhere` if another supernode manages it. For a
     /// partner's zone: the state of this domain's request to use it, such as `Registered`.
-    pub state: EnumValue,
+    pub state: ZoneState,
     /// The nodes in the zone, if it belongs to this domain.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<ZoneMembers>,

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use agent::Managers;
-use daemon_schema::Federation;
+use daemon_schema::{Federation, FederationPhase, ProposalKind};
 use daemon_views::federations::table_or_one;
 use federation::governance::State;
 use kernel::{Digest, DomainKey, Time};
-use rear_proto::governance::Change;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
@@ -82,8 +81,8 @@ fn object(domain: &DomainKey, it: Federation) -> (String, Value) {
 ///
 /// The true one comes first, where earlier versions had their only condition.
 fn conditions(it: &Federation) -> Vec<Value> {
-    let is_in = |state: State| it.state == state.name();
-    let votes_on_end = it.proposals.iter().any(|proposal| proposal.purpose == Change::DissolveFederation.name());
+    let is_in = |state: State| it.state == FederationPhase::from(state);
+    let votes_on_end = it.proposals.iter().any(|proposal| proposal.purpose == ProposalKind::DissolveFederation);
     let status = |state| match state {
         _ if is_in(state) => "True",
         State::Activated | State::Failed if is_in(State::Pending) => "Unknown",

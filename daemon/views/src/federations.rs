@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use agent::Managers;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use daemon_schema::{
-    Federation, FederationMember, FederationNetwork, FederationState, FormerMember, Proposal, SignedDecision,
+    Federation, FederationMember, FederationNetwork, FederationState, FormerMember, Proposal, ProposalKind,
+    SignedDecision,
 };
 use federation::governance::{GovernanceState, Membership, State as Standing};
 use kernel::{Digest, DomainKey, FederationId, Time};
@@ -17,10 +18,8 @@ use rear_proto::{
 /// Returns the names and states of all known federations.
 pub(crate) fn states(managers: &Managers) -> Vec<FederationState> {
     let Some(governance) = managers.federation.governance() else { return Vec::new() };
-    let state = |(id, state): (FederationId, Standing)| FederationState {
-        name: name_of(governance, &id),
-        state: state.name().into(),
-    };
+    let state =
+        |(id, state): (FederationId, Standing)| FederationState { name: name_of(governance, &id), state: state.into() };
     governance.federations().map(state).collect()
 }
 
@@ -140,7 +139,7 @@ fn federation(governance: &GovernanceState, now: Time, id: &FederationId, state:
         let cast = |yes: bool| votes.values().filter(|vote| **vote == yes).count();
         Proposal {
             id: digest,
-            purpose: proposal.purpose.name().into(),
+            purpose: ProposalKind::from(&proposal.purpose),
             about: about(governance, proposal, &names),
             initiator: proposal.initiator,
             by: named(&proposal.initiator),
@@ -157,7 +156,7 @@ fn federation(governance: &GovernanceState, now: Time, id: &FederationId, state:
         id: *id,
         name: name_of(governance, id),
         description: purpose,
-        state: state.name().into(),
+        state: state.into(),
         policy: statute.as_ref().map(|statute| statute.policy.name().into()),
         closed: statute.as_ref().map(|statute| statute.closed),
         is_pool: known.is_some_and(|it| it.is_pool),

@@ -1,7 +1,7 @@
 //! The GPUs of this machine as JSON, and warnings about them.
 
 use agent::Managers;
-use daemon_schema as schema;
+use daemon_schema::{self as schema, GpuFault, GpuState, GpuVendor};
 use federation::{Warning, WarningKind};
 use rear_proto::{
     gpu::{Device, Fault},
@@ -13,17 +13,17 @@ pub fn gpus(managers: &Managers) -> Vec<schema::Gpu> {
     let row = |device: &Device| {
         let allocation = managers.rear.living().find(|it| device.is_among(&it.devices)).map(|it| it.id);
         let state = match (device.fault, allocation) {
-            (Some(_), _) => "faulty",
-            (None, Some(_)) => "allocated",
-            (None, None) if managers.rear.offers_gpu(device) => "free",
-            (None, None) => "not-offered",
+            (Some(_), _) => GpuState::Faulty,
+            (None, Some(_)) => GpuState::Allocated,
+            (None, None) if managers.rear.offers_gpu(device) => GpuState::Free,
+            (None, None) => GpuState::NotOffered,
         };
         schema::Gpu {
             device: device.name.clone(),
-            vendor: device.description.vendor.map(|vendor| vendor.name().into()),
+            vendor: device.description.vendor.map(GpuVendor::from),
             readings: UsedGpu::from(device).into(),
-            state: state.into(),
-            fault: device.fault.map(|fault| fault.name().into()),
+            state,
+            fault: device.fault.map(GpuFault::from),
             allocation,
         }
     };

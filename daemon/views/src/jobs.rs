@@ -13,7 +13,7 @@ pub(crate) const fn exit_code(cause: Cause) -> Option<i32> {
 }
 
 pub fn failure(cause: Cause) -> schema::Failure {
-    schema::Failure { cause: cause.name().into(), exit_code: exit_code(cause), reason: describe(cause) }
+    schema::Failure { cause: cause.into(), exit_code: exit_code(cause), reason: describe(cause) }
 }
 
 pub const fn position(Position { number, starts }: Position) -> schema::Position {

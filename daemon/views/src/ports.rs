@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use agent::Managers;
-use daemon_schema::PublishedPort;
+use daemon_schema::{PortProtocol, PublishedPort};
 use federation::{Warning, WarningKind};
 use kernel::IntentId;
 use orchestrator::intent::{Component, Port};
@@ -24,7 +24,7 @@ pub fn published(managers: &Managers, id: &IntentId, expose: Option<IpAddr>) -> 
             service: service.to_owned(),
             name: port.name.clone(),
             port: port.port,
-            protocol: if port.protocol.is_tcp() { "tcp" } else { "udp" }.into(),
+            protocol: if port.protocol.is_tcp() { PortProtocol::Tcp } else { PortProtocol::Udp },
             address: address.map(|it| it.to_string()),
             local_port: address.map(|it| it.port()).or(component.local.get(&port.name).copied()),
             open_at,

@@ -6,7 +6,7 @@ use std::{
 };
 
 use agent::Managers;
-use daemon_schema::{Amounts, RunningWorkload, StoredWorkload};
+use daemon_schema::{Amounts, RunState, RunningWorkload, StoredWorkload};
 use kernel::{AllocationId, IntentId, NodeId, Time};
 use orchestrator::view::Condition;
 use rear_proto::{
@@ -55,7 +55,7 @@ pub fn here(managers: &Managers, now: Time) -> Vec<RunningWorkload> {
             intent: intent(managers, &instance),
             allocation: Some(allocation.id),
             contract: allocation.contract,
-            state: state.name().into(),
+            state: state.into(),
             since,
             ..described(application.map(String::from), &workload)
         })
@@ -98,7 +98,7 @@ fn forgotten(managers: &Managers, names: &Names<'_>, known: &[RunningWorkload]) 
         owner: owner(managers, names, it.id).unwrap_or_default(),
         allocation: Some(it.id),
         contract: it.contract,
-        state: ProgramState::Unknown.name().into(),
+        state: RunState::Unknown,
         reserved: Amounts(it.resources),
         ..RunningWorkload::default()
     });
@@ -125,12 +125,12 @@ fn elsewhere(managers: &Managers, names: &Names<'_>, me: &str, id: IntentId) -> 
         let contract = replica.contract.and_then(|contract| managers.contract.contract(&contract));
         let state = match replica.standing.condition {
             Condition::Done | Condition::Failed => return None,
-            Condition::Deleted | Condition::Stopped => ProgramState::Stopping.name(),
-            live @ (Condition::Running
-            | Condition::Starting
-            | Condition::Waiting
-            | Condition::Restarting
-            | Condition::Silent) => live.name(),
+            Condition::Deleted | Condition::Stopped => RunState::Stopping,
+            Condition::Running => RunState::Running,
+            Condition::Starting => RunState::Starting,
+            Condition::Waiting => RunState::Waiting,
+            Condition::Restarting => RunState::Restarting,
+            Condition::Silent => RunState::Silent,
         };
         Some(RunningWorkload {
             owner: user.as_deref().unwrap_or(me).to_owned(),
@@ -139,7 +139,7 @@ fn elsewhere(managers: &Managers, names: &Names<'_>, me: &str, id: IntentId) -> 
             intent: Some(id),
             provider: Some(partner.unwrap_or_else(|| node_name(names, &node))),
             contract: replica.contract,
-            state: state.into(),
+            state,
             // The contract of a virtual node is older than its pods.
             since: contract.zip(orchestrator.arrived(&id)).map(|(contract, arrived)| contract.start.max(arrived)),
             ..described(orchestrator.name(&id).map(str::to_owned), workload)

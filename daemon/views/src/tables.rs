@@ -59,16 +59,15 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         let (name, standing) = (managers.orchestrator.full_name(&id)?, managers.orchestrator.standing(&id)?);
         Some(schema::UnfinishedJob { id, name, state: standing.condition.name().into(), problem: standing.problem })
     };
-    let (engine, isolation) = match managers.rear.engine() {
-        None => (None, None),
-        Some(rear::EngineState::Testing) => (Some("testing".into()), None),
-        Some(rear::EngineState::Ready { isolation }) => (Some("ready".into()), Some(isolation.clone())),
-        Some(rear::EngineState::Unusable { .. }) => (Some("unusable".into()), None),
+    let engine = managers.rear.engine().map(schema::EngineState::from);
+    let isolation = match managers.rear.engine() {
+        Some(rear::EngineState::Ready { isolation }) => Some(isolation.clone()),
+        Some(rear::EngineState::Testing | rear::EngineState::Unusable { .. }) | None => None,
     };
     small([schema::Status {
         id: host.id,
         name: managers.federation.name(&host.id).map(str::to_owned),
-        role: own.as_ref().map(|own| own.role.name().into()),
+        role: own.as_ref().map(|own| own.role.into()),
         domain: schema::Domain { name: own.as_ref().map(|own| own.domain.name.clone()), key: host.domain },
         issuer: own.as_ref().is_some_and(|own| own.issuer),
         certificate_expires_in_s: own.as_ref().map(|own| now.until(own.expires).as_secs()),
@@ -175,7 +174,7 @@ pub fn peers(managers: &Managers, now: Time, connections: &Connections) -> Rende
         name: member.name,
         role: member.role.name().into(),
         domain: own.clone(),
-        realm: "own".into(),
+        realm: schema::PeerRealm::Own,
         addresses: member.addresses,
         connected: member.connected,
         last_heard_s: member.last_heard.map(|at| now.since(at).as_secs()),
@@ -191,7 +190,7 @@ pub fn peers(managers: &Managers, now: Time, connections: &Connections) -> Rende
             name: None,
             role: Role::Supernode.name().into(),
             domain: Some(domain.clone()),
-            realm: "partner".into(),
+            realm: schema::PeerRealm::Partner,
             addresses: party.addresses,
             connected,
             last_heard_s: None,
@@ -210,7 +209,7 @@ pub fn peers(managers: &Managers, now: Time, connections: &Connections) -> Rende
             name: None,
             role: endpoint.role.name().into(),
             domain: None,
-            realm: "catalogue".into(),
+            realm: schema::PeerRealm::Catalogue,
             addresses: endpoint.addresses.to_vec(),
             connected: endpoint.up,
             last_heard_s: endpoint.last_heard.map(|at| now.since(at).as_secs()),
@@ -319,7 +318,7 @@ pub fn reservations(managers: &Managers, now: Time) -> Render<Vec<schema::Reserv
         seller: view.seller,
         purchase_within_s: view.purchase_within.as_secs(),
         purchase_by: Some(now + view.purchase_within),
-        state: view.state.name().into(),
+        state: view.state.into(),
     })
 }
 
@@ -337,7 +336,7 @@ pub fn contracts(managers: &Managers, _now: Time) -> Render<Vec<schema::Contract
         end: view.end,
         ended: view.ended,
         notice: view.notice,
-        state: view.state.name().into(),
+        state: view.state.into(),
         reason: view.reason.map(|reason| reason.name().into()),
         backed_by: view.backed_by,
         role: view.part.name().into(),
@@ -362,8 +361,8 @@ pub fn allocations(managers: &Managers, _now: Time) -> Render<Vec<schema::Alloca
     let all = managers.rear.allocations().map(|allocation| (kept(allocation), allocation.clone()));
     rows(all, |(kept, allocation)| schema::Allocation {
         id: allocation.id,
-        kind: allocation.role.name().into(),
-        status: allocation.status.name().into(),
+        kind: schema::AllocationKind::from(&allocation.role),
+        status: allocation.status.into(),
         contract: allocation.contract,
         flavour: allocation.role.flavour(),
         resources: Amounts(allocation.resources),
@@ -417,12 +416,12 @@ pub fn listed(view: &IntentView) -> schema::Intent {
     let workloads = view.workloads.iter().map(|workload| schema::Workload {
         name: workload.name.clone(),
         workload: workload.component.clone(),
-        state: workload.standing.condition.name().into(),
+        state: workload.standing.condition.into(),
         restarts: workload.standing.restarts,
         problem: workload.standing.problem.clone(),
         node: workload.node,
         provider: None,
-        status: workload.status.clone(),
+        status: schema::ReplicaStatus::from_name(&workload.status),
         reason: workload.reason.clone(),
         cause: workload.cause.map(|cause| cause.name().into()),
         exit_code: workload.cause.and_then(crate::jobs::exit_code),
@@ -456,9 +455,9 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         id: view.id,
         name: view.name.clone(),
         user: view.user,
-        phase: view.phase.name().into(),
+        phase: view.phase.into(),
         reason: view.reason.clone(),
-        state: view.standing.condition.name().into(),
+        state: view.standing.condition.into(),
         restarts: view.standing.restarts,
         problem: view.standing.problem.clone(),
         offers: None,
@@ -526,6 +525,6 @@ fn step(step: &StepView) -> schema::Step {
 
 /// Returns a line of a log.
 pub fn log_line(line: &LogLine) -> schema::LogLine {
-    let stream = if line.stderr { "stderr" } else { "stdout" };
-    schema::LogLine { seq: line.seq, stream: stream.into(), text: line.text.clone(), service: None }
+    let stream = if line.stderr { schema::LogStream::Stderr } else { schema::LogStream::Stdout };
+    schema::LogLine { seq: line.seq, stream, text: line.text.clone(), service: None }
 }

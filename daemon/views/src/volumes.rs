@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use agent::Managers;
-use daemon_schema::{HostedVolume, Volume, VolumeMount};
+use daemon_schema::{HostedVolume, Volume, VolumeMount, VolumeState};
 use federation::{Warning, WarningKind};
 use kernel::{Digest, Time};
 use orchestrator::{
@@ -41,11 +41,11 @@ pub fn own(views: &[VolumeView]) -> Vec<Volume> {
 
 fn row(view: &VolumeView, application: &str) -> Volume {
     let state = match view.state {
-        VolumeUse::InUse => "InUse",
-        VolumeUse::Idle | VolumeUse::Unused if view.is_deleted => "Kept",
-        VolumeUse::Idle => "Idle",
-        VolumeUse::Unused => "Unused",
-        VolumeUse::Missing => "Missing",
+        VolumeUse::InUse => VolumeState::InUse,
+        VolumeUse::Idle | VolumeUse::Unused if view.is_deleted => VolumeState::Kept,
+        VolumeUse::Idle => VolumeState::Idle,
+        VolumeUse::Unused => VolumeState::Unused,
+        VolumeUse::Missing => VolumeState::Missing,
     };
     let mounts = view.mounts.iter().map(|it| VolumeMount { service: it.service.clone(), path: it.path.clone() });
     Volume {
@@ -56,7 +56,7 @@ fn row(view: &VolumeView, application: &str) -> Volume {
         workload: view.component.clone(),
         key: view.key.clone(),
         mounts: mounts.collect(),
-        state: state.into(),
+        state,
         node: view.node,
         size_bytes: view.size,
         capacity_bytes: view.capacity,
@@ -92,7 +92,9 @@ pub fn hosted(managers: &Managers, now: Time) -> Vec<HostedVolume> {
 /// Returns a warning about the fullest volume, if it is nearly full.
 pub(crate) fn warning(managers: &Managers) -> Option<Warning> {
     let mut full = own(&managers.orchestrator.volumes());
-    full.retain(|it| matches!(&*it.state, "InUse" | "Idle") && it.used_percent() >= Some(WARNING_PERCENT));
+    full.retain(|it| {
+        matches!(it.state, VolumeState::InUse | VolumeState::Idle) && it.used_percent() >= Some(WARNING_PERCENT)
+    });
     // The volume of an image can't be resized, so its provider warns about it with another remedy.
     full.retain(|it| it.size_bytes.is_some());
     let fullest = full.iter().max_by_key(|it| it.used_percent())?;

@@ -5,7 +5,7 @@
 use std::fs;
 
 use anyhow::{Context as _, ensure};
-use daemon::api::schema::{Intent, Submitted};
+use daemon::api::schema::{Intent, Phase, Submitted};
 use serde::Deserialize as _;
 
 use super::{
@@ -48,9 +48,11 @@ async fn run_shop(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<Outcom
         let file = file.to_str().context("the path of the temporary directory is not valid UTF-8")?;
         let Submitted { id } = Submitted::deserialize(borrower.json(&["submit", file]).await?)?;
         let id = id.to_string();
-        let has_ended = |intent: &serde_json::Value| matches!(intent["phase"].as_str(), Some("Running" | "Failed"));
+        let has_ended = |intent: &serde_json::Value| {
+            matches!(Phase::deserialize(&intent["phase"]), Ok(Phase::Running | Phase::Failed))
+        };
         let intent = Intent::deserialize(borrower.follow(&id, has_ended).await?)?;
-        ensure!(intent.phase == "Running", "the intent failed: {}", intent.reason.unwrap_or_default());
+        ensure!(intent.phase == Phase::Running, "the intent failed: {}", intent.reason.unwrap_or_default());
         for workload in &intent.workloads {
             let node = workload.node.map(|node| node.to_string()).unwrap_or_default();
             printer.node(&names, &node, &format!("runs {}", workload.name))?;

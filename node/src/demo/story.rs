@@ -5,7 +5,8 @@ use std::{collections::BTreeSet, fs, path::Path};
 
 use anyhow::{Context as _, bail, ensure};
 use daemon::api::schema::{
-    Allocation, Amounts, Candidate, Contract, Flavour, Intent, Partner, Reservation, Router, Status, Submitted,
+    Allocation, AllocationKind, AllocationStatus, Amounts, Candidate, Contract, Flavour, Intent, Partner, Phase,
+    Reservation, ReservationState, Router, Status, Submitted,
 };
 use kernel::NodeId;
 use rear_proto::StepManager;
@@ -91,11 +92,11 @@ impl Story<'_> {
         let mut shown = BTreeSet::new();
         let mut show_steps = |intent: &Intent| -> anyhow::Result<bool> {
             // Until the node has agreed with a provider, the story is not known and steps may be renumbered.
-            if !matches!(&*intent.phase, "Pending" | "Discovering" | "Reserving") {
+            if !intent.phase.is_searching() {
                 let mut new = intent.steps.iter().flatten().filter(|step| shown.insert((*step).clone()));
                 new.try_for_each(|step| printer.step(&self.names, step))?;
             }
-            Ok(matches!(&*intent.phase, "Running" | "Failed" | "Deleted"))
+            Ok(matches!(intent.phase, Phase::Running | Phase::Failed | Phase::Deleted))
         };
         let mut failure = None;
         let has_ended = |intent: &Value| {
@@ -110,7 +111,7 @@ impl Story<'_> {
             return Err(error);
         }
         let intent = Intent::deserialize(intent)?;
-        ensure!(intent.phase == "Running", "the workload failed: {}", intent.reason.unwrap_or_default());
+        ensure!(intent.phase == Phase::Running, "the workload failed: {}", intent.reason.unwrap_or_default());
         let phases = phases(&intent);
 
         printer.message("LIST_FLAVOURS", &self.names, &hops(&intent, StepManager::DM))?;
@@ -178,11 +179,11 @@ impl Story<'_> {
         );
         for (index, node) in parties.iter().enumerate() {
             let kind = match index {
-                0 => "VirtualNode",
-                _ if index + 1 == parties.len() => "Node",
-                _ => "Forwarding",
+                0 => AllocationKind::VirtualNode,
+                _ if index + 1 == parties.len() => AllocationKind::Node,
+                _ => AllocationKind::Forwarding,
             };
-            let is_active = |one: &Allocation| one.status == "Active" && one.kind == kind;
+            let is_active = |one: &Allocation| one.status == AllocationStatus::Active && one.kind == kind;
             node.until_rows("/v1/allocations", |all| all.iter().any(is_active)).await?;
             printer.verbose().print_detail("", &format!("{kind} Active at the {}", self.names.name_of(node.id())))?;
         }
@@ -220,8 +221,12 @@ impl Story<'_> {
         let mut remaining = 0;
         for node in self.parties() {
             remaining += node.rows("/v1/contracts").await?.iter().filter(|it: &&Contract| it.is_live()).count();
-            remaining +=
-                node.rows("/v1/reservations").await?.iter().filter(|it: &&Reservation| it.state == "Held").count();
+            remaining += node
+                .rows("/v1/reservations")
+                .await?
+                .iter()
+                .filter(|it: &&Reservation| it.state == ReservationState::Held)
+                .count();
             remaining += node.rows("/v1/allocations").await?.iter().filter(|it: &&Allocation| it.is_live()).count();
             remaining += node.rows::<Router>("/v1/routers").await?.len();
         }

@@ -5,7 +5,9 @@ mod plans;
 
 use std::ops::ControlFlow;
 
-use daemon::api::schema::{Allocation, Amounts, Contract, Rate, Router};
+use daemon::api::schema::{
+    Allocation, AllocationKind, AllocationStatus, Amounts, Contract, ContractState, Rate, Router,
+};
 use kernel::{AllocationId, ContractId, Digest, FlavourId, NodeId, Rng, Span, Time};
 use plans::{acts, arrivals, domain, exposing, fast, node};
 use rear_proto::membership::Role;
@@ -120,7 +122,7 @@ async fn auditor_finds_falsified_tables() {
         end: Time(0),
         ended: None,
         notice: None,
-        state: "Released".into(),
+        state: ContractState::Released,
         reason: None,
         backed_by: None,
         role: "consumer".into(),
@@ -140,8 +142,8 @@ async fn auditor_finds_falsified_tables() {
         1 => {
             let taken = tables.flavours.first().map(|flavour| Allocation {
                 id: AllocationId([1; 16]),
-                kind: "Local".into(),
-                status: "Active".into(),
+                kind: AllocationKind::Local,
+                status: AllocationStatus::Active,
                 contract: None,
                 flavour: Some(flavour.id),
                 resources: flavour.characteristics.base,

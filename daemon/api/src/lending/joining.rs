@@ -29,12 +29,7 @@ pub(crate) async fn accept(state: State, Json(body): Json<BorrowBody>) -> Answer
     if kind == TokenKind::Invitation && pool.is_none() {
         operate(&state, OperatorCommand::Borrow(partner.name.clone())).await?;
     }
-    let token_kind = match kind {
-        TokenKind::Invitation => "invitation",
-        TokenKind::Reply => "reply",
-        TokenKind::Reconnection => "reconnection",
-    };
-    Ok(axum::Json(TokenAccepted { partner, token_kind: Some(token_kind.into()), pool }))
+    Ok(axum::Json(TokenAccepted { partner, token_kind: Some(kind.into()), pool }))
 }
 
 /// Creates the reply to a token whose domain can't be reached.

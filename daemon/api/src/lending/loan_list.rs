@@ -22,7 +22,7 @@ use rear_proto::{
 use crate::{
     State,
     partners::zones::{self, limits},
-    schema::{Amounts, LoanStatus, Rate},
+    schema::{Amounts, LoanDirection, LoanState, LoanStatus, Rate},
     submission::survey,
 };
 
@@ -68,22 +68,22 @@ fn lent(managers: &Managers, now: Time, me: NodeId, partners: &Partners) -> Vec<
             let invited_until = loan.invited_until.filter(|until| *until > now && !loan.has_joined);
             let partner = partners.get(&loan.borrower);
             let state = match invited_until {
-                Some(_) => "invited",
+                Some(_) => LoanState::Invited,
                 None if loan.has_joined => {
                     state(partner, partner.is_none_or(|it| it.state == PartnerState::On), closed)
                 }
-                None if loan.is_partner => "pending",
+                None if loan.is_partner => LoanState::Pending,
                 None => continue,
             };
             let key = federation.interconnect().named(&loan.borrower);
             let used = key.map(|key| zones::used(managers, &key, id));
             let is_measured = machine == Some(me) && loan.limit.storage != Quota::UNLIMITED;
             rows.push(LoanStatus {
-                direction: "lent".into(),
+                direction: LoanDirection::Lent,
                 partner: loan.borrower,
                 zone: id.to_string(),
                 machine: machine.map(|node| federation.name(&node).map_or_else(|| node.short(), str::to_owned)),
-                state: state.into(),
+                state,
                 limit: limits(&loan.limit),
                 used: Amounts(used.unwrap_or_default()),
                 stored_bytes: key.filter(|_| is_measured).map(|key| managers.rear.filled_by(key, id)),
@@ -115,11 +115,11 @@ fn borrowed(managers: &Managers, now: Time, lender: &PartnerView) -> Vec<LoanSta
         let inside = offers.iter().copied().filter(|offer| is_inside(offer.provider.node, offer.id));
         let closed = pause(inside.clone());
         LoanStatus {
-            direction: "borrowed".into(),
+            direction: LoanDirection::Borrowed,
             partner: lender.name.clone(),
             zone: zone.to_string(),
             machine: None,
-            state: state(Some(lender), lender.grants_access != Some(false), closed).into(),
+            state: state(Some(lender), lender.grants_access != Some(false), closed),
             limit: limits(&grant.quota.limit),
             used: Amounts(contracts.fold(Resources::default(), |sum, it| sum.saturating_add(&it.partition))),
             stored_bytes: None,
@@ -159,14 +159,14 @@ fn pause<'a>(offers: impl Iterator<Item = &'a Flavour>) -> Option<Closed> {
 }
 
 /// Returns the state of a loan that its borrower has accepted.
-fn state(partner: Option<&PartnerView>, has_access: bool, closed: Option<Closed>) -> &'static str {
+fn state(partner: Option<&PartnerView>, has_access: bool, closed: Option<Closed>) -> LoanState {
     if !has_access || partner.is_some_and(|it| it.ban_reason.is_some()) {
-        "suspended"
+        LoanState::Suspended
     } else if closed.is_some() {
-        "paused"
+        LoanState::Paused
     } else if partner.is_some_and(|it| it.supernodes.iter().all(|(_, is_connected)| !is_connected)) {
-        "offline"
+        LoanState::Offline
     } else {
-        "active"
+        LoanState::Active
     }
 }

@@ -26,8 +26,8 @@ use crate::{
     State,
     answer::{Answer, unexpected},
     schema::{
-        CreateFederationBody, Federation, FederationDeleted, FederationState, ProposeBody, Proposed, Status,
-        StatuteBody, VoteBody,
+        CreateFederationBody, Federation, FederationDeleted, FederationPhase, FederationState, NodeRole, ProposeBody,
+        Proposed, Status, StatuteBody, VoteBody,
     },
     tables::resolve::{self, NamedObject},
 };
@@ -70,8 +70,7 @@ async fn of_supernode(state: &State, which: Option<FederationId>) -> Result<Opti
 pub(crate) async fn added_to_status(state: &State, page: Page<[Status; 1]>) -> Page<[Status; 1]> {
     let rows: serde_json::Value = serde_json::from_slice(&page.clone().into_bytes()).unwrap_or_default();
     let Ok(mut status) = Status::deserialize(&rows[0]) else { return page };
-    let can_ask =
-        status.role.as_deref() != Some(Role::Supernode.name()) && status.supernodes.iter().any(|it| it.connected);
+    let can_ask = status.role != Some(NodeRole::Supernode) && status.supernodes.iter().any(|it| it.connected);
     // The members of a federation are partners.
     if !can_ask || status.partners == 0 {
         return page;
@@ -92,7 +91,7 @@ pub(crate) async fn show(state: State, Path(which): Path<String>) -> Answer<Fede
             .map(|it| NamedObject {
                 name: it.name,
                 liveness: liveness(&it.state),
-                ..NamedObject::new(it.id, &it.state)
+                ..NamedObject::new(it.id, it.state.name())
             })
             .collect();
         let id = resolve::resolve("federation", &which, &known)?;
@@ -276,7 +275,7 @@ pub(crate) async fn find(state: &State, which: &str) -> Result<FederationId, Pro
         let Some(governance) = managers.federation.governance() else { return Vec::new() };
         let known = |(id, state): (FederationId, Standing)| NamedObject {
             name: name_of(governance, &id),
-            liveness: liveness(state.name()),
+            liveness: liveness(&state.into()),
             ..NamedObject::new(id, state.name())
         };
         governance.federations().map(known).collect()
@@ -286,7 +285,7 @@ pub(crate) async fn find(state: &State, which: &str) -> Result<FederationId, Pro
 }
 
 /// Returns whether a federation with this state exists still.
-fn liveness(state: &str) -> resolve::Liveness {
-    let is_live = [Standing::Pending, Standing::Activated].iter().any(|live| live.name() == state);
+fn liveness(state: &FederationPhase) -> resolve::Liveness {
+    let is_live = matches!(state, FederationPhase::Pending | FederationPhase::Activated);
     if is_live { resolve::Liveness::Live } else { resolve::Liveness::Ended }
 }

@@ -27,7 +27,7 @@ use crate::{
     answer::{Answer, done, make_secret, operate},
     schema::{
         Amounts, Done, FederationShareBody, Federator, FederatorBody, Limits, OfferedZone, OwnFederator, OwnZone,
-        PartnerBody, Secret, ShareBody, Zone, ZoneBody, ZoneFederation, ZoneMembers, ZoneUser,
+        PartnerBody, Secret, ShareBody, Zone, ZoneBody, ZoneFederation, ZoneMembers, ZoneState, ZoneUser,
     },
     tables::resolve,
 };
@@ -284,7 +284,7 @@ fn table(managers: &Managers) -> Vec<Zone> {
             ZoneFederation { id, name: name.unwrap_or_default(), limit: limits(limit) }
         });
         let federations: Vec<_> = federations.collect();
-        let state = if partners.is_empty() && federations.is_empty() { "Private" } else { "Shared" };
+        let state = if partners.is_empty() && federations.is_empty() { ZoneState::Private } else { ZoneState::Shared };
         Zone {
             members: Some(members(&zone.nodes)),
             warning: short.get(id).map(missing).or_else(|| without_nodes(managers, id, &zone.nodes)),
@@ -295,14 +295,14 @@ fn table(managers: &Managers) -> Vec<Zone> {
     let elsewhere = managers.federation.kept_elsewhere().map(|(supernode, zone)| Zone {
         members: Some(members(&zone.nodes)),
         home: Some(supernode),
-        ..zone_at(&zone.info, "own", "KeptElsewhere")
+        ..zone_at(&zone.info, "own", ZoneState::KeptElsewhere)
     });
     // A partner keeps the zones of a domain that has deregistered, but that can't use them.
     let partners = interconnect.links().filter(|(_, link)| link.federation(Role::Consumer) != Phase::Planned);
     let offered = partners.flat_map(|(_, link)| link.offered().map(move |(id, info)| (link, id, info)));
     let offered = offered.map(|(link, id, info)| {
         let (phase, grant) = (link.registration(Role::Consumer, id), link.granted(id));
-        let shown = zone_at(info, link.name(), phase.name());
+        let shown = zone_at(info, link.name(), ZoneState::from(&phase));
         let reason = if let Phase::Refused(why) = phase { Some(why) } else { None };
         let offered = OfferedZone {
             reason,
@@ -336,7 +336,7 @@ pub(crate) fn used(managers: &Managers, partner: &DomainKey, zone: &ZoneId) -> R
 }
 
 /// Returns a zone with the fields that all zones have.
-fn zone_at(info: &ZoneInfo, owner: &str, state: &'static str) -> Zone {
+fn zone_at(info: &ZoneInfo, owner: &str, state: ZoneState) -> Zone {
     let country = info.country.map(|country| country.to_string());
     let words = [&info.locality, &info.city, &info.state, &country];
     let words: Vec<&str> = words.into_iter().flatten().map(String::as_str).collect();
@@ -350,7 +350,7 @@ fn zone_at(info: &ZoneInfo, owner: &str, state: &'static str) -> Zone {
         locality: info.locality.clone(),
         country,
         owner: owner.to_owned(),
-        state: state.into(),
+        state,
         members: None,
         home: None,
         warning: None,

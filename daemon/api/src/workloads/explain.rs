@@ -90,7 +90,7 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
     let lacks_offer = (view.tasks.is_some() || is_unsuited) && view.refusal() == Some(Code::Unavailable);
     Ok(axum::Json(Explanation {
         id,
-        phase: view.phase.name().into(),
+        phase: view.phase.into(),
         refusal: view.refusal().map(|code| code.name().into()),
         name: view.name,
         reason: view.standing.problem.filter(|_| lacks_offer).or(view.reason),

@@ -44,7 +44,7 @@ use crate::{
     answer::Answer,
     callers::caller::Caller,
     operation::{Input, Operation, Output},
-    schema::{Restarted, Submitted},
+    schema::{ReplicaStatus, Restarted, Submitted},
     tables::resolve,
 };
 
@@ -121,7 +121,7 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
         let first = managers.orchestrator.log_of(id, Some(&place.workload));
         replicas.retain(|replica| first.as_ref().is_some_and(|first| first.replica == replica.name));
     }
-    replicas.sort_by_key(|replica| replica.status != "Running");
+    replicas.sort_by_key(|replica| ReplicaStatus::from_name(&replica.status) != ReplicaStatus::Running);
     let placed = replicas.into_iter().filter_map(|replica| {
         let on = placement(managers, id, &replica)?;
         Some((managers.vfabric.image_at(on, &replica.name)?, on, replica.name))

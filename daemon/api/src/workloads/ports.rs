@@ -13,7 +13,7 @@ use orchestrator::intent::{Protocol, label};
 use crate::{
     State,
     answer::Answer,
-    schema::{IntentService, IntentServices, PortBody, PublishedPort},
+    schema::{IntentService, IntentServices, PortBody, PortProtocol, PublishedPort},
     tables::resolve,
 };
 
@@ -94,16 +94,16 @@ async fn list(state: &State, id: IntentId) -> Result<Vec<PublishedPort>, Problem
 
 /// Returns the local port, while the node listens on it.
 fn listening(port: &PublishedPort) -> Option<(Protocol, u16)> {
-    let protocol = if port.protocol == "udp" { Protocol::Udp } else { Protocol::Tcp };
+    let protocol = if port.protocol == PortProtocol::Udp { Protocol::Udp } else { Protocol::Tcp };
     Some((protocol, port.address.as_ref().and(port.local_port)?))
 }
 
 /// Returns the one port that the user means. A guess could open a database.
 fn select(ports: Vec<PublishedPort>, body: &PortBody) -> Result<PublishedPort, Problem> {
     let is_named = |port: &PublishedPort, text: &str| {
-        let (number, protocol) = text.split_once('/').unwrap_or((text, &port.protocol));
+        let (number, protocol) = text.split_once('/').unwrap_or((text, port.protocol.name()));
         let has_number = number.parse().is_ok_and(|number| port.port == number || port.local_port == Some(number));
-        port.name == text || has_number && port.protocol == protocol
+        port.name == text || has_number && port.protocol.name() == protocol
     };
     let (matching, others): (Vec<_>, Vec<_>) = ports.into_iter().partition(|port| {
         body.service.as_ref().is_none_or(|name| label(name) == label(&port.service))

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use daemon::api::schema::{ApiError, STOPPING};
+use daemon::api::schema::ApiError;
 use kernel::Span;
 use serde_json::Value;
 
@@ -95,7 +95,7 @@ impl<'a> PatientClient<'a> {
 
 /// Returns whether a request has failed because the daemon has stopped, is stopping or is paused.
 pub(crate) fn is_restarting(error: &anyhow::Error) -> bool {
-    let is_stopping = || error.downcast_ref::<ApiError>().is_some_and(|error| &*error.reason == STOPPING);
+    let is_stopping = || error.downcast_ref::<ApiError>().is_some_and(ApiError::is_stopping);
     let is_of_response = |cause: &std::io::Error| cause.get_ref().is_some_and(|inner| inner.is::<reqwest::Error>());
     let is_broken =
         || error.chain().any(|cause| cause.is::<reqwest::Error>() || cause.downcast_ref().is_some_and(is_of_response));

@@ -11,8 +11,8 @@ use anyhow::{bail, ensure};
 use clap::Args;
 use daemon::{
     api::schema::{
-        ApiError, BorrowBody, DiscoverBody, Discovered, Flavour, InvitationReply, Member, Partner, RejoinBody,
-        TokenAccepted,
+        AcceptedKind, ApiError, BorrowBody, DiscoverBody, Discovered, Flavour, InvitationReply, Member, Partner,
+        RejoinBody, TokenAccepted,
     },
     clock,
     config::RUNTIME,
@@ -105,10 +105,10 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
         return pool::joined(global, &mut node, &response, pool, args.lend).await;
     }
     let name = partner.name.cell();
-    let text = match token_kind.as_deref() {
-        Some("reply") => Some(format!("{name}, which has now joined using your invitation")),
-        Some("reconnection") => Some(format!("{name}, which is connected again")),
-        _ => None,
+    let text = match token_kind {
+        Some(AcceptedKind::Reply) => Some(format!("{name}, which has now joined using your invitation")),
+        Some(AcceptedKind::Reconnection) => Some(format!("{name}, which is connected again")),
+        Some(AcceptedKind::Invitation | AcceptedKind::Other(_)) | None => None,
     };
     match text {
         Some(_) if global.json() => terminal::print_json(&json!({ "lender": response, "offers": [] }))?,
@@ -128,9 +128,8 @@ async fn accept(client: &Client, body: &BorrowBody, lends: bool) -> anyhow::Resu
         Ok(response) => return Ok(response),
         Err(error) => error,
     };
-    let is_unreachable =
-        |it: &&ApiError| [Code::Timeout, Code::Unavailable].iter().any(|code| it.reason == code.name());
-    if error.downcast_ref::<ApiError>().as_ref().is_some_and(is_unreachable)
+    let code = error.downcast_ref().and_then(ApiError::code);
+    if matches!(code, Some(Code::Timeout | Code::Unavailable))
         && let Ok(response) = client.post("/v1/loans/reply", body).await
     {
         let InvitationReply { token, to } = response::read(&response)?;
@@ -247,7 +246,7 @@ async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow
          as a member of {name}, choose another --data-dir; to only borrow capacity, ask for an invitation from \
          `tombolo lend`"
     );
-    if !is_new && node.status.warnings.iter().any(|warning| warning.kind == WarningKind::Certificate.name()) {
+    if !is_new && node.status.warnings.iter().any(|warning| warning.is(WarningKind::Certificate)) {
         node.client()?.post("/v1/domain/rejoin", &RejoinBody { token: text }).await?;
         node.read_status().await?;
         terminal::eprint_line("note: this node has a new certificate, and keeps its workloads and data");

@@ -266,9 +266,10 @@ async fn prepare(node: &mut ReadyNode<'_>, args: &LendArgs, offers: bool) -> any
     }
     if offers {
         node.await_trial().await?;
-        let obstacles = [WarningKind::Engine.name(), WarningKind::Draining.name()];
-        for warning in node.status.warnings.iter().filter(|warning| obstacles.contains(&&*warning.kind)) {
-            terminal::eprint_line(&format!("note: {}: {}", warning.text.cell(), warning.remedy.cell()));
+        for warning in &node.status.warnings {
+            if warning.is(WarningKind::Engine) || warning.is(WarningKind::Draining) {
+                terminal::eprint_line(&format!("note: {}: {}", warning.text.cell(), warning.remedy.cell()));
+            }
         }
     }
     Ok(())

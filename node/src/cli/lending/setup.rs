@@ -5,7 +5,7 @@ use std::{fs, net::IpAddr, time::Duration};
 use anyhow::Context as _;
 use clap::Args;
 use daemon::{
-    api::schema::{ClusterStatus, Status},
+    api::schema::{ClusterStatus, EngineState, NodeRole, Status},
     clock::Stopwatch,
     config::{Config, ContainerEngine},
     containers,
@@ -14,7 +14,6 @@ use daemon::{
     measure,
 };
 use kernel::ip_of;
-use rear_proto::membership::Role;
 
 use crate::cli::{
     Global,
@@ -124,8 +123,11 @@ impl<'a> ReadyNode<'a> {
 
     /// Returns whether the node is a supernode, or may make itself one.
     pub(super) fn can_be_supernode(&self) -> bool {
-        let has_role = |role: Role| self.status.role.as_deref() == Some(role.name());
-        has_role(Role::Supernode) || has_role(Role::Node) && self.status.issuer
+        match self.status.role {
+            Some(NodeRole::Supernode) => true,
+            Some(NodeRole::Node) => self.status.issuer,
+            Some(NodeRole::Catalogue | NodeRole::Other(_)) | None => false,
+        }
     }
 
     /// Returns the place at which a member runs the commands for partners.
@@ -139,7 +141,7 @@ impl<'a> ReadyNode<'a> {
 
     /// Waits until the daemon has tested its container engine, which it does within a deadline.
     pub(super) async fn await_trial(&mut self) -> anyhow::Result<()> {
-        let is_testing = |status: &Status| status.engine.as_deref() == Some("testing");
+        let is_testing = |status: &Status| status.engine == Some(EngineState::Testing);
         if is_testing(&self.status) {
             print_fact("waits", "for the daemon to test the container engine");
         }

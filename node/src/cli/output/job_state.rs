@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use daemon::api::schema::{Intent, Tasks};
+use daemon::api::schema::{Intent, Phase, ReplicaStatus, Tasks};
 use kernel::Span;
 
 use crate::cli::{
@@ -35,7 +35,7 @@ pub(crate) fn state(job: &Intent) -> String {
 /// Returns what the job, or one of its slots, is waiting for.
 pub(crate) fn obstacle(job: &Intent, tasks: &Tasks) -> Option<String> {
     let silent = job.workloads.iter().find_map(|workload| workload.silent.as_ref()).map(silence);
-    let has_begun = job.phase == "Running" && tasks.count > 1;
+    let has_begun = job.phase == Phase::Running && tasks.count > 1;
     let starting = || {
         job.workloads
             .iter()
@@ -63,7 +63,7 @@ fn outcome(job: &Intent, tasks: &Tasks) -> String {
         let own = job
             .workloads
             .iter()
-            .filter(|workload| workload.status == "Failed")
+            .filter(|workload| workload.status == ReplicaStatus::Failed)
             .find_map(|workload| workload.reason.as_ref());
         let reason =
             names::in_text(&own.or(job.reason.as_ref()).map_or_else(|| "it was deleted".to_owned(), Cell::cell));
@@ -71,7 +71,7 @@ fn outcome(job: &Intent, tasks: &Tasks) -> String {
     }
     match (tasks.succeeded == tasks.count, tasks.count) {
         (true, 1) => "succeeded".to_owned(),
-        (false, 2..) if job.phase != "Deleted" => {
+        (false, 2..) if job.phase != Phase::Deleted => {
             format!("{text}; run `tombolo job retry {name}` to retry the tasks that did not succeed")
         }
         _ => text,

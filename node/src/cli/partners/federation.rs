@@ -7,11 +7,12 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use clap::{Args, Subcommand};
 use daemon::{
     api::schema::{
-        ApiError, CreateFederationBody, Federation, FederationDeleted, ProposeBody, Proposed, StatuteBody, VoteBody,
+        ApiError, CreateFederationBody, Federation, FederationDeleted, FederationPhase, ProposeBody, Proposed,
+        StatuteBody, VoteBody,
     },
     text,
 };
-use federation::governance::{DecisionLog, GovernanceError, State};
+use federation::governance::{DecisionLog, GovernanceError};
 use kernel::Span;
 use rear_proto::{Signed, governance::Decision, wire::codec};
 use serde_json::{Value, json};
@@ -282,7 +283,7 @@ async fn note_open_removal(client: &Client, response: &Value, is_absent: bool) -
 async fn only_federation(global: &Global, network: Option<&str>) -> anyhow::Result<String> {
     let mut fitting: Vec<Federation> = Client::find(global)?.read("/v1/federations").await?;
     let has_network = |it: &Federation| network.is_none_or(|name| it.networks.iter().any(|it| it.name == name));
-    fitting.retain(|it| it.state == State::Activated.name() && has_network(it));
+    fitting.retain(|it| it.state == FederationPhase::Activated && has_network(it));
     match (fitting.as_slice(), network) {
         ([only], _) => Ok(only.id.to_string()),
         ([], Some(name)) => {

@@ -12,7 +12,7 @@ use std::{
 
 use anyhow::{Context as _, bail, ensure};
 use daemon::{
-    api::schema::{RunningWorkload, Status},
+    api::schema::{RunState, RunningWorkload, Status},
     data_dir::DataDir,
 };
 use kernel::Digest;
@@ -134,8 +134,9 @@ pub(crate) async fn stop_command(global: &Global) -> anyhow::Result<()> {
 /// Names the workloads on this machine that outlive the daemon.
 fn survivors(workloads: Vec<RunningWorkload>) -> Option<String> {
     let mut by_owner = BTreeMap::<_, Vec<_>>::new();
-    for workload in
-        workloads.into_iter().filter(|it| it.allocation.is_some() && it.has_containers && it.state != "stopping")
+    for workload in workloads
+        .into_iter()
+        .filter(|it| it.allocation.is_some() && it.has_containers && it.state != RunState::Stopping)
     {
         by_owner
             .entry(if workload.own { "your own".to_owned() } else { workload.owner })
@@ -338,7 +339,7 @@ async fn follow_shutdowns(global: &Global, process: Option<Pid>, latest: &mut Op
     loop {
         sleep(SHUTDOWN_INTERVAL).await;
         let Some(workloads) = workloads(global).await else { return };
-        let stopping = workloads.iter().filter(|it| it.allocation.is_some() && it.state == "stopping");
+        let stopping = workloads.iter().filter(|it| it.allocation.is_some() && it.state == RunState::Stopping);
         let names: Vec<_> = stopping.map(|it| it.name.clone()).collect();
         let is_first = latest.replace(workloads).is_none();
         if names.is_empty() {

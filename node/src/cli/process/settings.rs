@@ -7,7 +7,7 @@ use std::{
 
 use anyhow::{Context as _, ensure};
 use daemon::{
-    api::schema::Status,
+    api::schema::{NodeRole, Status},
     config::{Config, with_setting},
     data_dir::DataDir,
     overrides::{Overrides, Setting},
@@ -100,7 +100,7 @@ impl Settings {
     /// Makes the node a supernode.
     pub(crate) fn promote(&mut self, status: &Status) -> anyhow::Result<()> {
         // `node run` overrides the role in the file.
-        self.needs_restart |= status.role.as_deref() != Some(Role::Supernode.name());
+        self.needs_restart |= status.role != Some(NodeRole::Supernode);
         if self.config.role == Role::Supernode {
             return Ok(());
         }

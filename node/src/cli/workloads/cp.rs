@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::Args;
-use daemon::api::schema::ApiError;
+use daemon::api::schema::{ApiError, VolumeState};
 use futures::stream;
 use kernel::Span;
 use rear_proto::Code;
@@ -103,7 +103,7 @@ async fn download(global: &Global, name: &str, replica: &ReplicaArgs, from: &str
             Ok((archive, _folder)) => {
                 spawn_blocking(move || unpack::unpack(archive, Some(&inner), &root, leave_out)).await?
             }
-            Err(_) if volume.state == "InUse" => Err(refusal),
+            Err(_) if volume.state == VolumeState::InUse => Err(refusal),
             Err(error) if error.downcast_ref() == Some(&volume_sync::Error::NotFound) => {
                 anyhow::bail!("{from} was not found in the volume {}", volume.name)
             }
@@ -117,7 +117,7 @@ async fn upload(client: &Client, files: ApiPath, from: &str, to: &str) -> anyhow
     let source = std::fs::canonicalize(from).with_context(|| format!("cannot read {from}"))?;
     let is_missing = |error: &anyhow::Error| {
         let refusal = error.downcast_ref::<ApiError>();
-        refusal.is_some_and(|refusal| *refusal.reason == *Code::NotFound.name()) && !to.ends_with('/')
+        refusal.is_some_and(|refusal| refusal.code() == Some(Code::NotFound)) && !to.ends_with('/')
     };
     // Only an existing folder accepts an archive.
     let (folder, name) = match client.upload(files.clone().with_query("path", to)?, EMPTY_ARCHIVE.into()).await {

@@ -5,10 +5,11 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use daemon::{
-    api::schema::{ApiError, Intent},
+    api::schema::{ApiError, Intent, Phase},
     clock::Stopwatch,
 };
 use kernel::{IntentId, Span};
+use rear_proto::Code;
 use serde_json::json;
 
 use super::intents::{notes_of_kept, path, wait_for_change};
@@ -92,7 +93,7 @@ async fn print_deleted(global: &Global, client: &Client, id: IntentId, word: &st
     client.learn_names().await;
     let mut notes = deleted.as_ref().map(notes_of_kept).unwrap_or_default();
     // Its only possible problem is a deletion of data that is still pending.
-    notes.extend(deleted.filter(|it| it.phase == "Deleted").and_then(|it| it.problem));
+    notes.extend(deleted.filter(|it| it.phase == Phase::Deleted).and_then(|it| it.problem));
     notes.iter().for_each(|note| terminal::eprint_line(&format!("note: {note}")));
     Ok(())
 }
@@ -104,11 +105,11 @@ async fn wait_until_gone(client: &Client, id: IntentId, watch: Stopwatch, timeou
         let remaining = timeout.saturating_sub(watch.elapsed());
         let intent: Intent = match wait_for_change(client, id, version, remaining).await {
             // Nodes keep only the most recently deleted intents, so this one has been deleted, too.
-            Err(error) if error.downcast_ref::<ApiError>().is_some_and(|it| it.reason == "NotFound") => return Ok(()),
+            Err(error) if error.downcast_ref().and_then(ApiError::code) == Some(Code::NotFound) => return Ok(()),
             response => read(&response?)?,
         };
         version = intent.version.unwrap_or(0);
-        if intent.phase == "Deleted" {
+        if intent.phase == Phase::Deleted {
             return Ok(());
         }
         if remaining.is_zero() {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use daemon::api::schema::{ExplainedWorkload, Explanation};
+use daemon::api::schema::{ExplainedWorkload, Explanation, PathKind};
 use kernel::Span;
 
 use super::intents;
@@ -38,7 +38,7 @@ fn lines(explanation: &Explanation, is_verbose: bool) -> Vec<String> {
     lines.extend(position.as_ref().map(|it| format!("It is {}.", crate::cli::cells::position(it))));
     lines.extend(reason.as_ref().map(|reason| format!("Reason: {}", names::in_text(&reason.cell()))));
     lines.extend(explanation.schedules.iter().map(|it| format!("Schedule: {}", crate::cli::cells::schedule(it))));
-    let has_ended = matches!(&**phase, "Succeeded" | "Failed" | "Deleted");
+    let has_ended = phase.has_ended();
     for workload in workloads {
         lines.push(String::new());
         lines.extend(workload_lines(workload, has_ended, is_verbose));
@@ -72,13 +72,13 @@ fn workload_lines(workload: &ExplainedWorkload, has_ended: bool, is_verbose: boo
             (false, false) => "partly runs",
         };
         lines.push(format!("  {verb} on {}", nodes.join(", ")));
-        lines.extend(paths.iter().map(|path| match (&*path.kind, name_of(&path.via)) {
-            ("supernode", via) => format!("  traffic is relayed by the supernode {via}"),
-            ("relayed", via) => {
+        lines.extend(paths.iter().map(|path| match (&path.kind, name_of(&path.via)) {
+            (PathKind::Supernode, via) => format!("  traffic is relayed by the supernode {via}"),
+            (PathKind::Relayed, via) => {
                 format!("  traffic to {via} is relayed by another member of the pool, which can't read it")
             }
-            ("punched", via) => format!("  traffic goes directly to {via}, using hole punching"),
-            (_, via) => format!("  traffic goes directly to {via}"),
+            (PathKind::Punched, via) => format!("  traffic goes directly to {via}, using hole punching"),
+            (PathKind::Direct | PathKind::Other(_), via) => format!("  traffic goes directly to {via}"),
         }));
         let lost: BTreeSet<_> = disconnected.iter().map(name_of).collect();
         lines.extend(lost.into_iter().map(|node| format!("  {node} is not connected now: start its daemon")));

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use daemon::{
-    api::schema::{ApiError, Intent, IntentEvent, ReplicaGpu, ReplicaUsage, Status, Step, Submitted, Usage, Workload},
+    api::schema::{
+        ApiError, Condition, Intent, IntentEvent, Phase, ReplicaGpu, ReplicaUsage, Status, Step, Submitted, Usage,
+        Workload,
+    },
     clock,
 };
 use federation::WarningKind;
@@ -72,7 +75,7 @@ async fn list(global: &Global, args: &TableArgs) -> anyhow::Result<()> {
         return tables::show(global, &tables::INTENTS, args).await;
     }
     tables::show_some(global, &tables::INTENTS, args, |row| {
-        row["phase"] != "Deleted" || row.get("kept").is_some() || row["problem"].is_string()
+        row["phase"] != Phase::Deleted.name() || row.get("kept").is_some() || row["problem"].is_string()
     })
     .await
 }
@@ -82,10 +85,11 @@ pub(crate) async fn warn_of_lost_access(global: &Global) -> anyhow::Result<()> {
     if global.json() {
         return Ok(());
     }
-    let kinds = [WarningKind::Access, WarningKind::Removed].map(WarningKind::name);
     let status: Vec<Status> = Client::find(global)?.read("/v1/status").await.unwrap_or_default();
-    for warning in status.iter().flat_map(|it| &it.warnings).filter(|it| kinds.contains(&&*it.kind)) {
-        terminal::eprint_line(&format!("warning: {}; see `tombolo status`", warning.text.cell()));
+    for warning in status.iter().flat_map(|it| &it.warnings) {
+        if warning.is(WarningKind::Access) || warning.is(WarningKind::Removed) {
+            terminal::eprint_line(&format!("warning: {}; see `tombolo status`", warning.text.cell()));
+        }
     }
     Ok(())
 }
@@ -115,7 +119,7 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     }
     client.learn_names().await;
     let intent: Intent = read(&response)?;
-    if intent.state == "waiting" {
+    if intent.state == Condition::Waiting {
         warn_of_lost_access(global).await?;
     }
     terminal::print_line(&format!("{HEADING}{}{HEADING:#} {} {}", intent.name.cell(), intent.id, intent.phase.cell()))?;
@@ -195,11 +199,12 @@ pub(crate) async fn named(client: &Client, name: &str) -> anyhow::Result<Vec<Int
 
 /// One that is still being deleted has its earlier phase, but only stopped replicas.
 pub(crate) fn is_deleted(intent: &Intent) -> bool {
-    intent.phase == "Deleted" || !intent.workloads.is_empty() && intent.workloads.iter().all(|it| it.state == "stopped")
+    intent.phase == Phase::Deleted
+        || !intent.workloads.is_empty() && intent.workloads.iter().all(|it| it.state == Condition::Stopped)
 }
 
 pub(crate) fn is_live(intent: &Intent) -> bool {
-    !matches!(&*intent.phase, "Failed" | "Succeeded" | "Deleted")
+    !intent.phase.has_ended()
 }
 
 /// Starts an ended intent again, with its data.
@@ -233,7 +238,7 @@ fn describe(replica: &Workload, usage: Option<&ReplicaUsage>) -> String {
         usage.and_then(|it| Some(format!("memory {} of {}", size(it.memory_bytes?), size(it.reserved_memory_bytes))));
     let details: String = [restarts, cpu, memory].into_iter().flatten().map(|detail| format!(", {detail}")).collect();
     let reason = replica.reason.as_ref().map(|reason| format!(": {}", reason.cell())).unwrap_or_default();
-    format!("{}{place}{details}{reason}", cells::state(&replica.state, &replica.status))
+    format!("{}{place}{details}{reason}", cells::state(&replica.state, replica.status.name()))
 }
 
 fn print_event(IntentEvent { at, text, count, .. }: &IntentEvent) -> anyhow::Result<()> {

@@ -48,7 +48,7 @@ mod values;
 use std::{ops::RangeInclusive, str::FromStr};
 
 use clap::Subcommand;
-use daemon::api::schema::Intent;
+use daemon::api::schema::{Intent, Phase};
 
 pub(super) use self::packing::upload_for_document;
 use self::{follow::Follow, interrupts::Interrupt};
@@ -198,7 +198,7 @@ async fn list(global: &Global, watch: bool) -> anyhow::Result<()> {
     let keeps: fn(&serde_json::Value) -> bool = if global.json() {
         |row| row.get("tasks").is_some()
     } else {
-        |row| row.get("tasks").is_some() && row["phase"] != "Deleted"
+        |row| row.get("tasks").is_some() && row["phase"] != Phase::Deleted.name()
     };
     tables::show_some(global, &tables::JOBS, &TableArgs { watch, state: None, limit: None }, keeps).await
 }

@@ -3,7 +3,7 @@
 use anyhow::bail;
 use clap::Args;
 use daemon::{
-    api::schema::{Intent, MoveBody, ServiceNames, Submitted},
+    api::schema::{Condition, Intent, MoveBody, ServiceNames, Submitted},
     clock::Stopwatch,
 };
 use kernel::{IntentId, Span};
@@ -154,7 +154,7 @@ async fn wait(global: &Global, client: &Client, id: IntentId, timeout: Span) -> 
 fn report(global: &Global, Intent { id, name, state, stopped, .. }: &Intent) -> anyhow::Result<()> {
     let line = if global.json() {
         json!({ "id": id, "state": state, "stopped": stopped }).to_string()
-    } else if stopped.is_empty() || *state == "stopped" {
+    } else if stopped.is_empty() || *state == Condition::Stopped {
         format!("{} is {}", name.cell(), state.cell())
     } else {
         format!("{} is {}; stopped: {}", name.cell(), state.cell(), stopped.join(", ").cell())

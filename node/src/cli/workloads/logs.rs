@@ -12,7 +12,7 @@ use std::{
 
 use clap::Args;
 use daemon::{
-    api::schema::{ApiError, Intent, LogLine, Logs},
+    api::schema::{ApiError, Intent, LogLine, LogStream, Logs},
     clock::Stopwatch,
 };
 use serde_json::Value;
@@ -126,7 +126,7 @@ pub(crate) async fn logs(global: &Global, args: &LogsArgs) -> anyhow::Result<()>
         } else {
             for line in &log.lines {
                 // The provider's own messages have no service either, but they go to standard error.
-                let is_mixed = log.skipped.is_some() && line.service.is_none() && line.stream == "stdout";
+                let is_mixed = log.skipped.is_some() && line.service.is_none() && line.stream == LogStream::Stdout;
                 if is_mixed && std::mem::take(&mut warns_of_mixture) {
                     note("this provider keeps one log for all services that share a workload");
                 }
@@ -227,7 +227,7 @@ impl Source<'_> {
             let workload = replica.rsplit_once('-').filter(|(_, number)| number.parse::<u16>().is_ok());
             self.workload.is_none_or(|name| name == replica || workload.is_some_and(|it| it.0 == name))
         };
-        !matches!(&*self.intent.phase, "Succeeded" | "Failed" | "Deleted")
+        !self.intent.phase.has_ended()
             && self.intent.workloads.iter().any(|replica| is_chosen(&replica.name) || is_chosen(&replica.workload))
     }
 }
@@ -291,7 +291,7 @@ mod tests {
     use super::*;
 
     fn log(replica: &str, numbers: Range<u64>) -> Logs {
-        let line = |seq| LogLine { seq, stream: "stdout".into(), text: String::new(), service: None };
+        let line = |seq| LogLine { seq, stream: LogStream::Stdout, text: String::new(), service: None };
         Logs {
             next: numbers.end,
             lines: numbers.map(line).collect(),
@@ -320,7 +320,7 @@ mod tests {
 
     #[test]
     fn another_log_is_read_from_its_start_even_if_it_is_longer() {
-        let line = |text: &str| Some(LogLine { seq: 4, stream: "stdout".into(), text: text.into(), service: None });
+        let line = |text: &str| Some(LogLine { seq: 4, stream: LogStream::Stdout, text: text.into(), service: None });
         for (other, reread, expected) in [
             (log("web-0", 5..9), line(""), (Progress::Whole, 9)),
             (log("web-0", 5..9), line("other"), (Progress::Rebuilt, 0)),

@@ -25,7 +25,7 @@ use daemon::{
 use kernel::{Digest, IntentId, Span};
 use manifests::InvalidManifests;
 use orchestrator::intent::{Component, DEFAULT_WAIT, Image, Intent, full_name};
-use rear_proto::user::UserName;
+use rear_proto::{Code, user::UserName};
 use serde_json::Value;
 
 use self::{
@@ -129,7 +129,7 @@ impl SubmitArgs {
     }
 
     /// Returns how long the command waits for an intent.
-    fn patience(&self, intent: &orchestrator::Intent) -> Patience {
+    fn patience(&self, intent: &Intent) -> Patience {
         // Its earlier version may have to stop first.
         let grace = |it: &Component| if let Image::Pod(pod) = &it.workload.image { pod.grace_seconds } else { None };
         let grace = Span::secs(intent.workloads.iter().filter_map(grace).max().unwrap_or(0).into());
@@ -326,7 +326,7 @@ async fn replace(client: &Client, args: &SubmitArgs, name: &str, intent: Value) 
 /// Deletes the data for which workloads of an intent wait, if any does.
 async fn delete_data(client: &Client, id: IntentId) -> anyhow::Result<()> {
     match client.delete(intents::path(&id.to_string())?.push("data")).await {
-        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|it| it.reason == "NotFound") => Ok(()),
+        Err(error) if error.downcast_ref().and_then(ApiError::code) == Some(Code::NotFound) => Ok(()),
         deleted => deleted.map(drop),
     }
 }

@@ -13,7 +13,7 @@ use std::io::{self, IsTerminal as _};
 
 use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
-use daemon::api::schema::{HostedVolume, ResizeBody, Volume};
+use daemon::api::schema::{HostedVolume, ResizeBody, Volume, VolumeState};
 use kernel::Quantity;
 use serde_json::json;
 
@@ -159,7 +159,7 @@ async fn resize(global: &Global, name: &str, size: Quantity) -> anyhow::Result<(
     let resizing = waiting("asking the provider", client.put(select::path(&volume)?.push("size"), &body));
     resizing.await.with_context(|| format!("cannot resize {}", volume.name))?;
     let bytes = size.to_units();
-    let restarts = volume.state == "InUse" && volume.size_bytes != Some(bytes);
+    let restarts = volume.state == VolumeState::InUse && volume.size_bytes != Some(bytes);
     let effect = if restarts { format!("; {} is restarting", volume.workload) } else { String::new() };
     let (name, size) = (&volume.name, cells::size(bytes));
     let text = match volume.capacity_bytes.filter(|capacity| *capacity > bytes).map(cells::size) {

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use clap::Args;
-use daemon::{api::schema::Intent, clock::Stopwatch};
+use daemon::{
+    api::schema::{Intent, Phase},
+    clock::Stopwatch,
+};
 use kernel::Span;
 use tokio::time::timeout;
 
@@ -57,8 +60,8 @@ pub(crate) async fn wait(global: &Global, args: WaitArgs) -> anyhow::Result<()> 
         if has_ended && global.json() {
             terminal::print_line(&response.to_string())?;
         }
-        let (name, phase) = (intent.name.cell(), intent.phase.to_lowercase());
-        if intent.phase == "Succeeded" {
+        let (name, phase) = (intent.name.cell(), intent.phase.name().to_lowercase());
+        if intent.phase == Phase::Succeeded {
             return if global.json() {
                 Ok(())
             } else {

@@ -14,7 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use daemon::api::schema::Contract;
+use daemon::api::schema::{AllocationKind, AllocationStatus, Contract};
 use kernel::{ContractId, FlavourId, NodeId, Resource, Resources, Span};
 use simulations::outcome::Violation;
 
@@ -243,8 +243,10 @@ impl Auditor {
                     );
                 }
             }
-            let virtual_nodes =
-                tables.allocations.iter().filter(|it| it.kind == "VirtualNode" && it.status == "Active");
+            let virtual_nodes = tables
+                .allocations
+                .iter()
+                .filter(|it| it.kind == AllocationKind::VirtualNode && it.status == AllocationStatus::Active);
             for contract in virtual_nodes.filter_map(|it| it.contract) {
                 let mut visited = BTreeSet::from([at]);
                 if !self.has_far_end(at, contract, &mut visited) {
@@ -274,7 +276,11 @@ impl Auditor {
                     let tables = self.nodes.get(seller).and_then(|node| node.tables.as_ref());
                     let is_end = |tables: &Tables| {
                         let mut all = tables.allocations.iter();
-                        all.any(|it| it.kind == "Node" && it.status == "Active" && it.contract == Some(sold.id))
+                        all.any(|it| {
+                            it.kind == AllocationKind::Node
+                                && it.status == AllocationStatus::Active
+                                && it.contract == Some(sold.id)
+                        })
                     };
                     return tables.is_some_and(is_end);
                 }

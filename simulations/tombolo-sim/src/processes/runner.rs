@@ -195,7 +195,7 @@ impl<'a> PlanRun<'a> {
                 }
             };
             if let Some(refused) = result.as_ref().err().and_then(|error| error.downcast_ref::<ApiError>())
-                && refused.reason == "Malformed"
+                && refused.code() == Some(rear_proto::Code::Malformed)
             {
                 observer.report("plan", node, format!("intent {name} was rejected as invalid: {}", refused.detail));
             }

@@ -8,6 +8,7 @@ use std::{process::ExitStatus, sync::Arc, time::Duration};
 use daemon::api::schema::ApiError;
 use parking_lot::Mutex;
 use rear::offer::Offer;
+use rear_proto::Code;
 use serde_json::{Value, json};
 use tokio::{
     sync::{mpsc, watch},
@@ -293,7 +294,7 @@ impl SupervisedDaemon {
 async fn retry<F: Future<Output = anyhow::Result<Value>>>(call: impl Fn() -> F) -> anyhow::Result<()> {
     for _ in 0..TRIES {
         let Err(error) = call().await else { break };
-        if !matches!(&*error.downcast::<ApiError>()?.reason, "Storage" | "Overloaded") {
+        if !matches!(error.downcast::<ApiError>()?.code(), Some(Code::Storage | Code::Overloaded)) {
             break;
         }
         sleep(POLL_INTERVAL).await;

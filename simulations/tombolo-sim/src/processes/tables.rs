@@ -1,6 +1,6 @@
 //! Reads a daemon's tables through its API, for the auditor.
 
-use daemon::api::schema::{Allocation, Contract, Flavour, Reservation, Router};
+use daemon::api::schema::{Allocation, Contract, Flavour, Reservation, ReservationState, Router};
 
 use tombolo::sandbox::ApiClient;
 
@@ -54,7 +54,7 @@ impl Tables {
     pub fn remaining(&self) -> Option<String> {
         let contract = self.contracts.iter().find(|contract| contract.is_live());
         let contract = contract.map(|it| format!("contract {} is still {}", it.id, it.state));
-        let hold = || self.reservations.iter().find(|it| it.state == "Held");
+        let hold = || self.reservations.iter().find(|it| it.state == ReservationState::Held);
         let hold = || hold().map(|it| format!("reservation {} is still held", it.id));
         let allocation = || self.allocations.iter().find(|it| it.is_live());
         let allocation = || allocation().map(|it| format!("allocation {} ({}) is still {}", it.id, it.kind, it.status));

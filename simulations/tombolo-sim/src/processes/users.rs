@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
-use daemon::api::schema::{ApiError, EnumValue, Intent, SubmitBody, Submitted};
+use daemon::api::schema::{ApiError, Intent, Phase, SubmitBody, Submitted};
 use kernel::{Digest, IntentId, Quantity, Span};
 use rear_proto::Code;
 use serde::Deserialize as _;
@@ -39,7 +39,7 @@ struct TrackedIntent {
     id: Option<IntentId>,
     /// Whether the user has deleted it.
     deleted: bool,
-    phase: EnumValue,
+    phase: Phase,
     /// The reason for the phase, if the daemon gives one.
     reason: String,
     /// The last reason why it did not run.
@@ -76,7 +76,8 @@ impl SimulatedUsers {
 
     /// Returns the names and nodes of all intents that may still exist.
     pub(crate) fn remaining(&self) -> Vec<(String, usize)> {
-        let remaining = self.intents.iter().filter(|(_, tracked)| tracked.id.is_some() && tracked.phase != "Deleted");
+        let remaining =
+            self.intents.iter().filter(|(_, tracked)| tracked.id.is_some() && tracked.phase != Phase::Deleted);
         remaining.map(|(name, tracked)| (name.clone(), tracked.node)).collect()
     }
 
@@ -98,10 +99,12 @@ impl SimulatedUsers {
             tracked.phase.clone_from(&intent.phase);
             tracked.reason = intent.reason.clone().unwrap_or_default();
             // Deleted intents no longer give a reason, so keep the last one.
-            if !matches!(&*tracked.phase, "Deleted" | "Running" | "Succeeded") && !tracked.reason.is_empty() {
+            if !matches!(tracked.phase, Phase::Deleted | Phase::Running | Phase::Succeeded)
+                && !tracked.reason.is_empty()
+            {
                 tracked.failed_for.clone_from(&tracked.reason);
             }
-            if tracked.phase == "Running" {
+            if tracked.phase == Phase::Running {
                 tracked.ran_after.get_or_insert(at.minus(tracked.submitted_at));
             }
             listed.insert(&intent.name);
@@ -112,7 +115,7 @@ impl SimulatedUsers {
         {
             if tracked.deleted {
                 // Nodes list deleted intents only for a while.
-                tracked.phase = "Deleted".into();
+                tracked.phase = Phase::Deleted;
             } else if tracked.accepted_at.is_some_and(|taken| taken < requested_at) {
                 forgotten.push((node, format!("intent {name} was accepted, but no longer exists")));
             }
@@ -127,9 +130,9 @@ impl SimulatedUsers {
     pub(crate) fn without_result(&self, fits: impl Fn(&str) -> bool) -> Vec<IntentViolation> {
         let mut undecided = Vec::new();
         for (name, tracked) in self.intents.iter().filter(|(_, tracked)| tracked.id.is_some() && !tracked.deleted) {
-            let is_stated = match &*tracked.phase {
-                "Running" | "Succeeded" | "Deleted" => true,
-                "Failed" => !tracked.reason.is_empty(),
+            let is_stated = match tracked.phase {
+                Phase::Running | Phase::Succeeded | Phase::Deleted => true,
+                Phase::Failed => !tracked.reason.is_empty(),
                 _ => is_refusal(&tracked.reason) && !fits(name),
             };
             if !is_stated {
@@ -141,7 +144,8 @@ impl SimulatedUsers {
 
     /// Returns the intents that were deleted but still exist.
     pub(crate) fn undeleted(&self) -> Vec<IntentViolation> {
-        let undeleted = self.intents.iter().filter(|(_, it)| it.deleted && it.id.is_some() && it.phase != "Deleted");
+        let undeleted =
+            self.intents.iter().filter(|(_, it)| it.deleted && it.id.is_some() && it.phase != Phase::Deleted);
         undeleted
             .map(|(name, it)| (it.node, format!("intent {name} was deleted, but is {}: {}", it.phase, it.reason)))
             .collect()
@@ -206,7 +210,7 @@ pub(crate) async fn submit(client: &ApiClient, intent: &orchestrator::intent::In
 /// Deletes an intent; succeeds if it does not exist.
 pub(crate) async fn delete(client: &ApiClient, id: IntentId) -> anyhow::Result<()> {
     match client.delete(&format!("/v1/intents/{id}")).await {
-        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|it| it.reason == "NotFound") => Ok(()),
+        Err(error) if error.downcast_ref().and_then(ApiError::code) == Some(Code::NotFound) => Ok(()),
         other => other.map(drop),
     }
 }

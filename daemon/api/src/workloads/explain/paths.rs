@@ -6,7 +6,10 @@ use agent::Managers;
 use daemon_http::problem::Problem;
 use kernel::ContractId;
 
-use crate::{State, schema::TrafficPath};
+use crate::{
+    State,
+    schema::{PathKind, TrafficPath},
+};
 
 /// Returns the paths of these contracts, each once. A seller that has bought the capacity itself is a supernode in between.
 pub(super) async fn of(state: &State, contracts: Vec<ContractId>) -> Result<Vec<TrafficPath>, Problem> {
@@ -16,8 +19,8 @@ pub(super) async fn of(state: &State, contracts: Vec<ContractId>) -> Result<Vec<
     };
     let connections = state.0.surroundings.as_ref().map(|it| it.net.connections()).unwrap_or_default();
     let path = |(via, is_between)| {
-        let kind = if is_between { "supernode" } else { connections.with(&via)?.path() };
-        Some(TrafficPath { via, kind: kind.into() })
+        let kind = if is_between { PathKind::Supernode } else { connections.with(&via)?.path() };
+        Some(TrafficPath { via, kind })
     };
     Ok(state.0.agent.read(sellers).await?.into_iter().filter_map(path).collect())
 }

@@ -8,15 +8,14 @@ use daemon_host::clock::Stopwatch;
 use daemon_library::Library;
 use futures::{StreamExt as _, future::join_all, stream};
 use kernel::{Span, Time};
-use orchestrator::view::Condition;
 use parking_lot::Mutex;
-use vfabric::{ProgramState, messages::Instance};
+use vfabric::messages::Instance;
 
 use super::history::Reading;
 use crate::{
     State,
     answer::Answer,
-    schema::{Row as _, RunningWorkload, StoredWorkload},
+    schema::{Row as _, RunState, RunningWorkload, StoredWorkload},
 };
 
 /// The time for one round of questions. Older engines take up to two seconds to answer.
@@ -47,7 +46,7 @@ pub(crate) async fn list(state: State) -> Answer<Vec<RunningWorkload>> {
     if let Some(here) = &state.0.surroundings {
         // An unreachable provider must not use up the time of the others.
         let mut by_provider = BTreeMap::<_, Vec<_>>::new();
-        for row in rows.iter().filter(|row| row.state != Condition::Silent.name()) {
+        for row in rows.iter().filter(|row| row.state != RunState::Silent) {
             by_provider.entry(row.provider.clone()).or_default().push(row.clone());
         }
         let meter = &state.0.meter;
@@ -58,8 +57,8 @@ pub(crate) async fn list(state: State) -> Answer<Vec<RunningWorkload>> {
             let reading = readings.get(&row.key());
             row.millicores = reading.and_then(|it| it.millicores);
             row.memory_bytes = reading.map(|it| it.memory_bytes);
-            if reading.is_some() && row.state == ProgramState::Unknown.name() {
-                row.state = ProgramState::Running.name().into();
+            if reading.is_some() && row.state == RunState::Unknown {
+                row.state = RunState::Running;
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use daemon::api::schema::{Partner, Pool};
+use daemon::api::schema::{Partner, Pool, Registration};
 use kernel::FederationId;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -60,7 +60,7 @@ pub(super) async fn joined(
 /// Waits until this domain is admitted and has access at all members. Returns the pool, and the members that lend.
 async fn settled(client: &Client, id: &str) -> anyhow::Result<(Pool, Vec<String>)> {
     let has_access = |it: &Partner| {
-        it.dealings.registered.as_deref() == Some("Registered")
+        it.dealings.registered == Some(Registration::Registered)
             && it.dealings.registered_zones == it.dealings.their_zones
     };
     let is_settled = |(pool, partners): (Pool, Vec<Partner>)| {

@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal as _};
 
 use anyhow::ensure;
-use daemon::api::schema::{ApiError, Lent, LoanBody, LoanLimit, LoanStatus};
+use daemon::api::schema::{ApiError, Lent, LoanBody, LoanDirection, LoanLimit, LoanStatus};
 use kernel::Resource;
 
 use crate::cli::{
@@ -58,7 +58,7 @@ pub(super) async fn warn_of_excess(client: &Client, lent: &Lent) {
     let loans: Vec<LoanStatus> = client.read("/v1/loans").await.unwrap_or_default();
     let borrower = |it: &LoanStatus| if lent.loan.is_pool { it.pool.clone() } else { Some(it.partner.clone()) };
     let is_meant = |it: &&LoanStatus| {
-        it.direction == "lent" && it.zone == lent.zone && borrower(it).as_ref() == Some(&lent.loan.to)
+        it.direction == LoanDirection::Lent && it.zone == lent.zone && borrower(it).as_ref() == Some(&lent.loan.to)
     };
     loans.iter().filter(is_meant).for_each(warn_of);
 }

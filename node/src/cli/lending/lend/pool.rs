@@ -3,8 +3,7 @@
 use std::io::{self, IsTerminal as _};
 
 use anyhow::{Context as _, bail, ensure};
-use daemon::api::schema::{ApiError, Federation, Pool};
-use federation::governance::State;
+use daemon::api::schema::{ApiError, Federation, FederationPhase, Pool};
 use rear_proto::limits;
 
 use crate::cli::{
@@ -41,7 +40,7 @@ pub(super) async fn is_new(client: &Client, name: &str, is_confirmed: bool) -> a
     }
     let federations: Vec<Federation> = client.read("/v1/federations").await?;
     if let Some(other) =
-        federations.iter().find(|it| it.name.as_deref() == Some(name) && it.state == State::Activated.name())
+        federations.iter().find(|it| it.name.as_deref() == Some(name) && it.state == FederationPhase::Activated)
     {
         ensure!(
             other.is_pool,

@@ -4,7 +4,10 @@ use std::{net::SocketAddr, time::Duration};
 
 use anyhow::{Context as _, anyhow};
 use daemon::{
-    api::schema::{Flavour, ListedPartner, Peer, Reachability, Status, VirtualNode, Warning, WarningKind},
+    api::schema::{
+        Flavour, FlavourKind, ListedPartner, NodeRole, Partnership, Peer, PeerRealm, Reachability, Status, VirtualNode,
+        Warning, WarningKind,
+    },
     config::{Config, ContainerEngine},
     measure,
 };
@@ -71,7 +74,7 @@ pub(super) async fn checks(global: &Global, config: Option<&Config>) -> Vec<Chec
     // These have checks of their own.
     let others = [WarningKind::Disk, WarningKind::Partners, WarningKind::Supernodes];
     let kinds = WarningKind::ALL.iter().filter(|kind| !others.contains(kind));
-    checks.extend(kinds.map(|kind| warning(kind.name(), kind.stops_work(), &status.warnings)));
+    checks.extend(kinds.map(|kind| warning(*kind, &status.warnings)));
     checks.extend([supernodes(&status), members(&status, &peers), overload(&status), restart(global)]);
     checks.extend(super::gpus::of_daemon(&status.gpus));
     let uses_machine = config.is_none_or(|config| config.runtime.containers != ContainerEngine::Kubernetes);
@@ -119,11 +122,12 @@ fn version(status: &Status) -> Check {
     Check::warning("daemon", found, "restart the daemon so that it runs the same version")
 }
 
-fn warning(kind: &'static str, is_failure: bool, warnings: &[Warning]) -> Check {
-    match warnings.iter().find(|warning| warning.kind == kind) {
-        Some(Warning { text, remedy, .. }) if is_failure => Check::failed(kind, text, remedy),
-        Some(Warning { text, remedy, .. }) => Check::warning(kind, text, remedy),
-        None => Check::ok(kind, "no problem"),
+fn warning(kind: WarningKind, warnings: &[Warning]) -> Check {
+    let id = kind.name();
+    match warnings.iter().find(|warning| warning.is(kind)) {
+        Some(Warning { text, remedy, .. }) if kind.stops_work() => Check::failed(id, text, remedy),
+        Some(Warning { text, remedy, .. }) => Check::warning(id, text, remedy),
+        None => Check::ok(id, "no problem"),
     }
 }
 
@@ -132,7 +136,7 @@ fn supernodes(status: &Status) -> Check {
     if status.supernodes.is_empty() {
         return Check::skipped(ID, "the domain has no other supernode");
     }
-    if status.warnings.iter().any(|warning| matches!(&*warning.kind, "removed" | "duplicate-key")) {
+    if status.warnings.iter().any(|warning| warning.is(WarningKind::Removed) || warning.is(WarningKind::DuplicateKey)) {
         return Check::skipped(ID, "the supernodes are rejecting this node");
     }
     let connected = status.supernodes.iter().filter(|supernode| supernode.connected).count();
@@ -146,11 +150,11 @@ fn supernodes(status: &Status) -> Check {
 /// Checks at a supernode whether the nodes of its domain are connected.
 fn members(status: &Status, peers: &[Peer]) -> Check {
     const ID: &str = "members";
-    if status.role.as_deref() != Some("supernode") && !status.supernodes.is_empty() {
+    if status.role != Some(NodeRole::Supernode) && !status.supernodes.is_empty() {
         return Check::skipped(ID, "this check only runs on a supernode");
     }
     let is_lost = |peer: &&Peer| {
-        &*peer.realm == "own" && !peer.connected && peer.last_heard_s.is_some_and(|seconds| seconds >= PATIENCE)
+        peer.realm == PeerRealm::Own && !peer.connected && peer.last_heard_s.is_some_and(|seconds| seconds >= PATIENCE)
     };
     let lost: Vec<_> = peers.iter().filter(is_lost).collect();
     let Some(first) = lost.first() else { return Check::ok(ID, "all are connected") };
@@ -188,7 +192,7 @@ fn restart(global: &Global) -> Check {
 
 /// Checks the offers that the configuration doesn't have, too.
 fn offers(flavours: &[Flavour]) -> Option<Check> {
-    let slices = flavours.iter().filter(|flavour| &*flavour.kind == "K8Slice");
+    let slices = flavours.iter().filter(|flavour| flavour.kind == FlavourKind::K8Slice);
     let warning = measure::oversold_capacity(slices.map(|flavour| flavour.characteristics.base.0))?;
     Some(Check::warning("offers", warning, "withdraw an offer with `tombolo flavours withdraw`"))
 }
@@ -227,14 +231,14 @@ fn virtual_node(node: &VirtualNode) -> Check {
 
 fn partner(listed: &ListedPartner) -> Check {
     let partner = &listed.partner;
-    let found = format!("{} is {}", partner.name, partner.state.to_lowercase());
+    let found = format!("{} is {}", partner.name, partner.state.name().to_lowercase());
     if let Some(reason) = &partner.barred {
         let remedy = "find the federation with `tombolo federation show`; a member can ask to change its rules with \
              `tombolo federation propose policy`";
         return Check::warning("partner", format!("{found}, but a federation forbids new contracts: {reason}"), remedy);
     }
     // A partner that uses HTTP has no supernodes, and this domain need not have registered with it.
-    if partner.uses == Some(false) && &*partner.state == "Active" && !partner.supernodes.is_empty() {
+    if partner.uses == Some(false) && partner.state == Partnership::Active && !partner.supernodes.is_empty() {
         let found = format!("{found}, but does not let this domain use its offers");
         return Check::warning("partner", found, "ask the partner's operator to run `tombolo partner resume`");
     }
@@ -248,17 +252,15 @@ fn partner(listed: &ListedPartner) -> Check {
         };
         return Check::warning("partner", format!("{found}: {trouble}"), remedy);
     }
-    match &*partner.state {
-        "Silent" => {
-            let remedy = format!(
-                "ask the partner's operator whether its supernode is running, then run `tombolo partner \
-                     ping {}` to try again",
-                partner.name
-            );
-            Check::warning("partner", found, remedy)
-        }
-        _ => Check::ok("partner", found),
+    if partner.state == Partnership::Silent {
+        let remedy = format!(
+            "ask the partner's operator whether its supernode is running, then run `tombolo partner ping {}` to \
+             try again",
+            partner.name
+        );
+        return Check::warning("partner", found, remedy);
     }
+    Check::ok("partner", found)
 }
 
 #[cfg(test)]

@@ -1,11 +1,10 @@
 //! Checks of this machine's GPUs.
 
 use daemon::{
-    api::schema::{Check, Gpu},
+    api::schema::{Check, Gpu, GpuFault, GpuState, GpuVendor},
     config::Config,
 };
 use rear::gpus::summary;
-use rear_proto::gpu::{Fault, Vendor};
 
 use super::engine;
 
@@ -28,7 +27,7 @@ pub(super) async fn devices(config: Option<&Config>) -> Vec<Check> {
 
 /// Checks that the daemon offers and measures the GPUs that it has found.
 pub(super) fn of_daemon(gpus: &[Gpu]) -> impl Iterator<Item = Check> {
-    let idle: Vec<_> = gpus.iter().filter(|gpu| gpu.state == "not-offered").collect();
+    let idle: Vec<_> = gpus.iter().filter(|gpu| gpu.state == GpuState::NotOffered).collect();
     let unoffered = idle.first().map(|first| {
         let model = &first.readings.model;
         let count = idle.iter().filter(|gpu| gpu.readings.model == *model).count();
@@ -39,8 +38,8 @@ pub(super) fn of_daemon(gpus: &[Gpu]) -> impl Iterator<Item = Check> {
         Check::warning("gpu-offers", format!("no offer includes {count} × {model}"), remedy)
     });
     let is_unread = |gpu: &Gpu| {
-        gpu.vendor.as_deref() == Some(Vendor::Nvidia.name())
-            && gpu.fault.as_deref() != Some(Fault::Gone.name())
+        gpu.vendor == Some(GpuVendor::Nvidia)
+            && gpu.fault != Some(GpuFault::Gone)
             && gpu.readings.celsius.is_none()
             && gpu.readings.busy_percent.is_none()
     };

@@ -1,6 +1,6 @@
 //! Checks of the connections: whether other nodes can reach this one, and whether QUIC gets through.
 
-use daemon::api::schema::{Connection, Peer, Reachability, Status};
+use daemon::api::schema::{Connection, NodeRole, Peer, Reachability, Status};
 
 use super::Check;
 
@@ -22,11 +22,11 @@ fn reachable(status: &Status, tests: &[Reachability]) -> Check {
     let found = format!("{} can't connect to this node at {}", name(failed), failed.missed.join(" or "));
     let open = "open these ports in the firewall (with ufw, run `sudo ufw allow PORT`), and set them in `listen` in \
          config.toml; behind a router, also forward the ports and set `external-addresses`";
-    if status.role.as_deref() == Some("supernode") && status.members == 1 {
+    if status.role == Some(NodeRole::Supernode) && status.members == 1 {
         // Only a partner can have tested it, so the two are connected.
         return Check::ok(ID, format!("{found}; this node can still connect to its partners, but can't invite others"));
     }
-    if status.role.as_deref() == Some("supernode") {
+    if status.role == Some(NodeRole::Supernode) {
         return Check::failed(ID, found, open);
     }
     if !status.supernodes.is_empty() {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use daemon::api::schema::{
-    Allocation, Deal, DrainBody, Intent, Member, Partner, Pool, ProposeBody, ReleaseBody, Status,
+    Allocation, Deal, DrainBody, Intent, Member, Partner, Partnership, Phase, Pool, ProposeBody, ReleaseBody, Status,
 };
 use tokio::time::{sleep, timeout};
 
@@ -41,7 +41,7 @@ async fn delete_applications(client: &Client) -> anyhow::Result<()> {
     let remaining = async || {
         let mut all: Vec<Intent> = client.read("/v1/intents").await?;
         // The only problem of a deleted intent is data that has yet to be deleted.
-        all.retain(|it| it.phase != "Deleted" || !it.kept.is_empty() || it.problem.is_some());
+        all.retain(|it| it.phase != Phase::Deleted || !it.kept.is_empty() || it.problem.is_some());
         anyhow::Ok(all)
     };
     for intent in remaining().await? {
@@ -107,7 +107,8 @@ async fn leave_pools(client: &Client, partners: &[Partner]) -> anyhow::Result<()
             .post(proposals, &ProposeBody::RemoveMember { member, at_once: false, absent: false, lasts: None })
             .await?;
         let name = pool.name.cell();
-        let is_heard = partners.iter().any(|partner| partner.state == "Active" && pool.members.contains(&partner.name));
+        let is_heard =
+            partners.iter().any(|partner| partner.state == Partnership::Active && pool.members.contains(&partner.name));
         if is_heard || pool.members.is_empty() {
             terminal::eprint_line(&format!("leaving pool {name}"));
         } else {

@@ -1,6 +1,6 @@
 //! The text shown instead of an empty table: which command adds an entry, or which node has the entries.
 
-use daemon::api::schema::Status;
+use daemon::api::schema::{NodeRole, Status};
 
 use crate::cli::{Global, cells::Cell, client::Client};
 
@@ -43,7 +43,9 @@ impl EmptyTable {
 
     /// Returns a text that names the supernodes to ask, unless this node is one.
     fn supernode_hint(&self, status: &Status) -> Option<String> {
-        status.role.as_deref().filter(|role| *role != "supernode")?;
+        if matches!(status.role, None | Some(NodeRole::Supernode)) {
+            return None;
+        }
         let domain = status.domain.name.as_deref().unwrap_or_default().cell();
         let what = match self.kept {
             EntriesAt::Everywhere => return None,

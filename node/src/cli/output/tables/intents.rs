@@ -1,6 +1,9 @@
 //! The tables of intents and jobs.
 
-use daemon::{api::schema::Intent, clock};
+use daemon::{
+    api::schema::{Condition, Intent, ReplicaStatus},
+    clock,
+};
 use kernel::Time;
 
 use super::{NOTHING, Table, empty::EmptyTable};
@@ -22,7 +25,7 @@ pub(crate) const INTENTS: Table<Intent> = Table {
         ("NAME", |it| it.name.cell()),
         ("USER", |it| it.user.map(|user| user.to_string()).cell()),
         ("PHASE", |it| it.phase.cell()),
-        ("STATE", |it| state(&it.state, &it.phase)),
+        ("STATE", |it| state(&it.state, it.phase.name())),
         ("READY", ready),
         ("AGE", age),
         ("DETAILS", details),
@@ -62,7 +65,7 @@ fn age(intent: &Intent) -> String {
 
 /// Returns how many replicas run, such as `2/3`.
 fn ready(intent: &Intent) -> String {
-    let running = intent.workloads.iter().filter(|replica| replica.status == "Running").count();
+    let running = intent.workloads.iter().filter(|replica| replica.status == ReplicaStatus::Running).count();
     format!("{running}/{}", intent.workloads.len())
 }
 
@@ -70,7 +73,8 @@ fn ready(intent: &Intent) -> String {
 fn details(intent: &Intent) -> String {
     let silent = || intent.workloads.iter().find_map(|workload| workload.silent.as_ref()).map(silence);
     let tasks = || intent.tasks.is_some().then(|| job_state::state(intent));
-    let kept = || (!intent.kept.is_empty() && intent.state != "running").then(|| places_of_kept(intent).join("; "));
+    let kept =
+        || (!intent.kept.is_empty() && intent.state != Condition::Running).then(|| places_of_kept(intent).join("; "));
     let urls = || addresses(intent).iter().map(|it| port_address::shown(&it.name, &it.url)).collect::<Vec<_>>().cell();
     waiting(intent).or_else(|| problem(intent)).or_else(tasks).or_else(silent).or_else(kept).unwrap_or_else(urls)
 }

@@ -1,6 +1,6 @@
 //! The table of loans.
 
-use daemon::api::schema::LoanStatus;
+use daemon::api::schema::{LoanDirection, LoanState, LoanStatus};
 use kernel::{Quantity, Resource};
 
 use super::{
@@ -34,7 +34,7 @@ pub(crate) const LOANS: Table<LoanStatus> = Table {
 };
 
 fn name(loan: &LoanStatus) -> String {
-    format!("{} {}", if loan.direction == "lent" { "to" } else { "from" }, loan.partner.cell())
+    format!("{} {}", if loan.direction == LoanDirection::Lent { "to" } else { "from" }, loan.partner.cell())
 }
 
 /// Returns the used amount of a resource and its limit, such as `0.5/4`.
@@ -86,7 +86,7 @@ fn storage(loan: &LoanStatus) -> Option<String> {
 fn deadline(loan: &LoanStatus) -> Option<String> {
     match loan.invited_until {
         Some(until) => Some(format!("the invitation {} is valid until {}", name(loan), time_of_day(until))),
-        None if loan.state != "paused" => None,
+        None if loan.state != LoanState::Paused => None,
         None => Some(format!("the loan {} is paused until {}", name(loan), time_of_day(loan.resumes_at?))),
     }
 }

@@ -52,7 +52,7 @@ pub(crate) const PEERS: Table<Peer> = Table {
         ("CONNECTED", |it| it.connected.cell()),
         ("PATH", |it| match &it.through {
             Some(relay) => format!("through {}", relay.cell()),
-            None => it.connection.as_ref().map(|connection| connection.path().to_owned()).cell(),
+            None => it.connection.as_ref().map(|connection| connection.path().to_string()).cell(),
         }),
         ("HEARD", |it| ago(it.last_heard_s)),
         ("ADDRESSES", |it| it.addresses.cell()),

@@ -2,9 +2,8 @@
 
 use daemon::api::schema::{
     Federation, FederationMember, FederationNetwork, IntroducedDomain, ListedPartner, OwnFederator, Partner,
-    PartnershipRequest, Proposal, SignedDecision, Subscription, Zone,
+    PartnershipRequest, Proposal, SignedDecision, Subscription, Zone, ZoneState,
 };
-use federation::interconnect::Phase;
 
 use super::{
     NOTHING, Table,
@@ -214,6 +213,6 @@ pub(crate) const DECISIONS: Table<SignedDecision> = Table {
 /// Returns the command that makes a partner's zone usable, unless this domain has registered the zone.
 pub(crate) fn registration_hint(zone: &Zone) -> Option<String> {
     let (name, partner) = (zone.zone.cell(), zone.owner.cell());
-    (zone.offered.is_some() && zone.state == Phase::Planned.name())
+    (zone.offered.is_some() && zone.state == ZoneState::Planned)
         .then(|| format!("{partner} shares a zone; to use it, run `tombolo zone register {name} --partner {partner}`"))
 }

@@ -1,7 +1,7 @@
 //! The table of running workloads.
 
 use daemon::{
-    api::schema::{RunningWorkload, StoredWorkload},
+    api::schema::{Condition, RunState, RunningWorkload, StoredWorkload},
     clock,
 };
 
@@ -26,7 +26,7 @@ pub(crate) const PS: Table<RunningWorkload> = Table {
         ("NAME", |it| if it.name.is_empty() { "?".cell() } else { it.name.cell() }),
         ("IMAGE", |it| it.images.join(",").cell()),
         ("WHERE", |it| it.provider.as_deref().or(it.machine.as_deref()).unwrap_or("(here)").cell()),
-        ("STATE", |it| if it.state == "running" { it.state.cell() } else { cells::state(&it.state, "") }),
+        ("STATE", state),
         ("AGE", |it| it.since.map(|since| duration(clock::wall().since(since).as_secs())).cell()),
         ("CPU", |it| it.millicores.map(|millis| format!("{:.2}", millis as f64 / 1000.0)).cell()),
         ("MEMORY", |it| it.memory_bytes.map(short_size).cell()),
@@ -66,6 +66,15 @@ fn short_images(images: &str) -> String {
     names.collect::<Vec<_>>().join(",")
 }
 
+/// Returns the state of a workload, in colour unless it runs.
+fn state(workload: &RunningWorkload) -> String {
+    if workload.state == RunState::Running {
+        workload.state.cell()
+    } else {
+        cells::state(&Condition::from_name(workload.state.name()), "")
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -77,7 +86,7 @@ mod tests {
             owner: format!("\x1b[2J{}", "o".repeat(60)),
             provider: Some("p".repeat(63)),
             images: vec!["example.org:5000/team/redis:7@sha256:ab".to_owned(), "i".repeat(200)],
-            state: "restarting".into(),
+            state: RunState::Restarting,
             since: Some(kernel::Time(0)),
             millicores: Some(128_000),
             memory_bytes: Some(1023 << 30),

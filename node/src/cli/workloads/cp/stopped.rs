@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
-use daemon::api::schema::{Intent, Volume, VolumeMount};
+use daemon::api::schema::{Intent, Phase, Volume, VolumeMount, VolumeState};
 use orchestrator::intent::label;
 
 use crate::{
@@ -26,12 +26,13 @@ pub(super) async fn locate(
     match service.map(label) {
         Some(name) if mounts.iter().any(|(_, it)| it.service == name) => mounts.retain(|(_, it)| it.service == name),
         Some(name) => mounts.retain(|(volume, _)| volume.workload == name),
-        None => mounts.retain(|(volume, _)| volume.state != "InUse"),
+        None => mounts.retain(|(volume, _)| volume.state != VolumeState::InUse),
     }
     let listed = mounts.iter().map(|(_, it)| format!("{}:{}", it.service, it.path)).collect::<Vec<_>>().cell();
     let holds = |(_, mount): &&(&Volume, &VolumeMount)| path.starts_with(&mount.path);
     let Some((volume, mount)) = mounts.iter().filter(holds).max_by_key(|(_, mount)| mount.path.len()) else {
-        let may_run = service.is_none() && intent.phase == "Running" || mounts.iter().all(|it| it.0.state == "InUse");
+        let may_run = service.is_none() && intent.phase == Phase::Running
+            || mounts.iter().all(|it| it.0.state == VolumeState::InUse);
         ensure!(
             may_run,
             "while a service isn't running, only its volumes can be copied: start the service, or use a path under \

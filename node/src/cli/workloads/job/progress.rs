@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::Context as _;
 use daemon::{
-    api::schema::{Failure, Intent, SlotPrice, Tasks},
+    api::schema::{Failure, FailureCause, Intent, SlotPrice, Tasks},
     clock::Stopwatch,
 };
 use indicatif::{ProgressBar, ProgressStyle};
@@ -165,11 +165,11 @@ fn rounded(amount: Money) -> String {
 
 /// Returns the exit code for a job that has ended: that of its program, or 1 if some of many tasks have failed.
 pub(super) fn exit_code(tasks: &Tasks) -> u8 {
-    let of_program = |failure: &Failure| match (failure.exit_code, &*failure.cause) {
+    let of_program = |failure: &Failure| match (failure.exit_code, &failure.cause) {
         (Some(code), _) => u8::try_from(code).ok().filter(|code| *code != 0).unwrap_or(1),
-        (None, "TimeLimit") => TIMED_OUT,
-        (None, "OutOfMemory") => KILLED,
-        (None, "Crashed") => 1,
+        (None, FailureCause::TimeLimit) => TIMED_OUT,
+        (None, FailureCause::OutOfMemory) => KILLED,
+        (None, FailureCause::Crashed) => 1,
         (None, _) => OWN_ERROR,
     };
     match tasks.failures.first() {

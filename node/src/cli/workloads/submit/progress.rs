@@ -6,7 +6,7 @@ use std::{
 };
 
 use daemon::{
-    api::schema::{Intent, Step, Workload},
+    api::schema::{Condition, Intent, Phase, ReplicaStatus, Step, Workload},
     clock::Stopwatch,
 };
 use kernel::{IntentId, Span};
@@ -82,30 +82,30 @@ pub(crate) async fn wait_until_running(
         if is_extended {
             deadline = watch.elapsed() + patience.timeout.to_std();
         }
-        let phase = &*intent.phase;
-        if phase != "Running" {
+        let phase = &intent.phase;
+        if *phase != Phase::Running {
             running = None;
         } else if *running.get_or_insert_with(|| watch.elapsed()) + settling > watch.elapsed() {
             // Other changes, such as a further step, don't shorten that time.
             continue;
         }
-        let has_ended = matches!(phase, "Running" | "Succeeded" | "Failed" | "Deleted");
+        let has_ended = *phase == Phase::Running || phase.has_ended();
         if has_ended && global.json() {
             terminal::print_line(&response.to_string())?;
         }
-        let is_restarting = intent.state == "restarting";
+        let is_restarting = intent.state == Condition::Restarting;
         let failing = is_restarting
             .then(|| watch.elapsed().saturating_sub(*first_failure.get_or_insert_with(|| watch.elapsed())));
         let keeps_restarting = failing.zip(patience.restarting).is_some_and(|(time, most)| time >= most.to_std());
         let outcome = match phase {
-            "Running" | "Succeeded" => {
+            Phase::Running | Phase::Succeeded => {
                 return report_success(global, &intent, running.unwrap_or_else(|| watch.elapsed()));
             }
-            "Failed" => format!("{BAD}failed{BAD:#}"),
-            "Deleted" => "was deleted".to_owned(),
+            Phase::Failed => format!("{BAD}failed{BAD:#}"),
+            Phase::Deleted => "was deleted".to_owned(),
             _ if keeps_restarting => format!("{BAD}keeps failing{BAD:#}"),
             _ if remaining.is_zero() && !is_extended => {
-                format!("is still {} after {}", cells::state(&intent.state, phase), patience.timeout)
+                format!("is still {} after {}", cells::state(&intent.state, phase.name()), patience.timeout)
             }
             _ => continue,
         };
@@ -118,7 +118,7 @@ impl Printed {
     /// Prints the news of an intent.
     fn add(&mut self, global: &Global, intent: &Intent) -> anyhow::Result<()> {
         // Until the node has agreed with a provider, places may change and steps may be renumbered.
-        if !global.json() && !matches!(&*intent.phase, "Pending" | "Discovering" | "Reserving") {
+        if !global.json() && !intent.phase.is_searching() {
             // Steps of different replicas arrive in any order, so print each when it is first seen.
             let steps = intent.steps.iter().flatten().filter(|_| global.is_verbose());
             steps.filter(|step| self.steps.insert((*step).clone())).try_for_each(print_step)?;
@@ -134,10 +134,10 @@ impl Printed {
             let notes = replica.notes.iter().map(|note| format!("note: {}: {}", replica.workload.cell(), note.cell()));
             notes.filter(|note| self.notes.insert(note.clone())).for_each(|note| terminal::eprint_line(&note));
         }
-        let has_ended = matches!(&*intent.phase, "Running" | "Succeeded" | "Failed" | "Deleted");
+        let has_ended = intent.phase == Phase::Running || intent.phase.has_ended();
         let trouble = (intent.reason.clone(), intent.restarts);
         // A survey explains a wait without changing its reason. Other sentences change by themselves, as they count down.
-        let may_be_explained = intent.state == "waiting" && !intent.expects_capacity;
+        let may_be_explained = intent.state == Condition::Waiting && !intent.expects_capacity;
         let is_new = |problem: &String| (may_be_explained || trouble != self.trouble) && *problem != self.problem;
         if let Some(problem) = cells::problem(intent).filter(|problem| !has_ended && is_new(problem)) {
             terminal::eprint_line(&format!("{}: {problem}", cells::state(&intent.state, "waiting")));
@@ -155,8 +155,10 @@ fn places(replicas: &[Workload]) -> Vec<String> {
         workloads.entry(name).or_default().push(replica);
     }
     // One that has ended no longer shows whether it had a contract.
-    let has_place =
-        |it: &&Workload| it.contract.is_some() || it.node.is_some() && !matches!(&*it.status, "Succeeded" | "Failed");
+    let has_place = |it: &&Workload| {
+        it.contract.is_some()
+            || it.node.is_some() && !matches!(it.status, ReplicaStatus::Succeeded | ReplicaStatus::Failed)
+    };
     workloads.retain(|_, replicas| replicas.iter().all(has_place));
     workloads.into_iter().map(|(name, replicas)| format!("{}: {}", name.cell(), place(&replicas))).collect()
 }
@@ -183,13 +185,13 @@ fn place(replicas: &[&Workload]) -> String {
 /// Prints the time and the addresses. Returns whether no workload has failed.
 fn report_success(global: &Global, intent: &Intent, took: Duration) -> anyhow::Result<bool> {
     if !global.json() {
-        let (phase, took) = (intent.phase.to_lowercase(), took.as_millis());
-        let phase = if intent.state == "stopped" { "stopped" } else { &phase };
+        let (phase, took) = (intent.phase.name().to_lowercase(), took.as_millis());
+        let phase = if intent.state == Condition::Stopped { "stopped" } else { &phase };
         terminal::print_line(&format!("{GOOD}{phase}{GOOD:#} after {took} ms"))?;
         print_addresses(intent)?;
     }
     // Other workloads go on without a failed one, but a script must learn of it.
-    let failed = intent.workloads.iter().find(|workload| workload.status == "Failed");
+    let failed = intent.workloads.iter().find(|workload| workload.status == ReplicaStatus::Failed);
     if let Some(workload) = failed {
         let (name, reason) = (workload.name.cell(), workload.reason.cell());
         terminal::eprint_line(&format!("tombolo: workload {name} {BAD}failed{BAD:#}: {reason}"));
@@ -209,9 +211,9 @@ fn report_failure(global: &Global, intent: &Intent, outcome: &str) {
     } else {
         format!("run `{}` for more details", command("explain"))
     };
-    match &*intent.phase {
-        "Deleted" => {}
-        "Failed" => terminal::eprint_line(&format!("{DIM}{help}{DIM:#}")),
+    match intent.phase {
+        Phase::Deleted => {}
+        Phase::Failed => terminal::eprint_line(&format!("{DIM}{help}{DIM:#}")),
         _ => terminal::eprint_line(&format!(
             "{DIM}{help}; the node keeps trying until you run `{}`{DIM:#}",
             command("delete")
@@ -221,7 +223,10 @@ fn report_failure(global: &Global, intent: &Intent, outcome: &str) {
 
 /// Names the workloads that don't run yet.
 fn unfinished(intent: &Intent) -> String {
-    let waiting = intent.workloads.iter().filter(|workload| !matches!(&*workload.status, "Running" | "Succeeded"));
+    let waiting = intent
+        .workloads
+        .iter()
+        .filter(|workload| !matches!(workload.status, ReplicaStatus::Running | ReplicaStatus::Succeeded));
     let states: Vec<_> = waiting.map(|workload| format!("{} is {}", workload.name, workload.status)).collect();
     if states.is_empty() { "in progress".to_owned() } else { states.join(", ").cell() }
 }
@@ -252,7 +257,7 @@ mod tests {
             replica("web", None),
             replica("web", Some(("ben", "0.02"))),
             Workload { node: None, ..replica("later", None) },
-            Workload { status: "Succeeded".into(), ..replica("done", None) },
+            Workload { status: ReplicaStatus::Succeeded, ..replica("done", None) },
         ];
         let expected = [
             "api: contract with ben for 0.02 EUR/hour",

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use clap::Args;
-use daemon::api::schema::Volume;
+use daemon::api::schema::{Volume, VolumeState};
 use serde_json::json;
 use tempfile::TempDir;
 use volume_sync::{Error, Holes, Progress, Store, Transfer, VolumeId, Volumes};
@@ -354,10 +354,10 @@ fn parse_owner(text: &str) -> Result<(u32, u32), &'static str> {
 }
 
 fn note_next_step(volume: &Volume) {
-    let command = match &*volume.state {
-        "Idle" => "start",
-        "Kept" => "intents restore",
-        _ => return,
+    let command = match volume.state {
+        VolumeState::Idle => "start",
+        VolumeState::Kept => "intents restore",
+        VolumeState::InUse | VolumeState::Unused | VolumeState::Missing | VolumeState::Other(_) => return,
     };
     terminal::eprint_line(&format!("note: run `tombolo {command} {}` to start the workload", volume.names().0));
 }

@@ -76,7 +76,7 @@ impl Patience {
 }
 
 fn is_transient(error: &anyhow::Error) -> bool {
-    let code = error.downcast_ref::<ApiError>().and_then(|refusal| Code::from_name(&refusal.reason));
+    let code = error.downcast_ref().and_then(ApiError::code);
     matches!(code, Some(Code::Unavailable | Code::Timeout | Code::Overloaded))
         || error.downcast_ref().is_some_and(Error::is_transient)
         || is_restarting(error)

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{bail, ensure};
-use daemon::api::schema::Volume;
+use daemon::api::schema::{Volume, VolumeState};
 use orchestrator::intent::full_name;
 
 use crate::{
@@ -54,7 +54,7 @@ pub(super) fn require_stopped(all: &[Volume], volume: &Volume) -> anyhow::Result
     let together = all.iter().filter(|it| it.intent == volume.intent && it.workload == volume.workload);
     let services: BTreeSet<_> = together.flat_map(|it| &it.mounts).map(|mount| mount.service.cell()).collect();
     ensure!(
-        volume.state != "InUse",
+        volume.state != VolumeState::InUse,
         "{} is in use: run `tombolo stop {} {}` first",
         volume.name.cell(),
         volume.names().0,

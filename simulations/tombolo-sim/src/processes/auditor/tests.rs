@@ -2,7 +2,10 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use daemon::api::schema::{Allocation, Amounts, Contract, Flavour, Rate, Reservation, Router};
+use daemon::api::schema::{
+    Allocation, AllocationKind, AllocationStatus, Amounts, Contract, ContractState, Flavour, Rate, Reservation,
+    ReservationState, Router,
+};
 use kernel::{AllocationId, ContractId, Digest, FlavourId, Key, NodeId, Quantity, Resources, Span, Time};
 use serde_json::json;
 
@@ -30,7 +33,7 @@ fn contract(id: &str, buyer: &str, seller: &str, backed_by: Option<&str>) -> Con
         price: Rate::from(&"0.1EUR/h".parse().unwrap()),
         start: Time(0),
         end: Time::MAX,
-        state: "Active".into(),
+        state: ContractState::Active,
         reason: None,
         ended: None,
         notice: None,
@@ -39,11 +42,11 @@ fn contract(id: &str, buyer: &str, seller: &str, backed_by: Option<&str>) -> Con
     }
 }
 
-fn allocation(kind: &'static str, contract: &str, flavour: Option<FlavourId>) -> Allocation {
+fn allocation(kind: AllocationKind, contract: &str, flavour: Option<FlavourId>) -> Allocation {
     Allocation {
         id: AllocationId::derive("allocation", &[contract.as_bytes()]),
-        kind: kind.into(),
-        status: "Active".into(),
+        kind,
+        status: AllocationStatus::Active,
         contract: Some(ContractId::derive("contract", &[contract.as_bytes()])),
         flavour,
         resources: cores(1),
@@ -73,17 +76,17 @@ fn chain() -> [Tables; 3] {
     [
         Tables {
             contracts: vec![front.clone()],
-            allocations: vec![allocation("VirtualNode", "front", None)],
+            allocations: vec![allocation(AllocationKind::VirtualNode, "front", None)],
             ..tables.clone()
         },
         Tables {
             contracts: vec![front, back.clone()],
-            allocations: vec![allocation("Forwarding", "front", None)],
+            allocations: vec![allocation(AllocationKind::Forwarding, "front", None)],
             ..tables.clone()
         },
         Tables {
             contracts: vec![back],
-            allocations: vec![allocation("Node", "back", Some(FOUR))],
+            allocations: vec![allocation(AllocationKind::Node, "back", Some(FOUR))],
             flavours: vec![four(3)],
             ..tables
         },
@@ -129,7 +132,7 @@ fn a_node_that_exceeds_its_capacity_is_found_at_once() {
     let (soon, _) = found(|[_, _, provider]| provider.allocations[0].resources = cores(5));
     assert_eq!(soon, ["invariant 1 at provider"]);
     let (soon, _) = found(|[_, _, provider]| {
-        provider.allocations.push(allocation("Local", "none", Some(FOUR)));
+        provider.allocations.push(allocation(AllocationKind::Local, "none", Some(FOUR)));
     });
     assert_eq!(soon, ["invariant 1 at provider"], "local allocations count, too");
 }
@@ -151,11 +154,10 @@ fn tables_of_different_moments_are_not_held_against_each_other() {
 
 #[test]
 fn a_virtual_node_without_a_far_end_is_found_when_it_stays_so() {
-    for change in
-        [(|provider: &mut Tables| provider.allocations[0].status = "Inactive".into()) as fn(&mut Tables), |provider| {
-            provider.allocations.clear()
-        }]
-    {
+    for change in [
+        (|provider: &mut Tables| provider.allocations[0].status = AllocationStatus::Inactive) as fn(&mut Tables),
+        |provider| provider.allocations.clear(),
+    ] {
         let (soon, later) = found(|[_, _, provider]| change(provider));
         assert!(soon.is_empty(), "{soon:?}");
         assert_eq!(later, ["invariant 2 at consumer"]);
@@ -164,7 +166,7 @@ fn a_virtual_node_without_a_far_end_is_found_when_it_stays_so() {
 
 #[test]
 fn a_contract_that_lives_at_one_party_alone_is_found_when_it_stays_so() {
-    let (soon, later) = found(|[consumer, _, _]| consumer.contracts[0].state = "Lost".into());
+    let (soon, later) = found(|[consumer, _, _]| consumer.contracts[0].state = ContractState::Lost);
     assert!(soon.is_empty(), "{soon:?}");
     assert_eq!(later, ["invariant 4 at relay"]);
     let (_, later) = found(|[_, relay, provider]| {
@@ -229,7 +231,7 @@ fn capacity_held_after_the_end_is_found() {
         |tables| tables.flavours[0].characteristics.base = cores(5),
         |tables| tables.flavours.clear(),
         |tables| tables.contracts.push(contract("c", "a", "b", None)),
-        |tables| tables.allocations.push(allocation("Node", "c", None)),
+        |tables| tables.allocations.push(allocation(AllocationKind::Node, "c", None)),
         |tables| tables.reservations.push(held()),
         |tables| tables.routers.push(router()),
     ] {
@@ -248,7 +250,7 @@ fn held() -> Reservation {
         seller,
         purchase_within_s: 9,
         purchase_by: None,
-        state: "Held".into(),
+        state: ReservationState::Held,
     }
 }
 

@@ -1,7 +1,7 @@
 //! Writes hand-made results into temporary folders.
 #![allow(clippy::unwrap_used)]
 
-use daemon::api::schema::{Failure, ResultArchive};
+use daemon::api::schema::{Failure, FailureCause, ResultArchive};
 use tar::{EntryType, Header};
 
 use super::*;
@@ -34,7 +34,8 @@ impl Fetch {
 
     /// Delivers a result of task 1.
     fn write(mut self, has_failed: bool, entries: &[&str]) -> Writer {
-        let failure = has_failed.then(|| Failure { cause: "Exited".into(), exit_code: Some(2), reason: String::new() });
+        let failure =
+            has_failed.then(|| Failure { cause: FailureCause::Exited, exit_code: Some(2), reason: String::new() });
         self.deliver(&TaskResult { task: 1, attempt: 1, failure, ..TaskResult::default() }, &archive(entries)).unwrap();
         self.0.writer.unwrap()
     }
