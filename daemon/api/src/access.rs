@@ -1,5 +1,9 @@
 //! Routes and rights: each route states the scope that its callers need, since there is no other way to add one.
 
+pub(super) mod user_rights;
+
+use std::sync::Arc;
+
 use axum::{
     Router,
     extract::{DefaultBodyLimit, Request},
@@ -10,15 +14,14 @@ use axum::{
     routing::{MethodFilter, MethodRouter, on},
 };
 use daemon_http::problem::Problem;
+use futures::{FutureExt as _, future::BoxFuture};
 
 use super::{
     State,
-    boxed_handler::BoxedHandler,
-    caller::Caller,
-    list::{self, Lister, RowType},
+    callers::caller::Caller,
     operation::{Documented, Operation},
     schema::Scope,
-    user_rights,
+    tables::list::{self, Lister, RowType},
 };
 
 /// Maximum size of the body of a call without a token: enough for a code and a key.
@@ -198,4 +201,24 @@ async fn require_json(request: Request, next: Next) -> Result<Response, (StatusC
 fn bearer(credentials: &str) -> Option<&str> {
     let (scheme, token) = credentials.split_once(' ')?;
     scheme.eq_ignore_ascii_case("Bearer").then(|| token.trim_matches(' '))
+}
+
+type Responding = BoxFuture<'static, Response>;
+
+/// Gives all handlers one type, because axum's routing code is compiled once for each type of handler.
+#[derive(Clone)]
+struct BoxedHandler(Arc<dyn Fn(Request, State) -> Responding + Send + Sync>);
+
+impl BoxedHandler {
+    fn new<T: 'static>(handler: impl Handler<T, State>) -> Self {
+        Self(Arc::new(move |request, state| handler.clone().call(request, state).boxed()))
+    }
+}
+
+impl Handler<(), State> for BoxedHandler {
+    type Future = Responding;
+
+    fn call(self, request: Request, state: State) -> Responding {
+        (self.0)(request, state)
+    }
 }

@@ -1,0 +1,65 @@
+//! Surveys the providers while intents are in the queue, so that the orchestrator can say why they are waiting.
+
+use std::{sync::Arc, time::Duration};
+
+use agent::{Command, Managers};
+use daemon_http::problem::Problem;
+use kernel::Time;
+use orchestrator::{messages::ExecutorReport, survey::Provider};
+use rear_proto::{Selector, limits::MAX_LIST};
+use tokio::time::{sleep, timeout};
+
+use crate::State;
+
+/// How old the reason for a wait can get. A survey costs about as much as a search.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
+/// The shortest time between two checks for new intents, so that a burst of submissions shares a survey.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// How soon the reason for a wait follows the end of a loan, which changes no intent.
+const ACCESS_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Asks other nodes for all their offers, including full ones.
+pub(crate) async fn take(state: &State) -> Result<Vec<Provider>, Problem> {
+    let all = Command::Discover { selector: Selector::default(), k: MAX_LIST as usize, explain: true };
+    state.0.agent.command(all).await?;
+    Ok(state.0.agent.read(daemon_views::survey::providers).await?)
+}
+
+/// Runs until it is aborted.
+pub(crate) async fn follow(state: State) {
+    let mut lost = 0;
+    loop {
+        let _ = timeout(SURVEY_INTERVAL, wait_for_news(&state, &mut lost)).await;
+        // The next round makes up for a failed one.
+        let _ = report(&state).await;
+        sleep(CHECK_INTERVAL).await;
+    }
+}
+
+/// Waits for a new intent, or until a partner takes away or restores access while intents are waiting. `lost` counts those partners.
+async fn wait_for_news(state: &State, lost: &mut usize) -> Result<(), Problem> {
+    let mut changes = state.0.seen.subscribe();
+    let read = |managers: &Managers, now: Time| {
+        (managers.orchestrator.intents_to_survey(), daemon_views::lost_access::warnings(managers, now).count())
+    };
+    loop {
+        let (intents, now_lost) = state.0.agent.read(read).await?;
+        if std::mem::replace(lost, now_lost) != now_lost || intents.iter().any(|(_, is_new)| *is_new) {
+            return Ok(());
+        }
+        let longest = if intents.is_empty() { SURVEY_INTERVAL } else { ACCESS_INTERVAL };
+        let _ = tokio::join!(timeout(longest, changes.changed()), sleep(CHECK_INTERVAL));
+    }
+}
+
+async fn report(state: &State) -> Result<(), Problem> {
+    let intents = state.0.agent.read(|managers, _| managers.orchestrator.intents_to_survey()).await?;
+    if intents.is_empty() {
+        return Ok(());
+    }
+    let providers: Arc<[Provider]> = take(state).await?.into();
+    for (id, _) in intents {
+        state.0.agent.command(Command::Control(id, ExecutorReport::Survey(Arc::clone(&providers)).into())).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,283 @@
+//! Jobs with tasks: their input, their results, the output of a running task, and commands for them.
+
+pub(crate) mod task_values;
+pub(crate) mod tasks;
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use agent::Command;
+use axum::{
+    body::Body,
+    extract::{FromRequest, Request},
+};
+use base64::{Engine as _, prelude::BASE64_STANDARD};
+use daemon_http::{
+    body::{Json, Path, Raw, UrlQuery, parsed},
+    problem::Problem,
+};
+use daemon_jobs::{Entry, Jobs};
+use daemon_library::PublishedFile;
+use kernel::{Digest, IntentId, Time};
+use orchestrator::{
+    messages::{ExecutorReport, Repair, UserCommand},
+    view::TasksView,
+};
+use rear_proto::{Code, Refusal};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use tokio::time::timeout;
+
+use crate::{
+    State,
+    answer::{Answer, MAX_WAIT},
+    operation::{Input, Operation},
+    schema::{
+        Checkpoint, Failure, InputBody, JobInput, LibraryFile, ResultArchive, Results, RetryBody, ScatteredInput,
+        StoredResults, Submitted, TaskOutput, TaskResult,
+    },
+    tables::resolve,
+};
+
+/// How long a request waits for a check of the results, which a full disk or many modified archives can delay.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
+/// The note for results of workers that don't undo the changes of a task.
+const OLD_WORKER: &str = "warning: some tasks ran under Tombolo 0.3, so they may have seen each other's files; if that \
+                          matters, run the job again on providers with 0.4 or later";
+
+pub(crate) fn jobs(state: &State) -> Result<&Jobs, Problem> {
+    state
+        .0
+        .surroundings
+        .as_ref()
+        .map(|it| &it.jobs)
+        .ok_or_else(|| Problem::not_found("this node does not store job results"))
+}
+
+async fn tasks(state: &State, id: IntentId) -> Result<TasksView, Problem> {
+    let tasks = state.0.agent.read(move |managers, _| managers.orchestrator.tasks(&id)).await?;
+    tasks.ok_or_else(|| Problem::not_found(format!("workload {id} has no tasks, or has been deleted")))
+}
+
+pub(crate) async fn input(state: State, Json(body): Json<InputBody>) -> Answer<JobInput> {
+    let files = body.files.into_iter().map(|LibraryFile { name, digest }| PublishedFile { name, digest }).collect();
+    Ok(axum::Json(JobInput { reference: state.library()?.publish_input(files).await?.to_string() }))
+}
+
+/// Sends a command for the replicas or the tasks of an intent.
+pub(crate) async fn control(state: &State, id: &str, control: UserCommand) -> Answer<Submitted> {
+    let id = resolve::intent(state, id).await?;
+    state.0.agent.command(Command::Control(id, control.into())).await?;
+    Ok(axum::Json(Submitted { id }))
+}
+
+pub(crate) async fn stop(state: State, Path(id): Path<String>) -> Answer<Submitted> {
+    control(&state, &id, UserCommand::StopTasks).await
+}
+
+/// The changes of a retry; none if the request has no body.
+pub(crate) struct Changes(RetryBody);
+
+impl<S: Send + Sync> FromRequest<S> for Changes {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
+        let Raw(body) = Raw::from_request(request, state).await?;
+        if body.trim_ascii().is_empty() {
+            return Ok(Self(RetryBody::default()));
+        }
+        let Json(body) = Json::<Option<RetryBody>>::from_request(Request::new(body.into()), state).await?;
+        Ok(Self(body.unwrap_or_default()))
+    }
+}
+
+impl Input for Changes {
+    fn describe(operation: &mut Operation<'_>) {
+        Json::<RetryBody>::describe(operation);
+        operation.is_body_optional = true;
+    }
+}
+
+pub(crate) async fn retry(
+    state: State,
+    Path(id): Path<String>,
+    Changes(RetryBody { input, memory, time, storage, from_start, logins, shares_logins }): Changes,
+) -> Answer<Submitted> {
+    let id = resolve::intent(&state, &id).await?;
+    if let Ok(jobs) = jobs(&state) {
+        check(jobs, id, None).await?;
+    }
+    if from_start && !tasks(&state, id).await?.has_ended {
+        return Err(Refusal::new(Code::Closed, "a running job can't start over: run 'tombolo job stop' first").into());
+    }
+    let input = retry_input(&state, id, input).await?;
+    let repair = Repair { input, memory, time, storage, logins: logins.map(|bundle| (bundle, shares_logins)) };
+    state.0.agent.command(Command::Control(id, UserCommand::RetryTasks(repair).into())).await?;
+    // A refused retry must keep them. No slot reads them before its container has started.
+    if from_start {
+        let removed = jobs(&state)?.checkpoints(id).values().try_for_each(std::fs::remove_file);
+        removed.map_err(|error| Refusal::new(Code::Storage, format!("cannot delete the checkpoints: {error}")))?;
+    }
+    Ok(axum::Json(Submitted { id }))
+}
+
+/// Checks that the tasks still have their input, and completes a `new` one with their values.
+async fn retry_input(state: &State, id: IntentId, new: Option<String>) -> Result<Option<String>, Problem> {
+    let tasks = state.0.agent.read(move |managers, _| managers.orchestrator.tasks(&id)).await?;
+    let old = tasks.filter(|tasks| tasks.succeeded < tasks.count).and_then(|tasks| tasks.input);
+    if let Some(old) = &old {
+        let gone = "this node no longer has the job's input: start a new job with `tombolo job run`";
+        state.library()?.check_input(old).map_err(|_| Problem::not_found(gone))?;
+    }
+    let Some(new) = new else { return Ok(None) };
+    state.library()?.check_input(&new)?;
+    let Some(old) = old else { return Ok(Some(new)) };
+    Ok(Some(state.library()?.merge_inputs(&new.parse()?, &old.parse()?, &daemon_jobs::TASK_FILES).await?.to_string()))
+}
+
+/// Returns the tasks whose results are missing, unless the check takes too long.
+async fn check(jobs: &Jobs, id: IntentId, suspect: Option<Digest>) -> Result<Option<Vec<u32>>, Refusal> {
+    let checked = timeout(CHECK_TIMEOUT, jobs.check(id, suspect)).await.unwrap_or(Ok(None));
+    checked.map_err(|error| Refusal::new(Code::Storage, format!("cannot check the results: {error}")))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct StoredQuery {
+    /// The digest of an archive to read in full, even if its file seems unchanged.
+    verify: Option<Digest>,
+}
+
+pub(crate) async fn stored(
+    state: State,
+    Path(id): Path<String>,
+    UrlQuery(StoredQuery { verify }): UrlQuery<StoredQuery>,
+) -> Answer<StoredResults> {
+    let (id, jobs) = (resolve::intent(&state, &id).await?, jobs(&state)?);
+    tasks(&state, id).await?;
+    let missing = check(jobs, id, verify).await?;
+    let checkpoints = jobs.checkpoints(id).into_iter().filter_map(|(task, path)| {
+        let file = path.metadata().ok()?;
+        let millis = file.modified().ok()?.duration_since(UNIX_EPOCH).ok()?.as_millis();
+        Some(Checkpoint { task, size: file.len(), saved_at: Time(millis.try_into().ok()?) })
+    });
+    Ok(axum::Json(StoredResults { missing, checkpoints: checkpoints.collect() }))
+}
+
+pub(crate) async fn scattered(state: State, Path(id): Path<String>) -> Answer<ScatteredInput> {
+    let paths = jobs(&state)?.scattered(resolve::intent(&state, &id).await?).await;
+    let paths = paths.map_err(|error| {
+        Refusal::new(Code::Storage, format!("cannot read the job's --each values ({error}): start a new job"))
+    })?;
+    Ok(axum::Json(ScatteredInput { paths: paths.iter().map(|path| path.display().to_string()).collect() }))
+}
+
+pub(crate) async fn checkpoint(state: State, Path((id, task)): Path<(String, String)>) -> Result<Body, Problem> {
+    let (id, task) = (resolve::intent(&state, &id).await?, parsed::<u32>(&task)?);
+    let absent = || Problem::not_found(format!("task {task} of workload {id} has no checkpoint"));
+    let path = jobs(&state)?.checkpoints(id).remove(&task).ok_or_else(absent)?;
+    tokio::fs::File::open(path).await.map(contents).map_err(|_| absent())
+}
+
+fn contents(file: tokio::fs::File) -> Body {
+    Body::from_stream(tokio_util::io::ReaderStream::with_capacity(file, 256 << 10))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct ResultsQuery {
+    /// The `next` of the response before.
+    #[serde(default)]
+    after: u64,
+    /// Only the attempts of this task.
+    task: Option<u32>,
+    /// How long to wait for a result or another change of the job, in milliseconds; at most 30,000.
+    #[serde(default)]
+    wait_ms: u64,
+}
+
+pub(crate) async fn results(
+    state: State,
+    Path(id): Path<String>,
+    UrlQuery(ResultsQuery { after, task, wait_ms }): UrlQuery<ResultsQuery>,
+) -> Answer<Results> {
+    let (id, jobs) = (resolve::intent(&state, &id).await?, jobs(&state)?);
+    let (version, wait) = (state.0.seen.of(&id), Duration::from_millis(wait_ms).min(MAX_WAIT));
+    let TasksView { has_ended, resets_folder, count, .. } = tasks(&state, id).await?;
+    let page = if has_ended {
+        // The response follows all orders to store ends that the agent has counted.
+        state.0.agent.command(Command::Control(id, ExecutorReport::Workers(Vec::new()).into())).await?;
+        jobs.settled(id).await;
+        jobs.results(id, after, task, Duration::ZERO).await
+    } else {
+        tokio::select! {
+            biased;
+            page = jobs.results(id, after, task, wait) => page,
+            _ = state.0.seen.wait(&id, version, MAX_WAIT) => jobs.results(id, after, task, Duration::ZERO).await,
+        }
+    };
+    let page = page.map_err(|error| Refusal::new(Code::Storage, format!("cannot read the results: {error}")))?;
+    let results = page.entries.into_iter().map(|entry| result(entry, resets_folder && count > 1)).collect();
+    Ok(axum::Json(Results { results, next: page.next, more: page.has_more, ended: has_ended && !page.has_more }))
+}
+
+pub(crate) fn result(Entry { outcome, node, inline }: Entry, needs_reset: bool) -> TaskResult {
+    let data = (!inline.is_empty()).then(|| BASE64_STANDARD.encode(inline));
+    let (mut details, failure) = (outcome.details, outcome.end.failure.map(daemon_views::jobs::failure));
+    if needs_reset && details.version.is_none() && failure.is_none() {
+        details.notes.push(OLD_WORKER.to_owned());
+    }
+    let interruption = |failure| Failure { reason: "was interrupted".to_owned(), ..failure };
+    TaskResult {
+        task: outcome.end.attempt.task,
+        attempt: outcome.end.attempt.number,
+        run: outcome.run,
+        value: outcome.value,
+        failure: if details.is_interrupted { failure.map(interruption) } else { failure },
+        node,
+        started_at: outcome.started,
+        duration_ms: outcome.end.duration.0,
+        archive: outcome.archive.map(|archive| ResultArchive { digest: archive.digest, size: archive.size, data }),
+        interrupted: details.is_interrupted,
+        whole_output: details.has_whole_output,
+        peak_memory: details.peak_memory,
+        notes: details.notes,
+    }
+}
+
+pub(crate) async fn archive(state: State, Path((id, digest)): Path<(String, String)>) -> Result<Body, Problem> {
+    let (id, digest) = (resolve::intent(&state, &id).await?, parsed::<Digest>(&digest)?);
+    let file = tokio::fs::File::open(jobs(&state)?.archive(id, digest)).await;
+    file.map(contents).map_err(|_| Problem::not_found(format!("workload {id} has no result {digest}")))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct OutputQuery {
+    /// The number of the task.
+    task: u32,
+    /// The run for which the offsets count.
+    run: Option<u64>,
+    /// The offset in its standard output.
+    #[serde(default)]
+    stdout: u64,
+    /// The offset in its standard error.
+    #[serde(default)]
+    stderr: u64,
+}
+
+pub(crate) async fn output(
+    state: State,
+    Path(id): Path<String>,
+    UrlQuery(OutputQuery { task, run, stdout, stderr }): UrlQuery<OutputQuery>,
+) -> Answer<TaskOutput> {
+    let id = resolve::intent(&state, &id).await?;
+    let Some(running) = tasks(&state, id).await?.running.into_iter().find(|running| running.task == task) else {
+        return Ok(axum::Json(TaskOutput::default()));
+    };
+    // The result has all output, so the caller loses nothing while the worker can't be reached.
+    let output = jobs(&state)?.output(id, &running.workload, task, run, [stdout, stderr]).await.ok().flatten();
+    Ok(axum::Json(output.map_or_else(TaskOutput::default, |output| {
+        let [stdout, stderr] = output.streams.map(|bytes| BASE64_STANDARD.encode(bytes));
+        TaskOutput { run: Some(output.run), stdout, stderr }
+    })))
+}

@@ -1,0 +1,108 @@
+//! Detects files that another program changes while a command is sending them.
+//!
+//! The check spans the whole transfer rather than each file, because files may belong together, like a database and its journal.
+//! It starts when the files are listed. If none of them changes after that, the copy shows them as they were at that moment, and files that
+//! have appeared since don't matter.
+
+use std::{
+    fs::{self, Metadata},
+    io,
+    os::{fd::AsFd, unix::fs::MetadataExt as _},
+    path::{Path, PathBuf},
+};
+
+/// The state of some files before they were read.
+#[derive(Debug)]
+pub(crate) struct Stamps {
+    links: Links,
+    files: Vec<(PathBuf, Option<Stamp>)>,
+}
+
+/// What the reader does with a symbolic link.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Links {
+    Kept,
+    Followed,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Stamp {
+    inode: (u64, u64),
+    size: u64,
+    modified: (i64, i64),
+    /// The `ctime`, which also reveals an edit by a program that restores the modification time.
+    changed: (i64, i64),
+}
+
+impl Stamps {
+    /// Leaves out the files that receive this command's own output, which is often redirected into the folder that it sends.
+    pub(crate) fn take<'a>(paths: impl IntoIterator<Item = &'a PathBuf>, links: Links) -> Self {
+        let own = [inode_of(io::stdout()), inode_of(io::stderr())];
+        let stamped = paths.into_iter().map(|path| (path.clone(), Stamp::of(path, links)));
+        let files = stamped.filter(|(_, stamp)| stamp.as_ref().is_none_or(|stamp| !own.contains(&Some(stamp.inode))));
+        Self { links, files: files.collect() }
+    }
+
+    /// Returns the files that have been changed or removed since then.
+    pub(crate) fn changed(self) -> Vec<PathBuf> {
+        let changed = self.files.into_iter().filter(|(path, before)| Stamp::of(path, self.links) != *before);
+        changed.map(|(path, _)| path).collect()
+    }
+}
+
+impl Stamp {
+    /// Returns `None` for anything but a regular file. A folder's times also change with files that aren't sent.
+    fn of(path: &Path, links: Links) -> Option<Self> {
+        let found = match links {
+            Links::Kept => fs::symlink_metadata(path),
+            Links::Followed => fs::metadata(path),
+        };
+        let found = found.ok().filter(Metadata::is_file)?;
+        let (modified, changed) = ((found.mtime(), found.mtime_nsec()), (found.ctime(), found.ctime_nsec()));
+        Some(Self { inode: (found.dev(), found.ino()), size: found.len(), modified, changed })
+    }
+}
+
+fn inode_of(stream: impl AsFd) -> Option<(u64, u64)> {
+    let found = fs::File::from(stream.as_fd().try_clone_to_owned().ok()?).metadata().ok()?;
+    Some((found.dev(), found.ino()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::UNIX_EPOCH;
+
+    use super::*;
+
+    #[test]
+    fn edited_grown_replaced_and_removed_files_are_reported_and_nothing_else() {
+        let folder = tempfile::tempdir().unwrap();
+        let at = |name: &str| folder.path().join(name);
+        let files = ["edited", "grown", "replaced", "removed", "read"].map(at);
+        for path in &files {
+            fs::write(path, "old").unwrap();
+            fs::File::open(path).unwrap().set_modified(UNIX_EPOCH).unwrap();
+        }
+        let stamps = Stamps::take(files.iter().chain([&at(".")]), Links::Kept);
+
+        fs::write(at("edited"), "new").unwrap();
+        fs::write(at("grown"), "older").unwrap();
+        fs::write(at("temporary"), "new").unwrap();
+        fs::rename(at("temporary"), at("replaced")).unwrap();
+        fs::remove_file(at("removed")).unwrap();
+        fs::read(at("read")).unwrap();
+        assert_eq!(stamps.changed(), files[..4]);
+    }
+
+    #[test]
+    fn change_behind_a_link_only_counts_if_links_are_followed() {
+        let folder = tempfile::tempdir().unwrap();
+        let [file, link] = ["file", "link"].map(|name| folder.path().join(name));
+        fs::write(&file, "old").unwrap();
+        std::os::unix::fs::symlink(&file, &link).unwrap();
+        let [kept, followed] = [Links::Kept, Links::Followed].map(|links| Stamps::take([&link], links));
+
+        fs::write(&file, "older").unwrap();
+        assert_eq!((kept.changed(), followed.changed()), (vec![], vec![link]));
+    }
+}

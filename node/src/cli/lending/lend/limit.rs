@@ -1,0 +1,81 @@
+//! Keeps a new limit from having effects that the lender doesn't notice.
+
+use std::io::{self, IsTerminal as _};
+
+use anyhow::ensure;
+use daemon::api::schema::{ApiError, Lent, LoanBody, LoanDirection, LoanLimit, LoanStatus};
+use kernel::Resource;
+
+use crate::cli::{
+    cells::{self, Cell as _},
+    client::{Client, api_path::ApiPath},
+    terminal,
+};
+
+/// Returns whether this machine has several loans, so that the daemon refuses a request that names none.
+pub(super) async fn is_ambiguous(client: &Client) -> bool {
+    client.read::<LoanLimit>("/v1/loans/limit").await.is_err_and(|error| error.is::<ApiError>())
+}
+
+/// Names the limits that a request would lift by leaving them out, and asks on a terminal.
+pub(super) async fn check(client: &Client, body: &LoanBody, is_confirmed: bool) -> anyhow::Result<()> {
+    ensure!(
+        body.change.is_none() || !client.predates_0_4().await?,
+        "the running daemon is too old to support --cpu, --memory, --gpu and --storage: restart it"
+    );
+    let Some(new) = body.limit else { return Ok(()) };
+    let mut path = ApiPath::from("/v1/loans/limit");
+    for (field, value) in [("node", &body.node), ("to", &body.to), ("pool", &body.pool)] {
+        if let Some(value) = value {
+            path = path.with_query(field, value)?;
+        }
+    }
+    let mut lifted = match client.read::<LoanLimit>(path).await {
+        Ok(before) => before.limit,
+        Err(error) if error.is::<ApiError>() && client.predates_0_4().await? => return Ok(()),
+        Err(error) => return Err(error),
+    };
+    for (resource, _) in new.given().chain(body.change.unwrap_or_default().given()) {
+        lifted.remove(resource.name());
+    }
+    if lifted.is_empty() {
+        return Ok(());
+    }
+    terminal::eprint_line(&format!(
+        "warning: --limit replaces all limits, so it removes the limit of {}\nTo change some limits and keep the \
+         others, use --cpu, --memory, --gpu or --storage.",
+        cells::limits(&lifted)
+    ));
+    if !is_confirmed && io::stdin().is_terminal() && io::stderr().is_terminal() {
+        ensure!(terminal::confirm("Replace the whole limit?")?, "the loan was not changed");
+    }
+    Ok(())
+}
+
+/// Warns if the borrower already has more than its limit.
+pub(super) async fn warn_of_excess(client: &Client, lent: &Lent) {
+    // The loan has changed even if the list isn't available.
+    let loans: Vec<LoanStatus> = client.read("/v1/loans").await.unwrap_or_default();
+    let borrower = |it: &LoanStatus| if lent.loan.is_pool { it.pool.clone() } else { Some(it.partner.clone()) };
+    let is_meant = |it: &&LoanStatus| {
+        it.direction == LoanDirection::Lent && it.zone == lent.zone && borrower(it).as_ref() == Some(&lent.loan.to)
+    };
+    loans.iter().filter(is_meant).for_each(warn_of);
+}
+
+fn warn_of(loan: &LoanStatus) {
+    let is_exceeded = |it: &Resource| loan.limit.get(it.name()).is_some_and(|limit| loan.used.0.of(*it) > *limit);
+    for resource in Resource::ALL.into_iter().filter(is_exceeded) {
+        let effect = match resource {
+            Resource::Storage => "its data is kept, but a workload that writes beyond the limit will be stopped",
+            Resource::Cpu | Resource::Memory | Resource::Gpu | Resource::Pods => {
+                "its workloads keep running until they end or you evict them"
+            }
+        };
+        terminal::eprint_line(&format!(
+            "warning: {} is already over the limit on {} (see `tombolo loans`): {effect}",
+            loan.partner.cell(),
+            resource.name()
+        ));
+    }
+}

@@ -1,0 +1,95 @@
+//! `tombolo domain …`: join tokens and members.
+
+use clap::Subcommand;
+use daemon::api::schema::{InviteBody, Invited, Removed};
+use kernel::Span;
+use rear_proto::{membership::Role, user::UserName};
+
+use crate::cli::{
+    Global, RoleArg, TableArgs,
+    cells::Cell,
+    client::{
+        Client,
+        api_path::ApiPath,
+        complete,
+        response::{self, Invitation},
+    },
+    output::tables,
+    terminal,
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum DomainCommand {
+    /// Print a token that lets one node join this domain
+    Invite {
+        /// The new node's role
+        #[arg(long, default_value = "node")]
+        role: RoleArg,
+        /// The user who owns the new node. The node's workloads count as this user's for resource limits, usage
+        /// reports, and taking turns on busy machines
+        #[arg(long, value_name = "NAME")]
+        user: Option<UserName>,
+        /// The token's lifetime
+        #[arg(long, default_value = "1h", value_name = "SPAN")]
+        ttl: Span,
+    },
+    /// List the members of this domain that are known to this node
+    Members(TableArgs),
+    /// Remove a node from the domain: its connections close and its contracts end
+    Remove {
+        /// The node's id, or a prefix or suffix of it
+        #[arg(add = complete::members())]
+        node: String,
+    },
+}
+
+/// Parses the name of a new domain; refuses names that `tombolo run` could not read later.
+pub(crate) fn name(text: &str) -> Result<String, String> {
+    rear_proto::limits::domain_name(text).map_err(|refusal| refusal.text())?;
+    Ok(text.to_owned())
+}
+
+/// Runs `tombolo domain …`.
+pub(crate) async fn domain(global: &Global, command: DomainCommand) -> anyhow::Result<()> {
+    match command {
+        DomainCommand::Invite { role, user, ttl } => invite(global, role.into(), user, ttl).await,
+        DomainCommand::Members(table) => tables::show(global, &tables::MEMBERS, &table).await,
+        DomainCommand::Remove { node } => remove(global, &node).await,
+    }
+}
+
+/// Prints a token.
+async fn invite(global: &Global, role: Role, user: Option<UserName>, ttl: Span) -> anyhow::Result<()> {
+    let body = InviteBody { role: Some(role), ttl: Some(ttl), user };
+    let response = Client::find(global)?.post("/v1/domain/invite", &body).await?;
+    let Invited { token, command, warning, .. } = response::read(&response)?;
+    let invitation = Invitation { token, command, warning, place: format!("on the other machine within {ttl}") };
+    invitation.print(global, &response)
+}
+
+/// Removes a member.
+async fn remove(global: &Global, node: &str) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    let response = client.delete(ApiPath::from("/v1/domain/members").push_name("NODE", node)?).await?;
+    if global.json() {
+        return Ok(terminal::print_line(&response.to_string())?);
+    }
+    let Removed { node, .. } = response::read(&response)?;
+    Ok(terminal::print_line(&format!("removed {} from the domain", node.cell()))?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_domain_has_a_name_that_every_node_can_read() {
+        for good in ["home", "Alpha Telecom", "თბილისი", &"a".repeat(256)] {
+            assert_eq!(name(good).as_deref(), Ok(good));
+        }
+        for (bad, reason) in [("", "empty"), ("one\ntwo", "control characters"), (&"a".repeat(257), "the limit is 256")]
+        {
+            assert!(name(bad).is_err_and(|error| error.contains(reason)), "{bad}");
+        }
+    }
+}

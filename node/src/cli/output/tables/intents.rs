@@ -1,0 +1,80 @@
+//! The tables of intents and jobs.
+
+use daemon::{
+    api::schema::{Condition, Intent, ReplicaStatus},
+    clock,
+};
+use kernel::Time;
+
+use super::{NOTHING, Table, empty::EmptyTable};
+use crate::{
+    cells::{Cell, addresses, duration, places_of_kept, problem, short_id, silence, state, waiting},
+    cli::output::{job_state, port_address},
+    terminal::Narrowing::{Cut, Hide},
+};
+
+pub(crate) const INTENTS: Table<Intent> = Table {
+    path: "/v1/intents",
+    empty: EmptyTable {
+        text: "there are no workloads",
+        remedy: Some("tombolo submit --image nginx --port 80"),
+        ..NOTHING
+    },
+    columns: &[
+        ("INTENT", |it| short_id(&it.id)),
+        ("NAME", |it| it.name.cell()),
+        ("USER", |it| it.user.map(|user| user.to_string()).cell()),
+        ("PHASE", |it| it.phase.cell()),
+        ("STATE", |it| state(&it.state, it.phase.name())),
+        ("READY", ready),
+        ("AGE", age),
+        ("DETAILS", details),
+    ],
+    optional: &["USER"],
+    narrowings: &[Hide("PHASE"), Cut("DETAILS", 40), Hide("INTENT"), Cut("NAME", 16), Cut("DETAILS", 12)],
+    order: in_order,
+    ..Table::PLAIN
+};
+
+pub(crate) const JOBS: Table<Intent> = Table {
+    path: "/v1/intents",
+    empty: EmptyTable { text: "there are no jobs with tasks", ..NOTHING },
+    columns: &[
+        ("NAME", |it| it.name.cell()),
+        ("USER", |it| it.user.map(|user| user.to_string()).cell()),
+        ("PHASE", |it| it.phase.cell()),
+        ("TASKS", |it| it.tasks.as_ref().map(|tasks| tasks.count).cell()),
+        ("AGE", age),
+        ("ID", |it| short_id(&it.id)),
+        ("STATE", job_state::state),
+    ],
+    optional: &["USER"],
+    narrowings: &[Cut("STATE", 12)],
+    order: in_order,
+    ..Table::PLAIN
+};
+
+/// Sorts intents by their age, with the line of waiting ones at the end.
+fn in_order(intent: &Intent) -> (u32, Option<Time>) {
+    (intent.position.map_or(0, |position| position.number), intent.created_at)
+}
+
+fn age(intent: &Intent) -> String {
+    intent.created_at.map(|at| duration(clock::wall().since(at).as_secs())).cell()
+}
+
+/// Returns how many replicas run, such as `2/3`.
+fn ready(intent: &Intent) -> String {
+    let running = intent.workloads.iter().filter(|replica| replica.status == ReplicaStatus::Running).count();
+    format!("{running}/{}", intent.workloads.len())
+}
+
+/// Returns the trouble of an intent, else its tasks, its kept data or its addresses.
+fn details(intent: &Intent) -> String {
+    let silent = || intent.workloads.iter().find_map(|workload| workload.silent.as_ref()).map(silence);
+    let tasks = || intent.tasks.is_some().then(|| job_state::state(intent));
+    let kept =
+        || (!intent.kept.is_empty() && intent.state != Condition::Running).then(|| places_of_kept(intent).join("; "));
+    let urls = || addresses(intent).iter().map(|it| port_address::shown(&it.name, &it.url)).collect::<Vec<_>>().cell();
+    waiting(intent).or_else(|| problem(intent)).or_else(tasks).or_else(silent).or_else(kept).unwrap_or_else(urls)
+}

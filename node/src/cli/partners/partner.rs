@@ -1,0 +1,358 @@
+//! `tombolo partner …`: partner domains, and tokens that invite them.
+
+use clap::{Args, Subcommand};
+use daemon::api::schema::{
+    AcceptBody, ApiError, ApproveBody, CertificateBody, Done, Member, Obstacle, OwnFederator, Partner,
+    PartnerInviteBody, PartnerInvited, PartnerRemoved, PlanBody, Pong, RequestBody, RunningWorkload, SecretBody,
+};
+use kernel::Span;
+use rear_proto::partner::PartnerToken;
+
+use crate::cli::{
+    Global, TableArgs,
+    cells::Cell,
+    client::{
+        Client,
+        api_path::ApiPath,
+        complete,
+        response::{self, Invitation, print_confirmation},
+    },
+    exit::WrongUsage,
+    output::tables,
+    terminal::{self, GOOD},
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum PartnerCommand {
+    /// Print a single-use token that lets another domain become a partner
+    Invite {
+        /// Your name for the other domain: lower-case letters, digits and hyphens
+        #[arg(long, value_name = "NAME")]
+        name: String,
+        /// The token's lifetime
+        #[arg(long, default_value = "1h", value_name = "SPAN")]
+        ttl: Span,
+    },
+    /// Accept another domain's invitation to become partners, and wait for that domain to confirm
+    Accept {
+        /// The token that the other domain created with `tombolo partner invite`
+        token: String,
+        /// Your name for the other domain: lower-case letters, digits and hyphens
+        #[arg(long, value_name = "NAME")]
+        name: String,
+    },
+    /// List the partners that this node knows
+    List(TableArgs),
+    /// Cut a partner off from this domain's machines: it can't start workloads, or reach those that it has, or their data.
+    /// They keep running until their contracts expire
+    Suspend {
+        /// Your name for the partner
+        #[arg(add = complete::partners())]
+        name: String,
+    },
+    /// Give a suspended partner its access back. It then carries out any deletions that its users have asked for meanwhile
+    Resume {
+        /// Your name for the partner
+        #[arg(add = complete::partners())]
+        name: String,
+    },
+    /// Request a partnership without an invitation; the other domain's operator must approve the request
+    Request(RequestArgs),
+    /// List the domains that have asked to become partners
+    Requests(TableArgs),
+    /// Accept a domain that asked to become a partner
+    Approve {
+        /// The domain's name, or the start of its federation id
+        domain: String,
+        /// Your name for the domain
+        #[arg(long, value_name = "NAME")]
+        name: String,
+    },
+    /// Reject a domain that asked to become a partner
+    Reject {
+        /// The domain's name, or the start of its federation id
+        domain: String,
+    },
+    /// List the domains that your partners have told you about
+    Known(TableArgs),
+    /// Ping a partner, and show the details that it publishes about itself
+    Ping {
+        /// Your name for the partner
+        #[arg(add = complete::partners())]
+        name: String,
+    },
+    /// Add a partner using the details that its operator gave you, and get access to its zones; waits until that
+    /// operator has also added your domain
+    Add(PlanArgs),
+    /// Save the details of a future partner, without contacting the other domain
+    Plan(PlanArgs),
+    /// Accept a partner's new certificate, after its operator has confirmed the fingerprint; only for partners that
+    /// connect over HTTP
+    Certificate {
+        /// Your name for the partner
+        #[arg(add = complete::partners())]
+        name: String,
+        /// The certificate's SHA-256 fingerprint
+        fingerprint: String,
+    },
+    /// Replace the secret that you saved with `partner plan`, or the API key of a partner that connects over HTTP
+    Secret {
+        /// Your name for the partner
+        #[arg(add = complete::partners())]
+        name: String,
+        /// The new secret or API key
+        #[arg(long, value_name = "SECRET")]
+        secret: String,
+    },
+    /// Request access to a partner's zones; `invite` and `accept` do this automatically
+    Register {
+        /// Your name for the partner
+        #[arg(add = complete::partners())]
+        name: String,
+    },
+    /// Give up access to a partner's zones; run `zone deregister` for each zone first
+    Deregister {
+        /// Your name for the partner
+        #[arg(add = complete::partners())]
+        name: String,
+    },
+    /// List the steps that end a partnership, in order
+    LeavePlan {
+        /// Your name for the partner
+        #[arg(add = complete::partners())]
+        name: String,
+    },
+    /// Remove a partner and end all contracts with it. First end any loan between you. If either domain still uses a
+    /// zone of the other, it must also run `zone deregister` first
+    Remove {
+        /// Your name for the partner
+        #[arg(add = complete::partners())]
+        name: String,
+        /// Remove the partner without waiting for either side to run `zone deregister`; the partner finds out when it
+        /// reconnects
+        #[arg(long)]
+        force_local: bool,
+    },
+}
+
+/// Details of another domain, as given by its operator.
+#[derive(Debug, Args)]
+pub(crate) struct PlanArgs {
+    /// Your name for the partner
+    #[arg(add = complete::partners())]
+    name: String,
+    /// The other domain's federation id, which its operator can find with `tombolo federator show`
+    #[arg(long, value_name = "ID")]
+    id: String,
+    /// A supernode's address, such as /ip4/192.0.2.1/udp/7401/quic-v1/p2p/12D3KooW…; for a partner that connects over
+    /// HTTP, its gateway and certificate fingerprint: <https://HOST:PORT#FINGERPRINT>
+    #[arg(long, value_name = "ADDRESS")]
+    address: String,
+    /// The secret that the other operator got from `tombolo federator secret`; for a partner that connects over HTTP,
+    /// its API key
+    #[arg(long, value_name = "SECRET")]
+    secret: String,
+}
+
+/// A domain to ask for a partnership.
+#[derive(Debug, Args)]
+pub(crate) struct RequestArgs {
+    /// Your name for the domain
+    name: String,
+    /// The other domain's federation id, which its operator can find with `tombolo federator show`
+    #[arg(long, value_name = "ID")]
+    id: String,
+    /// A supernode's address, such as /ip4/192.0.2.1/udp/7401/quic-v1/p2p/12D3KooW…
+    #[arg(long, value_name = "MULTIADDR")]
+    address: String,
+    /// A message to the domain's operator
+    #[arg(long, default_value = "", value_name = "TEXT")]
+    message: String,
+}
+
+/// Runs `tombolo partner …`.
+pub(crate) async fn partner(global: &Global, command: PartnerCommand) -> anyhow::Result<()> {
+    match command {
+        PartnerCommand::Invite { name, ttl } => invite(global, name, ttl).await,
+        PartnerCommand::Accept { token, name } => accept(global, &token, name).await,
+        PartnerCommand::List(table) => tables::show(global, &tables::PARTNERS, &table).await,
+        PartnerCommand::Suspend { name } => suspend(global, &name).await,
+        PartnerCommand::Resume { name } => switch(global, &name, "resume", "resumed").await,
+        PartnerCommand::Request(args) => request(global, args).await,
+        PartnerCommand::Requests(table) => tables::show(global, &tables::REQUESTS, &table).await,
+        PartnerCommand::Approve { domain, name } => approve(global, &domain, name).await,
+        PartnerCommand::Reject { domain } => reject(global, &domain).await,
+        PartnerCommand::Known(table) => tables::show(global, &tables::KNOWN, &table).await,
+        PartnerCommand::Ping { name } => ping(global, &name).await,
+        PartnerCommand::Add(args) => plan(global, args, true).await,
+        PartnerCommand::Plan(args) => plan(global, args, false).await,
+        PartnerCommand::Certificate { name, fingerprint } => certificate(global, &name, fingerprint).await,
+        PartnerCommand::Secret { name, secret } => replace_secret(global, &name, secret).await,
+        PartnerCommand::Register { name } => change_registration(global, &name, "register", "registered with").await,
+        PartnerCommand::Deregister { name } => {
+            change_registration(global, &name, "deregister", "deregistered from").await
+        }
+        PartnerCommand::LeavePlan { name } => leave_plan(global, &name).await,
+        PartnerCommand::Remove { name, force_local } => remove(global, &name, force_local).await,
+    }
+}
+
+/// Returns the API path of a partner, by its name here.
+fn path(name: &str) -> Result<ApiPath, ApiError> {
+    ApiPath::from("/v1/partners").push_name("NAME", name)
+}
+
+/// Asks a domain to become a partner.
+async fn request(global: &Global, args: RequestArgs) -> anyhow::Result<()> {
+    let RequestArgs { name, id, address, message } = args;
+    let body = RequestBody { name: name.clone(), federation_id: id, address, message };
+    let response = Client::find(global)?.post("/v1/partners/request", &body).await?;
+    response::print_response(global, &response, |Done { done, .. }| {
+        if done {
+            format!("partner {name} added")
+        } else {
+            format!("sent a request to {name}; it becomes a partner once its operator approves")
+        }
+    })
+}
+
+/// Accepts a domain that asked to become a partner.
+async fn approve(global: &Global, domain: &str, name: String) -> anyhow::Result<()> {
+    let what = format!("approved {domain} as partner {name}");
+    let path = ApiPath::from("/v1/partners/requests").push_name("DOMAIN", domain);
+    let response = Client::find(global)?.post(path?.push("approve"), &ApproveBody { name }).await?;
+    print_confirmation(global, &response, &what)
+}
+
+/// Rejects a domain that asked to become a partner.
+async fn reject(global: &Global, domain: &str) -> anyhow::Result<()> {
+    let path = ApiPath::from("/v1/partners/requests").push_name("DOMAIN", domain);
+    let response = Client::find(global)?.post_empty(path?.push("reject")).await?;
+    print_confirmation(global, &response, &format!("rejected the request of {domain}"))
+}
+
+/// Pings a partner, and prints the round-trip time and the partner's description.
+async fn ping(global: &Global, name: &str) -> anyhow::Result<()> {
+    let response = Client::find(global)?.post_empty(path(name)?.push("ping")).await?;
+    let mut described = None;
+    response::print_response(global, &response, |Pong { round_trip_ms, federator }| {
+        described = federator;
+        format!("{name} responded after {round_trip_ms} ms")
+    })?;
+    match described {
+        Some(federator) => tables::print(&tables::FEDERATOR, &[OwnFederator { federator, gateway: None }]),
+        None => Ok(()),
+    }
+}
+
+/// Prints a token for another domain.
+async fn invite(global: &Global, name: String, ttl: Span) -> anyhow::Result<()> {
+    let body = PartnerInviteBody { name, ttl: Some(ttl) };
+    let response = Client::find(global)?.post("/v1/partners/invite", &body).await?;
+    let PartnerInvited { token, command, warning, .. } = response::read(&response)?;
+    let place = format!("on a supernode of the other domain within {ttl}");
+    Invitation { token, command, warning, place }.print(global, &response)
+}
+
+/// Accepts an invitation, and waits for the other domain's response.
+async fn accept(global: &Global, token: &str, name: String) -> anyhow::Result<()> {
+    // Parse the token here, so that a typing error is reported even without a daemon.
+    let token: PartnerToken = token.parse().map_err(|error| WrongUsage(format!("{error}")))?;
+    let body = AcceptBody { token: token.to_string(), name };
+    let response = Client::find(global)?.post("/v1/partners/accept", &body).await?;
+    response::print_response(global, &response, |partner| describe_change(&partner, "added"))
+}
+
+/// Suspends a partner, and names its workloads that still run.
+async fn suspend(global: &Global, name: &str) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    let response = client.post_empty(path(name)?.push("suspend")).await?;
+    response::print_response(global, &response, |partner| describe_change(&partner, "suspended"))?;
+    let Partner { name, .. } = response::read(&response)?;
+    let running: Vec<RunningWorkload> = client.read("/v1/ps").await?;
+    for workload in running.iter().filter(|workload| !workload.own && workload.owner == name) {
+        let evict =
+            global.command(&format!("tombolo evict {}", shell_words::quote(&format!("{name}/{}", workload.name))));
+        terminal::eprint_line(&format!(
+            "note: {} is still running here; to stop it, run `{}`",
+            workload.name.cell(),
+            evict.cell()
+        ));
+    }
+    let members: Vec<Member> = client.read("/v1/domain/members").await?;
+    if members.iter().any(|member| !member.is_self && !member.revoked) {
+        terminal::eprint_line(&format!(
+            "note: workloads of {} may also be running on your other machines: run `tombolo ps` and `tombolo evict` there",
+            name.cell()
+        ));
+    }
+    Ok(())
+}
+
+/// Suspends or resumes a partnership.
+async fn switch(global: &Global, name: &str, action: &'static str, done: &str) -> anyhow::Result<()> {
+    let response = Client::find(global)?.post_empty(path(name)?.push(action)).await?;
+    response::print_response(global, &response, |partner| describe_change(&partner, done))
+}
+
+/// Plans a partnership with a domain, and registers with it if requested.
+async fn plan(global: &Global, args: PlanArgs, register: bool) -> anyhow::Result<()> {
+    let PlanArgs { name, id, address, secret } = args;
+    let what = if register {
+        format!("added partner {name}")
+    } else {
+        format!(
+            "saved {name} as a planned partner, without contacting it; to register with it, run `tombolo partner \
+             register {name}`"
+        )
+    };
+    let body = PlanBody { name, federation_id: id, address, secret, register };
+    let response = Client::find(global)?.post("/v1/partners", &body).await?;
+    print_confirmation(global, &response, &what)
+}
+
+/// Accepts another certificate of a partner.
+async fn certificate(global: &Global, name: &str, fingerprint: String) -> anyhow::Result<()> {
+    let response = Client::find(global)?.put(path(name)?.push("certificate"), &CertificateBody { fingerprint }).await?;
+    print_confirmation(global, &response, &format!("accepted the new certificate of {name}"))
+}
+
+/// Replaces the secret of a partner.
+async fn replace_secret(global: &Global, name: &str, secret: String) -> anyhow::Result<()> {
+    let response = Client::find(global)?.put(path(name)?.push("secret"), &SecretBody { secret }).await?;
+    print_confirmation(global, &response, &format!("replaced the secret for {name}"))
+}
+
+async fn change_registration(global: &Global, name: &str, action: &'static str, done: &str) -> anyhow::Result<()> {
+    let response = Client::find(global)?.post_empty(path(name)?.push(action)).await?;
+    print_confirmation(global, &response, &format!("{done} {name}"))
+}
+
+/// Prints the steps that end a partnership, each with its command.
+async fn leave_plan(global: &Global, name: &str) -> anyhow::Result<()> {
+    let response = Client::find(global)?.get(path(name)?.push("leave-plan")).await?;
+    response::print_response(global, &response, |obstacles: Vec<Obstacle>| {
+        let steps = (1..).zip(&obstacles).map(|(number, Obstacle { what, command })| {
+            let how = command.as_ref().map_or_else(|| format!("only {name} can do this step"), Cell::cell);
+            format!("\n  {number}. {}\n       {how}", what.cell())
+        });
+        format!("steps to end the partnership with {name}, in this order:{}", steps.collect::<String>())
+    })
+}
+
+/// Removes a partner.
+async fn remove(global: &Global, name: &str, force: bool) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    let path = if force { path(name)?.with_query("force", "local")? } else { path(name)? };
+    let response = client.delete(path).await?;
+    let what = "removed";
+    response::print_response(global, &response, |removed| match removed {
+        PartnerRemoved::Met(partner) => describe_change(&partner, what),
+        PartnerRemoved::Planned { name, .. } => format!("partner {GOOD}{}{GOOD:#} {what}", name.cell()),
+    })
+}
+
+/// Returns a sentence about a partner's new state.
+fn describe_change(partner: &Partner, what: &str) -> String {
+    format!("partner {GOOD}{}{GOOD:#} (domain {}) {what}", partner.name.cell(), partner.domain.cell())
+}

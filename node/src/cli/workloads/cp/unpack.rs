@@ -1,0 +1,180 @@
+//! Unpacks the archive of a provider, which may be hostile: it chooses neither the name of the copy nor any place outside of it.
+
+use std::{
+    fs::{self, DirBuilder, Permissions},
+    io::{self, BufReader, Read},
+    os::unix::fs::{DirBuilderExt as _, PermissionsExt as _, symlink},
+    path::{Path, PathBuf},
+};
+
+use anyhow::Context as _;
+use archive::{Entry, Kind};
+
+use crate::cli::workloads::written_files::Written;
+
+/// Bytes that are written at once.
+const BUFFER: usize = 256 << 10;
+
+const LEADS_OUT: &str = "its path leads outside the destination folder";
+
+/// Writes the file or the folder of an archive to `root`, and reports each entry that it leaves out, with the reason.
+/// `top` is its path in the archive; by default, the first part of each name.
+pub(super) fn unpack(
+    bytes: impl Read,
+    top: Option<&Path>,
+    root: &Path,
+    mut leave_out: impl FnMut(&Path, &str),
+) -> anyhow::Result<()> {
+    // The user's own link may be followed.
+    let root = fs::canonicalize(root).unwrap_or_else(|_| root.to_owned());
+    let mut files = Written::default();
+    archive::read(bytes, |mut entry| {
+        let written = write(&mut entry, top, &root, &mut files);
+        if let Some(reason) = written.with_context(|| format!("cannot copy {:?} to {}", entry.path, root.display()))? {
+            leave_out(&entry.path, reason);
+        }
+        Ok(())
+    })
+}
+
+/// Returns a name of the archive without the part that stands for the root; `None` if it is elsewhere.
+fn below_root(name: &Path, top: Option<&Path>) -> Option<PathBuf> {
+    match top {
+        Some(top) => name.strip_prefix(top).ok().map(Path::to_owned),
+        None => Some(name.components().skip(1).collect()),
+    }
+}
+
+/// Returns the path of an entry; `None` if there is a link on the way to it.
+fn path_of(root: &Path, inner: &Path) -> Option<PathBuf> {
+    let mut above = inner.ancestors().skip(1).filter(|folder| !folder.as_os_str().is_empty());
+    let has_link = above.any(|folder| root.join(folder).is_symlink());
+    (!has_link).then(|| root.components().chain(inner.components()).collect())
+}
+
+/// Writes one entry; returns the reason if it is left out.
+fn write(
+    entry: &mut Entry<'_>,
+    top: Option<&Path>,
+    root: &Path,
+    files: &mut Written,
+) -> io::Result<Option<&'static str>> {
+    if entry.kind == Kind::Outside {
+        return Ok(Some(LEADS_OUT));
+    }
+    let Some(inner) = &below_root(&entry.path, top) else { return Ok(None) };
+    let Some(path) = path_of(root, inner) else { return Ok(Some("its path goes through a symbolic link")) };
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let mode = entry.mode.unwrap_or(0o600);
+    let old = fs::symlink_metadata(&path).ok();
+    if entry.kind != Kind::Folder && old.as_ref().is_some_and(|old| !old.is_file() && !old.is_symlink()) {
+        return Err(io::Error::other("a folder or special file with the same name already exists"));
+    }
+    if old.as_ref().is_some_and(|old| files.contains(&path, old)) {
+        return Err(io::Error::other(
+            "it would overwrite another copied file, because this disk ignores letter case in names: copy the two files \
+             separately, or to a case-sensitive disk",
+        ));
+    }
+    let make_way = || if old.is_some() { fs::remove_file(&path) } else { fs::create_dir_all(parent) };
+    match &entry.kind {
+        Kind::Folder => {
+            fs::create_dir_all(parent)?;
+            // Its owner must be able to add the contents. An existing folder keeps its permissions.
+            DirBuilder::new().recursive(true).mode(mode | 0o700).create(&path)?;
+        }
+        Kind::File => {
+            fs::create_dir_all(parent)?;
+            let mode = Permissions::from_mode(mode);
+            // An older file stays until the new one is whole.
+            let mut file = tempfile::Builder::new().prefix(".tombolo-").permissions(mode).tempfile_in(parent)?;
+            io::copy(&mut BufReader::with_capacity(BUFFER, &mut entry.content), &mut file)?;
+            file.persist(&path)?;
+        }
+        Kind::Symlink(target) if archive::link_target(inner, target).is_some() => {
+            make_way().and_then(|()| symlink(target, &path))?
+        }
+        Kind::Symlink(_) | Kind::Outside => return Ok(Some(LEADS_OUT)),
+        Kind::HardLink(target) => {
+            let first = below_root(target, top).and_then(|target| path_of(root, &target));
+            let is_file = |first: &PathBuf| *first != path && fs::symlink_metadata(first).is_ok_and(|it| it.is_file());
+            let Some(first) = first.filter(is_file) else { return Ok(Some(LEADS_OUT)) };
+            make_way().and_then(|()| fs::hard_link(first, &path))?;
+        }
+        Kind::Special => return Ok(Some("it is a special file, such as a socket, pipe or device")),
+    }
+    files.add(&path);
+    Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use tar::EntryType;
+
+    use super::*;
+
+    /// Returns an archive of names with their kinds, and the targets of links.
+    fn archive(entries: &[(&str, EntryType, &str)]) -> Vec<u8> {
+        let mut archive = tar::Builder::new(Vec::new());
+        for (name, kind, target) in entries {
+            let mut header = tar::Header::new_gnu();
+            header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());
+            header.as_old_mut().linkname[..target.len()].copy_from_slice(target.as_bytes());
+            let content = if kind.is_file() { "new" } else { "" };
+            header.set_entry_type(*kind);
+            header.set_size(content.len() as u64);
+            header.set_mode(0o6700);
+            header.set_cksum();
+            archive.append(&header, content.as_bytes()).unwrap();
+        }
+        archive.into_inner().unwrap()
+    }
+
+    #[test]
+    fn entries_that_lead_out_or_are_special_are_left_out() {
+        let folder = tempfile::tempdir().unwrap();
+        let (root, outside) = (folder.path().join("copy"), folder.path().join("outside"));
+        let kept = [
+            ("a", EntryType::Directory, ""),
+            ("a/b/file", EntryType::Regular, ""),
+            ("a/b/up", EntryType::Symlink, ".."),
+            ("a/same", EntryType::Link, "a/b/file"),
+        ];
+        let refused = [
+            ("a/../../outside", EntryType::Regular, ""),
+            (outside.to_str().unwrap(), EntryType::Regular, ""),
+            ("a/absolute", EntryType::Symlink, outside.to_str().unwrap()),
+            ("a/relative", EntryType::Symlink, "../outside"),
+            ("a/b/indirect", EntryType::Symlink, "up/../outside"),
+            ("a/b/up/deep", EntryType::Symlink, "../../outside"),
+            ("a/moved", EntryType::Link, "a/b/up"),
+            ("a/pipe", EntryType::Fifo, ""),
+        ];
+        let mut left_out = Vec::new();
+        let bytes = archive(&[&kept[..], &refused].concat());
+        unpack(bytes.as_slice(), None, &root, |name, _| left_out.push(name.to_owned())).unwrap();
+        assert_eq!(left_out, refused.map(|(name, ..)| PathBuf::from(name)));
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+        assert_eq!(fs::read_to_string(root.join("b/up/same")).unwrap(), "new");
+        assert_eq!(fs::metadata(root.join("same")).unwrap().permissions().mode() & 0o7100, 0o100);
+        assert_eq!(fs::metadata(&root).unwrap().permissions().mode() & 0o777, 0o700);
+    }
+
+    #[test]
+    fn two_files_with_one_place_fail_but_a_repeated_copy_does_not() {
+        let folder = tempfile::tempdir().unwrap();
+        let copy =
+            |count| unpack(&*archive(&[("a/b", EntryType::Regular, "")].repeat(count)), None, folder.path(), |_, _| ());
+        assert_eq!([1, 1, 2].map(|count| copy(count).is_ok()), [true, true, false]);
+    }
+
+    #[test]
+    fn incomplete_archive_fails_and_leaves_the_older_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let (file, bytes) = (folder.path().join("file"), archive(&[("other", EntryType::Regular, "")]));
+        fs::write(&file, "old").unwrap();
+        assert!(unpack(&bytes[..513], None, &file, |_, _| ()).is_err());
+        assert_eq!(fs::read_to_string(&file).unwrap(), "old");
+        assert!(unpack(&bytes[..1024], None, &file, |_, _| ()).is_err());
+    }
+}

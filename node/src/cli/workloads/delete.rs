@@ -1,0 +1,119 @@
+//! `tombolo delete`: ends intents.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use daemon::{
+    api::schema::{ApiError, Intent, Phase},
+    clock::Stopwatch,
+};
+use kernel::{IntentId, Span};
+use rear_proto::Code;
+use serde_json::json;
+
+use super::intents::{notes_of_kept, path, wait_for_change};
+use crate::cli::{
+    Global,
+    client::{Client, complete, response::read},
+    terminal,
+};
+
+/// The default time for the daemon to store a deletion.
+const TIMEOUT: Span = Span::secs(60);
+/// The default time for workloads to stop: a minute more than the longest grace period of most providers.
+const STOP_TIMEOUT: Span = Span::secs(660);
+
+#[derive(Debug, Args)]
+pub(crate) struct DeleteArgs {
+    /// The workloads: their names, ids or id prefixes
+    #[arg(add = complete::intents(), required = true, value_name = "ID")]
+    ids: Vec<String>,
+    /// Wait until all of the workloads' resources are released
+    #[arg(long)]
+    wait: bool,
+    /// How long to wait [default: 1m for the daemon to respond, and 11m for workloads to stop]
+    #[arg(long, value_name = "SPAN")]
+    timeout: Option<Span>,
+    /// Also delete the data in the workloads' volumes; otherwise the providers keep it for a while
+    #[arg(long)]
+    delete_data: bool,
+}
+
+/// Deletes intents, and waits until their resources are released if `--wait` is set.
+pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    // A mistake in one name must not leave the others half deleted.
+    let mut ids = Vec::new();
+    for name in &args.ids {
+        let Intent { id, .. } = client.read(path(name)?).await?;
+        ids.extend((!ids.contains(&id)).then_some(id));
+    }
+    let (watch, timeout) = (Stopwatch::start(), args.timeout.unwrap_or(TIMEOUT).to_std());
+    for id in &ids {
+        request_deletion(&client, *id, args.delete_data, timeout).await?;
+    }
+    for id in ids {
+        if args.wait {
+            wait_until_gone(&client, id, watch, args.timeout.unwrap_or(STOP_TIMEOUT).to_std()).await?;
+        }
+        print_deleted(global, &client, id, if args.wait { "deleted" } else { "deleting" }).await?;
+    }
+    Ok(())
+}
+
+async fn request_deletion(client: &Client, id: IntentId, deletes_data: bool, timeout: Duration) -> anyhow::Result<()> {
+    let mut call = path(&id.to_string())?;
+    if deletes_data {
+        call = call.with_query("deleteData", "true")?;
+    }
+    // The daemon responds once the deletion is on its disk, which may be full.
+    let recorded = tokio::time::timeout(timeout, client.delete(call)).await;
+    recorded.with_context(|| {
+        format!(
+            "the daemon did not respond within {timeout:?} while deleting workload {id}: run `tombolo status` to check \
+             whether its disk is full"
+        )
+    })??;
+    Ok(())
+}
+
+/// Prints one line for a deleted intent, and notes about its data.
+async fn print_deleted(global: &Global, client: &Client, id: IntentId, word: &str) -> anyhow::Result<()> {
+    // Nodes keep only the most recently deleted intents, and all that have data.
+    let deleted: Option<Intent> = client.read(path(&id.to_string())?).await.ok();
+    if global.json() {
+        let mut response = json!({ "id": id, "phase": word });
+        if let Some(Intent { kept, .. }) = deleted.filter(|intent| !intent.kept.is_empty()) {
+            response["kept"] = serde_json::to_value(kept)?;
+        }
+        return Ok(terminal::print_line(&response.to_string())?);
+    }
+    terminal::print_line(&format!("{id} {word}"))?;
+    client.learn_names().await;
+    let mut notes = deleted.as_ref().map(notes_of_kept).unwrap_or_default();
+    // Its only possible problem is a deletion of data that is still pending.
+    notes.extend(deleted.filter(|it| it.phase == Phase::Deleted).and_then(|it| it.problem));
+    notes.iter().for_each(|note| terminal::eprint_line(&format!("note: {note}")));
+    Ok(())
+}
+
+/// Waits until all resources of an intent are released; fails after the timeout.
+async fn wait_until_gone(client: &Client, id: IntentId, watch: Stopwatch, timeout: Duration) -> anyhow::Result<()> {
+    let mut version = 0;
+    loop {
+        let remaining = timeout.saturating_sub(watch.elapsed());
+        let intent: Intent = match wait_for_change(client, id, version, remaining).await {
+            // Nodes keep only the most recently deleted intents, so this one has been deleted, too.
+            Err(error) if error.downcast_ref().and_then(ApiError::code) == Some(Code::NotFound) => return Ok(()),
+            response => read(&response?)?,
+        };
+        version = intent.version.unwrap_or(0);
+        if intent.phase == Phase::Deleted {
+            return Ok(());
+        }
+        if remaining.is_zero() {
+            bail!("workload {id} is being deleted, but its resources were not released within {timeout:?}");
+        }
+    }
+}

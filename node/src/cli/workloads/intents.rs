@@ -1,0 +1,269 @@
+//! Commands that list and show intents.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use daemon::{
+    api::schema::{
+        ApiError, Condition, Intent, IntentEvent, Phase, ReplicaGpu, ReplicaUsage, Status, Step, Submitted, Usage,
+        Workload,
+    },
+    clock,
+};
+use federation::WarningKind;
+use kernel::IntentId;
+use serde_json::Value;
+
+use super::services;
+use crate::cli::{
+    Global, TableArgs,
+    cells::{self, Cell, places_of_kept, short_node_id, silence, size},
+    client::{Client, api_path::ApiPath, complete, response::read},
+    names,
+    output::{port_address, tables},
+    terminal::{self, DIM, HEADING},
+};
+
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub(crate) struct IntentsArgs {
+    #[command(flatten)]
+    table: TableArgs,
+    #[command(subcommand)]
+    command: Option<IntentsCommand>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum IntentsCommand {
+    /// Show one workload: the placement, resource usage and addresses of its replicas, and its latest events
+    Show {
+        /// The workload's name, id, or a prefix of its id
+        #[arg(add = complete::intents())]
+        id: String,
+        /// Also list the steps taken to place the workloads, each with its time and the node and manager (part of the
+        /// daemon) that took it
+        #[arg(long)]
+        steps: bool,
+    },
+    /// Start a deleted or failed workload again, with the data that its providers keep
+    Restore {
+        /// The workload's name, id, or a prefix of its id
+        #[arg(add = complete::intents())]
+        id: String,
+    },
+}
+
+/// Maximum time for which the daemon delays a response to wait for changes.
+const LONG_POLL: Duration = Duration::from_secs(5);
+
+/// Number of the latest events that `show` prints.
+const EVENTS: usize = 10;
+
+/// Runs `tombolo intents …`.
+pub(crate) async fn intents(global: &Global, args: IntentsArgs) -> anyhow::Result<()> {
+    match args {
+        IntentsArgs { table, command: None } => list(global, &table).await,
+        IntentsArgs { command: Some(IntentsCommand::Show { id, steps }), .. } => show(global, &id, steps).await,
+        IntentsArgs { command: Some(IntentsCommand::Restore { id }), .. } => restore(global, &id).await,
+    }
+}
+
+/// Prints the intents. People see deleted ones only while these have data, or on request.
+async fn list(global: &Global, args: &TableArgs) -> anyhow::Result<()> {
+    warn_of_lost_access(global).await?;
+    if global.json() || args.state.is_some() || args.limit.is_some() || terminal::width() == usize::MAX {
+        return tables::show(global, &tables::INTENTS, args).await;
+    }
+    tables::show_some(global, &tables::INTENTS, args, |row| {
+        row["phase"] != Phase::Deleted.name() || row.get("kept").is_some() || row["problem"].is_string()
+    })
+    .await
+}
+
+/// Prints the warnings that explain why intents find no capacity where they used to.
+pub(crate) async fn warn_of_lost_access(global: &Global) -> anyhow::Result<()> {
+    if global.json() {
+        return Ok(());
+    }
+    let status: Vec<Status> = Client::find(global)?.read("/v1/status").await.unwrap_or_default();
+    for warning in status.iter().flat_map(|it| &it.warnings) {
+        if warning.is(WarningKind::Access) || warning.is(WarningKind::Removed) {
+            terminal::eprint_line(&format!("warning: {}; see `tombolo status`", warning.text.cell()));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the intent when its version exceeds `after`, or after a timeout.
+pub(crate) async fn wait_for_change(
+    client: &Client,
+    id: IntentId,
+    after: u64,
+    remaining: Duration,
+) -> anyhow::Result<Value> {
+    let wait = remaining.min(LONG_POLL).as_millis().to_string();
+    client.get(path(&id.to_string())?.with_query("after", &after.to_string())?.with_query("waitMs", &wait)?).await
+}
+
+/// Returns the API path of an intent, by its id, the start of it, or its name.
+pub(crate) fn path(id: &str) -> Result<ApiPath, ApiError> {
+    ApiPath::from("/v1/intents").push_name("ID", id)
+}
+
+/// Prints one intent.
+async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    let response = client.get(path(id)?).await?;
+    if global.json() {
+        return terminal::print_json(&response);
+    }
+    client.learn_names().await;
+    let intent: Intent = read(&response)?;
+    if intent.state == Condition::Waiting {
+        warn_of_lost_access(global).await?;
+    }
+    terminal::print_line(&format!("{HEADING}{}{HEADING:#} {} {}", intent.name.cell(), intent.id, intent.phase.cell()))?;
+    if let Some(user) = intent.user {
+        terminal::print_line(&format!("user: {user}"))?;
+    }
+    if let Some(problem) = cells::problem(&intent) {
+        terminal::print_line(&format!("{}: {problem}", cells::state(&intent.state, "reason")))?;
+    }
+    intent
+        .position
+        .iter()
+        .try_for_each(|it| terminal::print_line(&format!("position: {}", crate::cli::cells::position(it))))?;
+    for schedule in &intent.schedules {
+        terminal::print_line(&format!("schedule: {}", cells::schedule(schedule)))?;
+    }
+    if intent.tasks.is_some() {
+        terminal::print_line(&format!("tasks: {}", crate::cli::output::job_state::state(&intent)))?;
+    }
+    // Earlier daemons don't have the calls for use, GPUs and events.
+    let usage: Option<Usage> = client.read(path(id)?.push("usage")).await.ok();
+    let services = services::of(&client, intent.id).await;
+    for workload in &intent.workloads {
+        let name = services::name_of(&services, workload).cell();
+        let usage = usage.iter().flat_map(|usage| &usage.replicas).find(|it| it.workload == workload.name);
+        terminal::print_line(&format!("{name}: {}", describe(workload, usage)))?;
+        if let Some(names) = services::sharing(&services, &workload.workload) {
+            terminal::print_line(&format!("{name}: runs the services {names}"))?;
+        }
+        workload.notes.iter().try_for_each(|note| terminal::print_line(&format!("{name}: {}", note.cell())))?;
+        if let Some(silent) = &workload.silent {
+            terminal::print_line(&format!("{name}: {}", silence(silent)))?;
+        }
+    }
+    if !intent.stopped.is_empty() {
+        terminal::print_line(&format!("stopped services: {}", intent.stopped.join(", ").cell()))?;
+    }
+    for gpu in client.read::<Vec<ReplicaGpu>>(path(id)?.push("gpus")).await.unwrap_or_default() {
+        terminal::print_line(&format!(
+            "{}: {}",
+            gpu.workload.cell(),
+            crate::cli::output::gpus::readings(&gpu.readings)
+        ))?;
+    }
+    notes_of_kept(&intent).iter().try_for_each(|note| terminal::print_line(note))?;
+    print_addresses(&intent)?;
+    for port in services.ports.iter().filter(|port| port.open_at.is_some()) {
+        terminal::print_line(&services::access(port))?;
+    }
+    services::print_warnings(&services.ports);
+    let events: Vec<IntentEvent> = client.read(path(id)?.push("events")).await.unwrap_or_default();
+    events.iter().skip(events.len().saturating_sub(EVENTS)).try_for_each(print_event)?;
+    if steps {
+        intent.steps.iter().flatten().try_for_each(print_step)?;
+    }
+    Ok(())
+}
+
+/// Says where the data of an ended intent is, and names the commands for it.
+pub(crate) fn notes_of_kept(intent: &Intent) -> Vec<String> {
+    let (mut notes, id) = (places_of_kept(intent), intent.id);
+    // These commands are for the whole intent.
+    if !notes.is_empty() && (is_deleted(intent) || !is_live(intent)) {
+        notes.push(format!("start it again with the data: tombolo intents restore {id}"));
+        notes.push(format!("delete the data: tombolo delete {id} --delete-data"));
+    }
+    notes
+}
+
+/// Returns the intents of this name.
+pub(crate) async fn named(client: &Client, name: &str) -> anyhow::Result<Vec<Intent>> {
+    let mut all: Vec<Intent> = client.read(ApiPath::from("/v1/intents").with_query("name", name)?).await?;
+    // The daemon of an earlier version sends all of them.
+    all.retain(|it| it.name == name);
+    Ok(all)
+}
+
+/// One that is still being deleted has its earlier phase, but only stopped replicas.
+pub(crate) fn is_deleted(intent: &Intent) -> bool {
+    intent.phase == Phase::Deleted
+        || !intent.workloads.is_empty() && intent.workloads.iter().all(|it| it.state == Condition::Stopped)
+}
+
+pub(crate) fn is_live(intent: &Intent) -> bool {
+    !intent.phase.has_ended()
+}
+
+/// Starts an ended intent again, with its data.
+async fn restore(global: &Global, id: &str) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    let response = client.post_empty(path(id)?.push("restore")).await?;
+    if global.json() {
+        return Ok(terminal::print_line(&response.to_string())?);
+    }
+    let Submitted { id } = read(&response)?;
+    terminal::print_line(&id.to_string())?;
+    let Intent { name, .. } = client.read(path(&id.to_string())?).await?;
+    for other in named(&client, &name).await?.iter().filter(|it| it.id != id && is_live(it)) {
+        terminal::eprint_line(&format!(
+            "note: another workload named '{}' is running without the restored data. Commands that use this name act on \
+             whichever workload is newer, so use an id to choose one. To remove the one without the data: tombolo delete \
+             {}",
+            name.cell(),
+            other.id,
+        ));
+    }
+    Ok(())
+}
+
+/// Describes a replica: its state, its place, its restarts, and its use of processor and memory.
+fn describe(replica: &Workload, usage: Option<&ReplicaUsage>) -> String {
+    let place = cells::provider(replica).map(|provider| format!(" on {provider}")).unwrap_or_default();
+    let restarts = (replica.restarts > 0).then(|| cells::count(replica.restarts as usize, "restart"));
+    let cpu = usage.and_then(|it| Some(format!("cpu {}m of {}m", it.millicores?, it.reserved_millicores)));
+    let memory =
+        usage.and_then(|it| Some(format!("memory {} of {}", size(it.memory_bytes?), size(it.reserved_memory_bytes))));
+    let details: String = [restarts, cpu, memory].into_iter().flatten().map(|detail| format!(", {detail}")).collect();
+    let reason = replica.reason.as_ref().map(|reason| format!(": {}", reason.cell())).unwrap_or_default();
+    format!("{}{place}{details}{reason}", cells::state(&replica.state, replica.status.name()))
+}
+
+fn print_event(IntentEvent { at, text, count, .. }: &IntentEvent) -> anyhow::Result<()> {
+    let ago = cells::ago(clock::wall().since(*at).as_secs());
+    let times = if *count > 1 { format!(" ({count} times)") } else { String::new() };
+    Ok(terminal::print_line(&format!("{DIM}{ago:>8}{DIM:#}  {}{times}", names::in_text(&text.cell())))?)
+}
+
+/// Prints a step of the protocol.
+pub(crate) fn print_step(step: &Step) -> anyhow::Result<()> {
+    let Step { step: number, node, manager, at_ms, what, .. } = step;
+    let (node, manager, what) = (short_node_id(node), manager.cell(), what.cell());
+    Ok(terminal::print_line(&format!("{at_ms:>6} ms  step {number:>2}  {node:9}  {manager:4}  {DIM}{what}{DIM:#}"))?)
+}
+
+/// Prints the addresses of an intent's ports on this machine.
+pub(crate) fn print_addresses(intent: &Intent) -> anyhow::Result<()> {
+    for address in cells::addresses(intent) {
+        let name = format!("{} {}", address.workload.cell(), address.name.cell());
+        // Only browsers and curl find the names of pages, so other programs need the bare address.
+        let is_page = address.name.contains("http") || address.name.contains("web");
+        if let Some(page) = address.page.as_ref().filter(|_| is_page) {
+            terminal::print_line(&format!("{name} {}", page.cell()))?;
+        }
+        terminal::print_line(&format!("{name} {}", port_address::shown(&address.name, &address.url).cell()))?;
+    }
+    Ok(())
+}

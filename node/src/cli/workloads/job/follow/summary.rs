@@ -1,0 +1,105 @@
+//! The end of following a job: the last notes, and the exit code.
+
+use anyhow::Context as _;
+
+use super::Follower;
+use crate::cli::{
+    cells::{count, full_name, size},
+    exit::JobFailed,
+    output::job_state,
+    workloads::job::{progress, stored},
+};
+
+impl Follower<'_> {
+    /// Prints the state of the job, removes it if the user has asked for that, and returns its exit code.
+    pub(super) async fn conclude(&mut self) -> anyhow::Result<()> {
+        self.progress.clear();
+        self.note_files();
+        if self.plan.has_summary {
+            self.note_cost();
+        }
+        self.ensure_complete()?;
+        if !self.plan.has_summary {
+            return Ok(());
+        }
+        let tasks = self.tasks();
+        let is_removed = self.plan.removes && self.remove().await?;
+        // A single program speaks for itself.
+        let has_exited = tasks.count == 1
+            && (tasks.succeeded == 1 || tasks.failures.iter().any(|it| it.failure.exit_code.is_some()));
+        if is_removed && tasks.count > 1 && tasks.failed > 0 {
+            // The usual summary would suggest a retry.
+            self.progress.note(&self.job, &format!("{} succeeded, {} failed", tasks.succeeded, tasks.failed));
+        } else if !has_exited || !self.plan.prints {
+            self.progress.note(&self.job, &job_state::state(&self.job));
+        }
+        match progress::exit_code(&tasks) {
+            code @ 1.. if self.plan.waits => Err(JobFailed(code).into()),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn note_cost(&mut self) {
+        self.progress.show_prices(&self.job);
+        if let Some(cost) = progress::cost(&self.tasks()) {
+            self.progress.note(&self.job, &cost);
+        }
+    }
+
+    pub(super) fn note_files(&mut self) {
+        let has_all = self.tasks().ended && self.plan.selection.ranges.is_empty() && self.ensure_complete().is_ok();
+        let notes = match (&self.unpacker.writer, self.unpacker.unfetched) {
+            (Some(writer), _) if writer.table.is_empty() && !self.plan.waits && self.unreadable.is_empty() => {
+                ["there are no results to write".to_owned()].into_iter().chain(writer.notes(has_all)).collect()
+            }
+            (Some(writer), _) => writer.notes(has_all),
+            (None, (0, _)) => Vec::new(),
+            (None, (files, bytes)) => {
+                let (files, name) = (count(files, "new file"), full_name(&self.job));
+                vec![format!(
+                    "{files}, {}: run `tombolo job fetch {name}` to download the results to this folder",
+                    size(bytes)
+                )]
+            }
+        };
+        notes.iter().for_each(|note| self.progress.note(&self.job, note));
+    }
+
+    /// Fails unless the result of every selected task that has ended was delivered.
+    pub(super) fn ensure_complete(&self) -> anyhow::Result<()> {
+        let name = full_name(&self.job);
+        stored::ensure_complete(&name, &self.missing)?;
+        let absent = self.unreadable.len() + self.expected.saturating_sub(self.succeeded.len());
+        anyhow::ensure!(
+            absent == 0,
+            "could not fetch {}: run `tombolo job fetch {name}` to try again, here or in another folder",
+            count(absent, "result")
+        );
+        Ok(())
+    }
+
+    /// Deletes the job, unless that would lose something. Returns whether it has.
+    async fn remove(&mut self) -> anyhow::Result<bool> {
+        let (tasks, name) = (self.tasks(), full_name(&self.job));
+        let stored = stored::parse(self.client.get(stored::path(&self.job.id.to_string(), None)?).await)?;
+        let reason = if tasks.succeeded + tasks.failed < tasks.count {
+            "it has unfinished tasks"
+        } else if self.unpacker.unfetched.0 > 0 {
+            "its files haven't been fetched"
+        } else if self.unpacker.writer.as_ref().is_some_and(|writer| !writer.remarks.left_out.is_empty()) {
+            "some of its files were left out"
+        } else if self.has_stale_output {
+            "you may still need the output of its task's last run"
+        } else if !stored.checkpoints.is_empty() {
+            "a failed task has a checkpoint"
+        } else {
+            let deleted = self.client.now().delete(self.path()?).await;
+            return deleted
+                .map(|_| true)
+                .with_context(|| format!("wrote the results of {name}, but cannot remove the job"));
+        };
+        self.progress
+            .note(&self.job, &format!("not removed, because {reason}; run `tombolo delete {name}` to remove it"));
+        Ok(false)
+    }
+}

@@ -1,0 +1,120 @@
+//! `tombolo job retry`: runs the tasks that haven't succeeded, optionally with new files or limits.
+
+use std::path::Path;
+
+use anyhow::{Context as _, ensure};
+use clap::Args;
+use daemon::api::schema::{Intent, RetryBody};
+use kernel::{Quantity, Span};
+use orchestrator::intent::LocalBuild;
+
+use super::{
+    Selection, amounts,
+    follow::{self, Follow},
+    input::Sources,
+    interrupts::Interrupt,
+    packing::Input,
+    preview::note,
+    scattering, stored,
+};
+use crate::cli::{
+    Global,
+    client::{Client, complete},
+    library::logins::LoginArgs,
+    terminal,
+    workloads::intents,
+};
+
+#[derive(Debug, Args)]
+#[command(mut_arg("in", |arg| arg.help("Replace all of the job's input files, using the same syntax as `job run --in`; the tasks keep their --each values and standard input")))]
+pub(crate) struct RetryArgs {
+    /// The job
+    #[arg(add = complete::intents())]
+    name: String,
+    /// Only retry tasks that have not succeeded; this is the default
+    #[arg(long)]
+    failed: bool,
+    #[command(flatten)]
+    sources: Sources,
+    /// A new memory limit for each task
+    #[arg(long, value_name = "BYTES", value_parser = amounts::bytes)]
+    memory: Option<Quantity>,
+    /// A new time limit for each task
+    #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
+    time: Option<Span>,
+    /// A new limit for the disk space, including the working folder
+    #[arg(long, value_name = "BYTES", value_parser = amounts::bytes)]
+    disk: Option<Quantity>,
+    /// Delete the checkpoints instead of resuming from them
+    #[arg(long)]
+    from_start: bool,
+    #[command(flatten)]
+    logins: LoginArgs,
+    /// Remove the job once it has ended and its output files have been copied back
+    #[arg(long, conflicts_with = "detach")]
+    rm: bool,
+    /// Let the job run in the background
+    #[arg(short, long)]
+    detach: bool,
+}
+
+pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()> {
+    let (client, name) = (Client::find(global)?, &args.name);
+    let job: Intent = client.read(intents::path(name)?).await?;
+    let (id, tasks) = (job.id.to_string(), job.tasks.with_context(|| format!("{name} has no tasks to retry"))?);
+    let out: Vec<_> = tasks.out.iter().filter_map(|out| out.parse().ok()).collect();
+    let mut listing = args.sources.list(Path::new(""), &out)?;
+    ensure!(
+        listing.is_none() || tasks.ended,
+        "cannot change the files of {name} while it is running: run `tombolo job stop {name}` first"
+    );
+    ensure!(
+        listing.is_none() || args.sources.paths.len() >= tasks.sources.len(),
+        "--in replaces the whole working folder of {name}, so you must list all of its sources again: --in {}",
+        Vec::from_iter(tasks.sources.iter().map(|it| worker::command::quoted(it))).join(" --in ")
+    );
+    let checkpoints = stored::parse(client.get(stored::path(&id, None)?).await)?.checkpoints;
+    let mut scattered = Vec::new();
+    if let Some(listing) = &mut listing {
+        let paths = scattering::paths_of(&client, &id).await?;
+        if !paths.is_empty() {
+            scattered = scattering::take(listing, &paths)?;
+            if let Some(text) = scattering::missing(&scattered, &paths) {
+                note(name, &text);
+            }
+        }
+    }
+    let input = Input { listing, scattered, ..Input::default() }.upload(&client, name).await?;
+    let mut body = RetryBody {
+        input,
+        memory: args.memory,
+        time: args.time,
+        storage: args.disk,
+        from_start: args.from_start,
+        ..RetryBody::default()
+    };
+    args.logins.refresh(&client, &tasks, &mut body).await;
+    let printed = follow::count_results(&client, &id).await?;
+    let response = client.post(intents::path(&id)?.push("retry"), &body).await?;
+    if body.input.is_some() {
+        note(name, "retrying with the new copy of the input; tasks that have succeeded keep their results");
+    } else if tasks.input.is_some() {
+        note(name, "retrying with the copy of the input that was sent earlier; pass --in to send changed files");
+    }
+    if tasks.imported {
+        note(name, "retrying with the copy of the image that was sent earlier; start a new job to use a rebuilt one");
+    } else if tasks.images.iter().any(|image| LocalBuild::parse(image).is_some()) {
+        note(
+            name,
+            "retrying with the image as it was when the job was submitted; start a new job to use a rebuilt one",
+        );
+    }
+    if !checkpoints.is_empty() && !args.from_start {
+        note(name, "resuming from checkpoints; to start over, stop the job and retry it with --from-start");
+    }
+    if args.detach {
+        return Ok(terminal::print_line(&if global.json() { response.to_string() } else { args.name })?);
+    }
+    let (all, interrupt) = (Follow::of(Selection::all(id)), Interrupt::Stops);
+    Follow { prints: true, printed, writes: true, waits: true, removes: args.rm, interrupt, ..all }.run(global).await
+}

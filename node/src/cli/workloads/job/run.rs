@@ -1,0 +1,305 @@
+//! `tombolo job run`: makes an intent of the arguments, and submits it.
+
+use std::{collections::BTreeMap, path::Path};
+
+use anyhow::{Context as _, ensure};
+use clap::Args;
+use daemon::api::schema::{self, Created, SubmitBody};
+use kernel::{Digest, Quantity, Resources, Span};
+use orchestrator::intent::{
+    Component, DEFAULT_SLOTS, Image, Intent, MAX_SLOTS, Out, Port, Priority, TASK_CPU, TASK_MEMORY, Tasks,
+    WORKER_STORAGE, Worker, Workload,
+};
+use rear_proto::{Rate, Selector, library::Reference, tasks::MAX_TASKS};
+
+use super::{
+    Selection, amounts, defaults, follow::Follow, input::Sources, interrupts::Interrupt, packing::Input, preview, stdin,
+};
+use crate::cli::{
+    Global,
+    client::{Client, api_path::ApiPath, response::read},
+    library::{
+        local_images::{LocalImageArgs, Plan, Replaces},
+        logins::LoginArgs,
+    },
+    process::background,
+    terminal,
+    workloads::options::{Variables, constraints, option_of},
+};
+
+#[derive(Debug, Args)]
+pub(crate) struct RunArgs {
+    /// The container image: from a registry, built on this machine, or a `docker save` file [default: a Python, R or
+    /// Node.js image if the command needs one, or otherwise Debian]
+    #[arg(long)]
+    image: Option<String>,
+    #[command(flatten)]
+    local: LocalImageArgs,
+    #[command(flatten)]
+    logins: LoginArgs,
+    /// Pass the command to the image's entrypoint, as `docker run` does, instead of skipping the entrypoint
+    #[arg(long)]
+    use_entrypoint: bool,
+    /// CPU cores for each task
+    #[arg(long, default_value_t = TASK_CPU, value_name = "CORES", value_parser = amounts::cores)]
+    cpu: Quantity,
+    /// Memory for each task
+    #[arg(long, default_value_t = TASK_MEMORY, value_name = "BYTES", value_parser = amounts::bytes)]
+    memory: Quantity,
+    /// Number of GPUs for each task
+    #[arg(long, default_value = "0", value_name = "NUMBER", value_parser = amounts::gpus)]
+    gpu: u16,
+    /// The disk space for the working folder and for results that haven't been collected yet [default: the size of --in
+    /// plus 2Gi]
+    #[arg(long, value_name = "BYTES", value_parser = amounts::bytes)]
+    disk: Option<Quantity>,
+    #[command(flatten)]
+    sources: Sources,
+    /// Read all of standard input before the job starts, and give each task a copy
+    #[arg(long)]
+    stdin: bool,
+    /// A file, folder or pattern to copy back from the working folder. Use '.' for all new or changed files. Add :DIR
+    /// to collect the results of all tasks in the local folder DIR. If PATH ends in /, that folder is created before
+    /// the task starts
+    #[arg(long, value_name = "PATH[:DIR]")]
+    out: Vec<Out>,
+    /// A file to copy back from the working folder, given as an exact name rather than a pattern
+    #[arg(long, value_name = "NAME", value_parser = Out::file, allow_hyphen_values = true)]
+    out_file: Vec<Out>,
+    /// Mount an item from the library at DIR in the container, such as /models=library.internal/smollm2:1
+    #[arg(long, value_name = "DIR=REFERENCE", value_parser = mount)]
+    mount: Vec<(String, String)>,
+    /// Run a task for each line of a file, each file of --in that matches a pattern, or each value of a list; repeat
+    /// the option to run every combination. If the command contains a column name as {NAME}, a CSV or TSV file is read
+    /// as a table, with one task per row
+    #[arg(long, value_name = "FILE|'PATTERN'|NAME=A,B")]
+    each: Vec<String>,
+    /// If an --each value is the path of a file or folder in --in, send that file or folder only to the tasks with that
+    /// value, instead of to all tasks. This node must stay online to send the files
+    #[arg(long, requires_all = ["each", "in"])]
+    scatter: bool,
+    /// The number of tasks to run
+    #[arg(long, value_name = "NUMBER", conflicts_with = "each", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_TASKS)))]
+    tasks: Option<u32>,
+    /// The maximum number of tasks that run at once
+    #[arg(long, value_name = "NUMBER", default_value_t = DEFAULT_SLOTS, value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_SLOTS)))]
+    at_once: u16,
+    /// How many times to retry a failed task
+    #[arg(long, value_name = "NUMBER", default_value = "0")]
+    retries: u32,
+    /// Stop when more than this many tasks have failed [default: stop if the first 10 tasks all fail]
+    #[arg(long, value_name = "NUMBER")]
+    max_failures: Option<u32>,
+    /// A shell command that runs once in each of the job's containers, before its first task
+    #[arg(long, value_name = "COMMAND")]
+    setup: Option<String>,
+    /// Don't reset the container between tasks, so that each task sees the files that earlier tasks left there, and
+    /// the daemons that they started
+    #[arg(long)]
+    shared_folder: bool,
+    /// The time limit for each task; a task that exceeds it gets SIGTERM, and has 30 seconds to exit
+    #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
+    time: Option<Span>,
+    /// How long to wait for capacity before the job first starts. A job that is interrupted later waits at least a
+    /// week, so that it can finish its work [default: 1d]
+    #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
+    wait: Option<Span>,
+    /// How long the tasks keep running while this node is offline [default: 3d]
+    #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
+    away: Option<Span>,
+    /// The job's priority in this node's queue: low, normal or high
+    #[arg(long, default_value = "normal")]
+    priority: Priority,
+    /// Placement conditions, such as 'domain=ben, gpu-memory>=24Gi'
+    #[arg(long = "where", value_name = "SELECTOR")]
+    place: Option<Selector>,
+    /// The maximum price of each of the job's containers, such as 0.5EUR/h
+    #[arg(long, value_name = "PRICE")]
+    max_price: Option<Rate>,
+    /// Internet hosts that the tasks may connect to, if their provider permits it
+    #[arg(long, value_name = "HOST", value_delimiter = ',')]
+    reach: Vec<String>,
+    /// A container port to make reachable on this machine
+    #[arg(long, value_name = "NUMBER")]
+    port: Vec<u16>,
+    #[command(flatten)]
+    variables: Variables,
+    /// The name of the job [default: the name of the script or program, followed by a number]
+    #[arg(long)]
+    name: Option<String>,
+    /// Print the output in the order of the tasks
+    #[arg(short, long)]
+    keep_order: bool,
+    /// Print only the name of the job, and let it run in the background
+    #[arg(short, long)]
+    detach: bool,
+    /// Remove the job once it has ended and its output files have been copied back
+    #[arg(long, conflicts_with = "detach")]
+    rm: bool,
+    /// Print the command of the first task, without sending or running anything
+    #[arg(long)]
+    dry_run: bool,
+    /// The program and its arguments, or a single string to run with sh. {} is replaced by the task's value from
+    /// --each. If that value is a path, {.} removes its extension, {/} removes its folders, and {/.} removes both.
+    /// {NAME} is replaced by the value from the list or column called NAME, and {#} by the task's number
+    #[arg(trailing_var_arg = true, required_unless_present = "image")]
+    command: Vec<String>,
+}
+
+pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
+    ensure!(
+        !args.stdin || !args.each.iter().any(|source| matches!(&**source, "-" | "/dev/stdin")),
+        "--stdin and --each cannot both read standard input: put the values into a file"
+    );
+    if !args.dry_run {
+        background::start_for_person(global).await?;
+    }
+    let client = (!args.dry_run).then(|| Client::find(global)).transpose()?;
+    let name = match (args.name.clone(), &client) {
+        (Some(name), _) => name,
+        (None, Some(client)) => {
+            defaults::name(&args.command, &client.read::<Vec<schema::Intent>>("/v1/intents").await?)
+        }
+        (None, None) => defaults::name(&args.command, &[]),
+    };
+    let (workload, component) = args.workload(&name)?;
+    ensure!(
+        !args.stdin || component.is_none(),
+        "--stdin needs a container: for a WebAssembly component, pass the data with --mount"
+    );
+    let mut intent = args.intent(&name, workload)?;
+    let mut input = Input::read(Path::new(""), &args.sources, &args.each, &mut intent, args.disk.is_none())?;
+    input.notes.extend(args.unsent(component.is_none()));
+    // Before anything is uploaded.
+    intent.check().map_err(|invalid| anyhow::anyhow!("{}: {}", option_of(&invalid.path), invalid.why))?;
+    let images = match args.image {
+        Some(_) => Plan::of(&intent, &[], Path::new(""), args.local).await?,
+        None => Plan::default(),
+    };
+    let Some(client) = client else {
+        input.notes.extend(images.preview());
+        return preview::show(global, &intent, &input.values, &input.summary("would send"));
+    };
+    images.apply(global, &client, &mut intent, Replaces::Nothing).await?;
+    args.logins.attach(&client, &mut intent).await;
+    if let Some(bytes) = component {
+        client.upload("/v1/modules", bytes).await?;
+    }
+    input.upload_for(&client, &mut intent).await?;
+    let body = SubmitBody { intent: serde_json::to_value(intent)?, contract: None };
+    let path = ApiPath::from("/v1/intents").with_query("uniqueName", &args.name.is_none().to_string())?;
+    let response = client.post(path, &body).await?;
+    let Created { id, name: given, notes } = read(&response)?;
+    let name = given.unwrap_or(name);
+    notes.iter().for_each(|note| preview::note(&name, note));
+    if args.detach {
+        return Ok(terminal::print_line(&if global.json() { response.to_string() } else { name })?);
+    }
+    let (keep_order, interrupt) = (args.keep_order, Interrupt::Stops);
+    let all = Follow::of(Selection::all(id.to_string()));
+    Follow { prints: true, writes: true, waits: true, removes: args.rm, keep_order, interrupt, ..all }.run(global).await
+}
+
+fn mount(text: &str) -> anyhow::Result<(String, String)> {
+    let (folder, reference) = text.split_once('=').context("write DIR=REFERENCE")?;
+    reference.parse::<Reference>().map_err(|refusal| anyhow::anyhow!("{}", refusal.text()))?;
+    Ok((folder.to_owned(), reference.to_owned()))
+}
+
+impl RunArgs {
+    /// Returns notes on what a local run would have, but the job lacks.
+    fn unsent(&self, is_container: bool) -> Vec<String> {
+        let mut notes = Vec::new();
+        if !self.stdin && stdin::may_have_data(std::io::stdin()) {
+            let remedy = if is_container { "; pass --stdin to send it" } else { "" };
+            notes.push(format!("standard input is ignored{remedy}"));
+        }
+        let program = defaults::local_program(&self.command).filter(|_| is_container && self.sources.paths.is_empty());
+        notes.extend(
+            program
+                .map(|file| format!("{} is not sent with the job; pass `--in .` to send this folder", file.display())),
+        );
+        notes
+    }
+
+    /// Returns the program with its settings, and its bytes if it is a component.
+    fn workload(&self, name: &str) -> anyhow::Result<(Workload, Option<Vec<u8>>)> {
+        let gpu = Quantity::units(self.gpu.into());
+        let resources = Resources {
+            cpu: self.cpu,
+            memory: self.memory,
+            gpu,
+            storage: self.disk.unwrap_or_default(),
+            ..Resources::default()
+        };
+        let with = |image, env| Workload {
+            ports: self.port.iter().map(|port| Port::tcp(format!("port-{port}"), *port)).collect(),
+            env,
+            wall: self.time,
+            reach: self.reach.clone(),
+            retries: Some(self.retries),
+            ..Workload::new(name, image, resources)
+        };
+        if let (None, Some((file, args))) =
+            (&self.image, self.command.split_first().filter(|(file, _)| file.ends_with(".wasm")))
+        {
+            let bytes = std::fs::read(file).with_context(|| format!("cannot read {file}"))?;
+            let image = Image::Wasm { digest: Digest::of(&bytes), size: bytes.len() as u64, mounts: BTreeMap::new() };
+            return Ok((Workload { args: args.to_vec(), ..with(image, self.variables.read()?) }, Some(bytes)));
+        }
+        let image = self.image.clone().unwrap_or_else(|| {
+            let image = defaults::image(&self.command);
+            terminal::eprint_line(&format!("{name}: using the image {image}; pass --image to use a different one"));
+            image.to_owned()
+        });
+        // In a pod, `$(NAME)` would stand for a variable.
+        let literal = |text: &String| text.replace('$', "$$");
+        let env = self.variables.read()?.into_iter().map(|(name, value)| (name, literal(&value))).collect();
+        let mut workload = with(Image::Oci(orchestrator::local_images::escaped(&image)), env);
+        let is_script = matches!(&*self.command, [only] if only.contains(char::is_whitespace));
+        let shell = ["sh", "-c"].into_iter().filter(|_| is_script).map(str::to_owned);
+        let command: Vec<_> = shell.chain(self.command.iter().map(literal)).collect();
+        for container in workload.make_pod().into_iter().flat_map(|pod| &mut pod.containers) {
+            let words = if self.use_entrypoint { &mut container.args } else { &mut container.command };
+            words.clone_from(&command);
+        }
+        Ok((workload, None))
+    }
+
+    fn intent(&self, name: &str, mut workload: Workload) -> anyhow::Result<Intent> {
+        if !self.mount.is_empty() {
+            workload.mount(self.mount.iter().cloned().collect());
+        }
+        let out = [&*self.out, &self.out_file].concat();
+        let has_files =
+            !self.sources.paths.is_empty() || !self.each.is_empty() || !out.is_empty() || self.setup.is_some();
+        let has_worker = has_files || !matches!(workload.image, Image::Wasm { .. });
+        if has_worker && self.disk.is_none() {
+            workload.resources.storage = Quantity::bytes(WORKER_STORAGE);
+        }
+        let count = self.tasks.unwrap_or(1);
+        let worker = has_worker.then(|| Worker {
+            out,
+            setup: self.setup.clone(),
+            shared_folder: self.shared_folder,
+            stdin: self.stdin,
+            scatter: self.scatter,
+            ..Worker::default()
+        });
+        let tasks = Tasks { count, max_failures: self.max_failures, worker, ..Tasks::default() };
+        // The number of values comes with the input.
+        let slots = if self.each.is_empty() {
+            self.at_once.min(u16::try_from(count).unwrap_or(MAX_SLOTS))
+        } else {
+            self.at_once
+        };
+        Ok(Intent {
+            place: self.place.clone().map(constraints).transpose()?.unwrap_or_default(),
+            ceiling: self.max_price,
+            wait: self.wait,
+            priority: self.priority,
+            away: self.away,
+            ..Intent::new(name, vec![Component { tasks: Some(tasks), ..Component::new(workload, slots) }])
+        })
+    }
+}

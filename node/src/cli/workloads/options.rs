@@ -1,0 +1,87 @@
+//! Options that describe a workload without a file, for `submit --image` and `job run`.
+
+use std::{collections::BTreeMap, path::PathBuf};
+
+use anyhow::{Context as _, anyhow, bail};
+use clap::Args;
+use compose::env_file::{self, Dialect, Written};
+use daemon::text;
+use orchestrator::intent::Constraints;
+use rear_proto::{
+    Selector,
+    selector::{Bounds, Field, Filter, WordTest},
+};
+
+use crate::cli::paths;
+
+/// The most bytes of a file with variables.
+const MAX_ENV_FILE: usize = 64 << 10;
+
+#[derive(Debug, Args)]
+pub(super) struct Variables {
+    /// An environment variable; if you omit the value, it is taken from your shell
+    #[arg(short, long, value_name = "NAME[=VALUE]")]
+    env: Vec<String>,
+    /// A file of environment variables, one per line
+    #[arg(long, value_name = "FILE", value_parser = paths())]
+    env_file: Vec<PathBuf>,
+}
+
+impl Variables {
+    /// Returns the variables of the files, and of the options above them.
+    pub(super) fn read(&self) -> anyhow::Result<BTreeMap<String, String>> {
+        let mut entries = Vec::new();
+        for file in &self.env_file {
+            let text = text::read(file, MAX_ENV_FILE).with_context(|| format!("cannot read {}", file.display()))?;
+            let lines = env_file::parse(&text, Dialect::Plain)
+                .map_err(|(line, why)| anyhow!("{}, line {line}: {why}", file.display()))?;
+            entries.extend(lines.into_iter().map(|line| match line.value {
+                Written::Literal(value) | Written::Template(value) => format!("{}={value}", line.name),
+                Written::Inherited => line.name,
+            }));
+        }
+        let variable = |entry: &String| match entry.split_once('=') {
+            Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
+            None => Ok((entry.clone(), std::env::var(entry).with_context(|| format!("--env {entry} has no value"))?)),
+        };
+        entries.iter().chain(&self.env).map(variable).collect()
+    }
+}
+
+/// Returns the constraints that the option `--where` means.
+pub(super) fn constraints(selector: Selector) -> anyhow::Result<Constraints> {
+    let mut place = Constraints::default();
+    for filter in selector.filters {
+        match filter {
+            Filter::Gpu(filter) => place.gpu.0.push(filter),
+            Filter::Latency(Bounds::AtMost(latency)) => place.latency_ms = Some(latency),
+            Filter::Word(Field::Location, WordTest::Is(word)) => place.location = Some(word),
+            Filter::Word(Field::Architecture, WordTest::Is(word)) => place.architecture = Some(word),
+            Filter::Word(Field::Tags, WordTest::Is(word)) => place.tags.push(word),
+            Filter::Word(Field::Domain, WordTest::Is(word)) => place.domains.push(word),
+            Filter::Word(Field::Domain, WordTest::In(words)) => place.domains.extend(words),
+            Filter::Word(Field::Domain, WordTest::NotIn(words)) => place.not_domains.extend(words),
+            other => bail!(
+                "--where doesn't support '{other}': it accepts domain, location, architecture, tags, latency and conditions on GPUs. \
+                 Set resources and the price with their own options, such as --memory"
+            ),
+        }
+    }
+    Ok(place)
+}
+
+/// Returns the option that sets a field of the intent.
+pub(super) fn option_of(path: &str) -> String {
+    let field = path.trim_start_matches("spec.").trim_start_matches("workloads[0]").trim_start_matches('.');
+    let field = field.trim_start_matches("resources.").split(['.', '[']).next().unwrap_or_default();
+    match field {
+        "" | "pod" | "args" => "the command".to_owned(),
+        "metadata" => "--name".to_owned(),
+        "storage" => "--disk".to_owned(),
+        "mounts" => "--mount".to_owned(),
+        "wall" => "--time".to_owned(),
+        "ports" => "--port".to_owned(),
+        "price" => "--max-price".to_owned(),
+        field => format!("--{field}"),
+    }
+}

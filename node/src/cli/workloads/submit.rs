@@ -1,0 +1,498 @@
+//! `tombolo submit`: reads intents and Kubernetes manifests, and submits them.
+
+mod compose;
+mod image;
+pub(crate) mod plan;
+pub(crate) mod progress;
+pub(crate) mod volume_copies;
+
+use std::{
+    collections::BTreeMap,
+    ffi::OsString,
+    fs,
+    io::{self, IsTerminal as _},
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, bail};
+use clap::{Args, ValueHint};
+use daemon::{
+    api::schema::{ApiError, ApplicationBody, Applied, Created, SubmitBody},
+    data_dir::home,
+    documents::{self, Described, Origin, Source},
+    text,
+};
+use kernel::{Digest, IntentId, Span};
+use manifests::InvalidManifests;
+use orchestrator::intent::{Component, DEFAULT_WAIT, Image, Intent, full_name};
+use rear_proto::{Code, user::UserName};
+use serde_json::Value;
+
+use self::{
+    compose::ComposeArgs,
+    image::{Document, ImageArgs},
+    progress::{Patience, wait_until_running},
+};
+use super::{intents, job, services, volume::backup};
+use crate::cli::{
+    Global,
+    cells::Cell,
+    client::{Client, api_path::ApiPath, patient::PatientClient, response::read},
+    exit::AlreadyReported,
+    library::{
+        local_images::{LocalImageArgs, Plan, Replaces},
+        logins::LoginArgs,
+    },
+    terminal::{self, DIM},
+};
+
+#[derive(Debug, Args)]
+pub(crate) struct SubmitArgs {
+    /// Compose files, Kubernetes manifests or intent files, or folders with them; `-` reads standard input
+    #[arg(required_unless_present = "image", value_name = "FILE", value_hint = ValueHint::AnyPath)]
+    words: Vec<OsString>,
+    /// Wait until the workloads run, and print their providers, prices and addresses; with -v, also print each step of
+    /// the protocol
+    #[arg(long)]
+    wait: bool,
+    /// How long to wait for the workloads to start. With --image, the default is 10m. Otherwise, the default is 65s
+    /// plus the longest shutdown grace period that a workload requests. If an intent file sets `wait`, the 65s are
+    /// replaced by that time plus 5s (at least 1m). The default timeout doesn't count time spent copying volumes, or
+    /// waiting for a provider that is making room or will resume lending at a known time
+    #[arg(long, value_name = "SPAN")]
+    timeout: Option<Span>,
+    /// The workload's name. Submitting a compose file or manifests under an existing name updates that workload.
+    /// The default is the name of the image, compose project or first file. If a different workload already has that
+    /// default name, the first service's name is used instead
+    #[arg(long)]
+    name: Option<String>,
+    /// Update the active workload of the same name, if there is one
+    #[arg(long, conflicts_with = "contract")]
+    replace: bool,
+    /// Update the workload of the same name, even if data must be deleted. A replica starts with empty volumes if its
+    /// data is unavailable, or can't be moved to its new provider. A workload that has ended also starts again with
+    /// empty volumes
+    #[arg(long, conflicts_with = "contract")]
+    delete_data: bool,
+    /// Fill the volumes from this backup before any service starts; see `tombolo volume backups`
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["contract", "replace", "delete_data"])]
+    from_backup: Option<u64>,
+    /// With --from-backup, the user whose backup to restore. The restored workload belongs to that user
+    #[arg(long, value_name = "NAME", requires = "from_backup")]
+    user: Option<UserName>,
+    /// Print the workloads and any ignored fields, without running anything. With --image and `-o yaml`, print an
+    /// intent file that you can save
+    #[arg(long)]
+    dry_run: bool,
+    /// Run on an existing contract, such as one that `reserve` made
+    #[arg(long, value_name = "ID")]
+    contract: Option<String>,
+    #[command(flatten)]
+    local: LocalImageArgs,
+    #[command(flatten)]
+    logins: LoginArgs,
+    #[command(flatten)]
+    image: ImageArgs,
+    #[command(flatten)]
+    compose: ComposeArgs,
+}
+
+impl SubmitArgs {
+    /// Returns the named files and folders. With `--image`, there are none.
+    fn paths(&self) -> Vec<PathBuf> {
+        let words = self.words.iter().filter(|_| self.image.image.is_none());
+        words.map(|word| home::expand(Path::new(word))).collect()
+    }
+
+    /// Returns the intent that the options describe, if they name an image.
+    fn document(&self) -> anyhow::Result<Option<Document>> {
+        let args = self.words.iter().map(|word| word.to_string_lossy().into_owned());
+        self.image.document(self.name.as_deref(), args.collect())
+    }
+
+    /// Adds `--delete-data` to a call of the API.
+    fn call(&self, path: ApiPath) -> anyhow::Result<ApiPath> {
+        Ok(if self.delete_data { path.with_query("deleteData", "true")? } else { path })
+    }
+
+    fn replaces(&self, origin: &Origin) -> Replaces {
+        match origin {
+            _ if self.contract.is_some() || self.user.is_some() => Replaces::Nothing,
+            Origin::Application { names } => names.clone().map_or(Replaces::SameName, Replaces::OneOf),
+            Origin::Intent | Origin::Job { .. } if self.replace || self.delete_data => Replaces::SameName,
+            Origin::Intent | Origin::Job { .. } => Replaces::Nothing,
+        }
+    }
+
+    const fn waits(&self) -> bool {
+        self.wait || (self.image.image.is_some() && !self.image.detach)
+    }
+
+    /// Returns how long the command waits for an intent.
+    fn patience(&self, intent: &Intent) -> Patience {
+        // Its earlier version may have to stop first.
+        let grace = |it: &Component| if let Image::Pod(pod) = &it.workload.image { pod.grace_seconds } else { None };
+        let grace = Span::secs(intent.workloads.iter().filter_map(grace).max().unwrap_or(0).into());
+        match self.timeout {
+            Some(timeout) => Patience::exactly(timeout),
+            None if self.image.image.is_some() => {
+                Patience { timeout: IMAGE_TIMEOUT, restarting: Some(IMAGE_RESTARTING), awaits_capacity: true }
+            }
+            None => Patience {
+                timeout: intent.wait.unwrap_or(DEFAULT_WAIT).plus(STATUS_TIMEOUT).max(TIMEOUT).plus(grace),
+                restarting: None,
+                awaits_capacity: true,
+            },
+        }
+    }
+}
+
+/// The shortest default timeout of `submit --wait`.
+const TIMEOUT: Span = Span::secs(60);
+/// Margin by which the default timeout exceeds the intent's own wait for capacity, so that the command sees the result.
+const STATUS_TIMEOUT: Span = Span::secs(5);
+
+/// The default timeout with `--image`, which allows for the pull of a large image.
+const IMAGE_TIMEOUT: Span = Span::secs(600);
+/// How long `--image` waits for a container that fails: it has no neighbour to wait for, but another provider may have its image.
+const IMAGE_RESTARTING: Span = Span::secs(5);
+
+/// Largest file: some charts yield several megabytes.
+const MAX_FILE: usize = 4 << 20;
+/// Endings of files that count in a folder.
+const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
+
+/// The bytes of components by their digests.
+type Components = BTreeMap<Digest, Vec<u8>>;
+
+/// Reads intents, uploads their components, submits them, and waits for them if `--wait` is set.
+pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result<()> {
+    // Read all files before sending anything: a mistake in the last file must not leave the others submitted.
+    let files = files(&args.paths())?;
+    let document = args.document()?;
+    let (mut intents, components) = match &document {
+        Some(document) if args.dry_run && global.json() => return document.print(),
+        Some(document) => (vec![document.described()?], Components::new()),
+        None => read_all(args, &files)?,
+    };
+    intents.iter_mut().try_for_each(|it| args.image.constrain(&mut it.intent.place))?;
+    let folder = files.first().and_then(|file| file.parent()).unwrap_or(Path::new(""));
+    let mut images = Vec::new();
+    for Described { intent, sent, .. } in &intents {
+        images.push(Plan::of(intent, &sent.builds, folder, args.local).await?);
+    }
+    if args.dry_run {
+        return intents.iter().zip(&images).try_for_each(|(described, images)| plan::show(global, described, images));
+    }
+    crate::cli::process::background::start_for_person(global).await?;
+    let client = Client::find(global)?;
+    if document.is_some() && !args.replace && !args.delete_data && args.user.is_none() {
+        refuse_taken_names(&client, &intents).await?;
+    }
+    if !args.delete_data
+        && args.from_backup.is_none()
+        && !global.json()
+        && io::stdin().is_terminal()
+        && io::stderr().is_terminal()
+    {
+        for Described { intent, .. } in &intents {
+            confirm_empty_start(&client, &intent.name).await?;
+        }
+    }
+    for (Described { intent, origin, .. }, images) in intents.iter_mut().zip(images) {
+        images.apply(global, &client, intent, args.replaces(origin)).await?;
+        args.logins.attach(&client, intent).await;
+        adapt_to_earlier_daemon(&client, intent).await?;
+    }
+    for bytes in components.into_values() {
+        client.upload("/v1/modules", bytes).await?;
+    }
+    for Described { intent, origin, .. } in &mut intents {
+        if let Origin::Job { source, files: named } = origin {
+            let base = files.get(*source).and_then(|file| file.parent()).unwrap_or(Path::new("."));
+            job::upload_for_document(&client, intent, base, named).await?;
+        }
+    }
+    for Described { bundles, notes, sent, .. } in &intents {
+        compose::note_sent(sent);
+        for note in notes {
+            terminal::eprint_line(&format!("note: {}", note.to_string().cell()));
+        }
+        for bytes in bundles {
+            client.upload("/v1/bundles", bytes.clone()).await?;
+        }
+    }
+    let mut ids = Vec::new();
+    for Described { intent, origin, .. } in &intents {
+        let value = serde_json::to_value(intent)?;
+        let response = match (origin, &args.contract) {
+            _ if let Some(number) = args.from_backup => {
+                client
+                    .post(
+                        backup::path_of(&full_name(&intent.name, args.user), number)?,
+                        &SubmitBody { intent: value, contract: None },
+                    )
+                    .await?
+            }
+            (Origin::Application { names }, None) => {
+                let body = ApplicationBody { intent: value, names: names.clone() };
+                let response = client.post(args.call("/v1/applications".into())?, &body).await?;
+                let Applied { id, name, outcome, .. } = read(&response)?;
+                terminal::eprint_line(&format!("workload {} {}", name.cell(), outcome.cell()));
+                services::print_warnings(&services::of(&client, id).await.ports);
+                response
+            }
+            (Origin::Intent | Origin::Job { .. }, None) if args.replace || args.delete_data => {
+                replace(&client, args, &intent.name, value).await?
+            }
+            (Origin::Intent | Origin::Job { .. } | Origin::Application { .. }, contract) => {
+                client.post("/v1/intents", &SubmitBody { intent: value, contract: contract.clone() }).await?
+            }
+        };
+        let Created { id, notes, .. } = read(&response)?;
+        notes.iter().for_each(|note| terminal::eprint_line(&format!("note: {}", note.cell())));
+        if args.delete_data {
+            delete_data(&client, id).await?;
+        }
+        if !args.waits() && global.json() {
+            terminal::print_line(&response.to_string())?;
+        } else if !global.json() {
+            terminal::print_line(&id.to_string())?;
+        }
+        ids.push(id);
+    }
+    // Only now, so that no intent waits for it.
+    if !global.json() && !args.replace && args.contract.is_none() && args.user.is_none() {
+        for described in &intents {
+            print_notes(&client, described, &ids, args.waits()).await?;
+        }
+    }
+    if !args.waits() {
+        if !global.json() && io::stdout().is_terminal() {
+            let list = global.command("tombolo intents");
+            terminal::eprint_line(&format!("{DIM}run `{list}` to see its state and address{DIM:#}"));
+        }
+        return Ok(());
+    }
+    let mut client = PatientClient::find(global)?;
+    let mut failed = false;
+    for (id, Described { intent, .. }) in ids.iter().zip(&intents) {
+        volume_copies::follow(&mut client, *id, args.timeout).await?;
+        failed |= !wait_until_running(global, client.now(), *id, args.patience(intent)).await?;
+    }
+    if failed { Err(AlreadyReported.into()) } else { Ok(()) }
+}
+
+/// Refuses an intent if a live one has its name. Two images of the same name may be two versions or two uses.
+async fn refuse_taken_names(client: &Client, intents: &[Described]) -> anyhow::Result<()> {
+    for Described { intent, .. } in intents {
+        if intents::named(client, &intent.name).await?.iter().any(intents::is_live) {
+            let name = intent.name.cell();
+            bail!(
+                "the workload '{name}' already exists: pass `--replace` to update it, or `--name NAME` to run a second \
+                 one"
+            )
+        }
+    }
+    Ok(())
+}
+
+/// Asks before an application starts empty although providers still have the data of its deleted predecessor.
+async fn confirm_empty_start(client: &Client, name: &str) -> anyhow::Result<()> {
+    let all = intents::named(client, name).await?;
+    let latest = all.iter().max_by_key(|it| (intents::is_live(it) && !intents::is_deleted(it), it.created_at));
+    let Some(deleted) = latest.filter(|it| intents::is_deleted(it) && !it.kept.is_empty()) else { return Ok(()) };
+    eprint!("'{}' was deleted, but its data still exists. Start with empty volumes anyway? [y/N] ", name.cell());
+    let answer = io::stdin().lines().next().transpose()?.unwrap_or_default();
+    if !matches!(&*answer.trim().to_lowercase(), "y" | "yes") {
+        bail!(
+            "nothing was submitted. To start the deleted workload with its data, run `tombolo intents restore {}`",
+            deleted.id
+        );
+    }
+    Ok(())
+}
+
+/// Changes the live intent of this name, the newest one of several, or submits a new one.
+async fn replace(client: &Client, args: &SubmitArgs, name: &str, intent: Value) -> anyhow::Result<Value> {
+    let body = SubmitBody { intent, contract: None };
+    if intents::named(client, name).await?.iter().any(intents::is_live) {
+        client.put(args.call(intents::path(name)?)?, &body).await
+    } else {
+        client.post(args.call("/v1/intents".into())?, &body).await
+    }
+}
+
+/// Deletes the data for which workloads of an intent wait, if any does.
+async fn delete_data(client: &Client, id: IntentId) -> anyhow::Result<()> {
+    match client.delete(intents::path(&id.to_string())?.push("data")).await {
+        Err(error) if error.downcast_ref().and_then(ApiError::code) == Some(Code::NotFound) => Ok(()),
+        deleted => deleted.map(drop),
+    }
+}
+
+/// Prints notes about a submitted intent, and about others of its name: live ones, and the data of earlier ones, which it doesn't get.
+async fn print_notes(
+    client: &Client,
+    Described { intent, origin, .. }: &Described,
+    ids: &[IntentId],
+    waits: bool,
+) -> anyhow::Result<()> {
+    let (all, name) = (intents::named(client, &intent.name).await?, intent.name.cell());
+    if !matches!(origin, Origin::Application { .. }) && all.iter().filter(|it| intents::is_live(it)).count() > 1 {
+        terminal::eprint_line(&format!(
+            "note: another workload named '{name}' is still active, but the name now refers to the new one; pass \
+             `--replace` to update an existing workload instead"
+        ));
+    }
+    for failure in all.iter().filter(|it| ids.contains(&it.id)).filter_map(|it| it.move_failure.as_ref()) {
+        terminal::eprint_line(&format!("note: {name}: {}", failure.cell()));
+    }
+    if !waits && all.iter().any(|it| it.moving && ids.contains(&it.id)) {
+        terminal::eprint_line(&format!(
+            "note: the change takes effect once the volumes have been copied: check the progress with `tombolo intents show {name}`"
+        ));
+    }
+    // A command that waits prints these as they come.
+    for replica in all.iter().filter(|it| !waits && ids.contains(&it.id)).flat_map(|it| &it.workloads) {
+        replica
+            .notes
+            .iter()
+            .for_each(|note| terminal::eprint_line(&format!("note: {}: {}", replica.name.cell(), note.cell())));
+    }
+    for note in all.iter().filter(|it| !ids.contains(&it.id)).flat_map(intents::notes_of_kept) {
+        terminal::eprint_line(&format!("note: an earlier '{name}' left data behind: {note}"));
+    }
+    Ok(())
+}
+
+/// Reads all files, and the components that their intents name.
+fn read_all(args: &SubmitArgs, files: &[PathBuf]) -> anyhow::Result<(Vec<Described>, Components)> {
+    let read = |file: &PathBuf| {
+        let name = text::shown(file).into_owned();
+        let text = text::read_or_stdin(file, MAX_FILE).with_context(|| format!("cannot read {name}"))?;
+        anyhow::Ok(Source { name, text })
+    };
+    let sources: Vec<_> = files.iter().map(read).collect::<anyhow::Result<_>>()?;
+    let mut components = Components::new();
+    let component = |number: usize, name: &str| {
+        let bytes = match documents::example(name) {
+            Some(example) => example.to_vec(),
+            None => {
+                let directory = files.get(number).and_then(|file| file.parent()).unwrap_or(Path::new("."));
+                let mut path = directory.join(home::expand(Path::new(name)));
+                // A path from Windows.
+                if name.contains('\\') && !path.exists() {
+                    path = directory.join(name.replace('\\', "/"));
+                }
+                let bytes = fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
+                runtime::inspect(&bytes).with_context(|| format!("cannot run {}", path.display()))?;
+                bytes
+            }
+        };
+        let (digest, size) = (Digest::of(&bytes), bytes.len() as u64);
+        components.insert(digest, bytes);
+        Ok((digest, size))
+    };
+    let read = match args.compose.read(args.name.as_deref(), &args.paths(), files, &sources, args.local).transpose() {
+        Some(project) => project.map(|described| vec![described]),
+        None => documents::read(sources, args.name.clone(), &default_name(&args.paths()), component),
+    };
+    let described = read.map_err(|error| match error.downcast::<InvalidManifests>() {
+        Ok(InvalidManifests(problems)) => {
+            let texts = problems.iter().map(|problem| format!("tombolo: {}", problem.to_string().cell()));
+            texts.for_each(|text| terminal::eprint_line(&text));
+            AlreadyReported.into()
+        }
+        Err(error) => error,
+    })?;
+    Ok((described, components))
+}
+
+/// Returns the files, with those of folders in the order of their names.
+fn files(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for path in paths {
+        if is_like_image(path) && path.try_exists().is_ok_and(|exists| !exists) {
+            let word = path.display();
+            bail!(
+                "cannot read {word}: there is no such file; if you meant an image, run `tombolo submit --image {word}`"
+            );
+        }
+        if !path.is_dir() {
+            files.push(path.clone());
+            continue;
+        }
+        if let project @ [_, ..] = &compose::files_in(path)?[..] {
+            files.extend_from_slice(project);
+            continue;
+        }
+        let entries = fs::read_dir(path).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+        let mut inside: Vec<PathBuf> =
+            entries.map_err(|error: io::Error| error).with_context(|| format!("cannot read {}", path.display()))?;
+        let is_text =
+            |file: &PathBuf| file.extension().is_some_and(|ending| ENDINGS.iter().any(|known| ending == *known));
+        inside.retain(is_text);
+        if inside.iter().any(|file| file.file_stem().is_some_and(|name| name == "kustomization")) {
+            let folder = path.display();
+            bail!("{folder} is a Kustomize folder: run `kubectl kustomize {folder} | tombolo submit --name NAME -`");
+        }
+        if path.join("Chart.yaml").exists() {
+            let folder = path.display();
+            bail!("{folder} is a Helm chart: run `helm template NAME {folder} | tombolo submit --name NAME -`");
+        }
+        inside.sort();
+        if inside.is_empty() {
+            bail!("there is no YAML or JSON file in {}", path.display());
+        }
+        files.extend(inside);
+    }
+    Ok(files)
+}
+
+/// Returns whether a word looks more like the name of an image than that of a file, as `nginx` and `redis:7.2` do.
+fn is_like_image(word: &Path) -> bool {
+    let word = word.to_string_lossy();
+    word.starts_with(|first: char| first.is_ascii_alphanumeric()) && (word.contains(':') || !word.contains('.'))
+}
+
+/// Returns the name for an application, from the first file or folder.
+fn default_name(paths: &[PathBuf]) -> String {
+    let path = paths.first().and_then(|path| path.canonicalize().ok());
+    valid_name(&path.as_deref().and_then(Path::file_stem).unwrap_or_default().to_string_lossy())
+}
+
+/// Returns the valid name that is nearest to a text.
+fn valid_name(text: &str) -> String {
+    let letter = |it: char| if it.is_ascii_alphanumeric() { it } else { '-' };
+    let name: String = text.to_lowercase().chars().map(letter).take(63).collect();
+    let name = name.trim_matches('-');
+    if name.is_empty() { "app".to_owned() } else { name.to_owned() }
+}
+
+/// Removes the requests for privileges if the daemon hasn't been restarted since an upgrade. It would take them for a
+/// change, and replace the containers.
+async fn adapt_to_earlier_daemon(client: &Client, intent: &mut Intent) -> anyhow::Result<()> {
+    let mut plain = without_privilege_requests(intent.clone());
+    // It would refuse these fields.
+    for component in plain.workloads.iter_mut().chain(plain.schedules.iter_mut().flat_map(|it| &mut it.workloads)) {
+        component.depends_on.clear();
+        component.port_sources.clear();
+        component.volume_names.clear();
+        component.burstable.clear();
+    }
+    if plain != *intent && client.predates_0_4().await? {
+        *intent = plain;
+    }
+    Ok(())
+}
+
+fn without_privilege_requests(mut intent: Intent) -> Intent {
+    for workload in intent.all_workloads_mut() {
+        let Image::Pod(pod) = &mut workload.image else { continue };
+        for container in pod.init_containers.iter_mut().chain(&mut pod.containers) {
+            *container = std::mem::take(container).without_privilege_requests();
+        }
+    }
+    intent
+}

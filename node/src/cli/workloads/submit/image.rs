@@ -1,0 +1,325 @@
+//! `tombolo submit --image`: makes the document of an intent from options.
+
+use std::{collections::BTreeMap, str::FromStr};
+
+use anyhow::anyhow;
+use clap::Args;
+use daemon::documents::{Described, Origin};
+use kernel::Quantity;
+use orchestrator::{
+    intent::{Constraints, DataRules, IMAGE_CPU, IMAGE_MEMORY, MAX_REPLICAS, PERMITTED_HOSTS},
+    local_images::{Source, escaped},
+    parse,
+};
+use rear_proto::{Money, Rate, Selector, price::Currency};
+use serde::Serialize;
+
+use crate::{
+    cli::{
+        arguments::amounts,
+        workloads::options::{Variables, constraints, option_of},
+    },
+    terminal,
+};
+
+/// Ports on which most programs serve pages. The name `http` gives a port an address for browsers.
+const WEB_PORTS: [u16; 6] = [80, 3000, 5000, 8000, 8080, 8888];
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Without a file")]
+#[group(multiple = true, requires = "image", args = ["port", "cpu", "memory", "disk", "ephemeral", "gpu", "replicas", "max_price", "reach", "env", "env_file", "detach"])]
+pub(super) struct ImageArgs {
+    /// Run this container image (from a registry, built on this machine, or a `docker save` file), and wait until it
+    /// runs; any remaining arguments are passed to its program
+    #[arg(long)]
+    pub(super) image: Option<String>,
+    /// A container port to make reachable on this machine, such as 80, 8080:80 or 53/udp
+    #[arg(short, long, value_name = "[LOCAL:]PORT")]
+    port: Vec<PortOption>,
+    /// CPU cores for each replica [default: 500m, plus spare cores if the offer is free of charge]
+    #[arg(long, value_name = "CORES", value_parser = amounts::cores)]
+    cpu: Option<Quantity>,
+    /// Memory for each replica
+    #[arg(long, default_value_t = IMAGE_MEMORY, value_name = "BYTES", value_parser = amounts::bytes)]
+    memory: Quantity,
+    /// Limit on the disk space that each replica may use; the space isn't reserved
+    #[arg(long, default_value_t = DataRules::DOCKER.disk, value_name = "BYTES", value_parser = amounts::bytes)]
+    disk: Quantity,
+    /// Reset the container's files and volumes at each start, so that it can move to another provider
+    #[arg(long)]
+    ephemeral: bool,
+    /// Number of GPUs for each replica
+    #[arg(long, value_name = "NUMBER", value_parser = amounts::gpus)]
+    gpu: Option<u16>,
+    /// The number of replicas
+    #[arg(long, default_value = "1", value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(..=i64::from(MAX_REPLICAS)))]
+    replicas: u16,
+    #[command(flatten)]
+    variables: Variables,
+    /// Placement conditions, such as 'domain=ben, gpu-memory>=24Gi'. When you submit files, each condition given here
+    /// overrides a condition of the same kind in those files
+    #[arg(long = "where", value_name = "SELECTOR", help_heading = None::<&str>)]
+    place: Option<Selector>,
+    /// The maximum price of each replica, such as 0.5EUR/h
+    #[arg(long, value_name = "PRICE")]
+    max_price: Option<Rate>,
+    /// Restrict the container's internet access to these hosts [default: all hosts that the provider allows]
+    #[arg(long, value_name = "HOST", value_delimiter = ',')]
+    reach: Vec<String>,
+    /// Print only the id, and don't wait
+    #[arg(short, long, conflicts_with = "wait")]
+    pub(super) detach: bool,
+}
+
+/// An intent as people write it, in the usual order of its fields.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Document {
+    api_version: &'static str,
+    kind: &'static str,
+    metadata: Metadata,
+    spec: Spec,
+}
+
+#[derive(Debug, Serialize)]
+struct Metadata {
+    name: String,
+}
+
+#[derive(Debug, Serialize)]
+struct Spec {
+    workloads: [Workload; 1],
+    #[serde(rename = "where", skip_serializing_if = "serde_json::Map::is_empty")]
+    place: serde_json::Map<String, serde_json::Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    price: Option<Price>,
+}
+
+#[derive(Debug, Serialize)]
+struct Workload {
+    name: String,
+    image: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    args: Vec<String>,
+    resources: Resources,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    burstable: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ports: Vec<Port>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    env: BTreeMap<String, String>,
+    replicas: u16,
+    reach: Vec<String>,
+    lifetimes: &'static str,
+    disk: Quantity,
+}
+
+#[derive(Debug, Serialize)]
+struct Resources {
+    cpu: Quantity,
+    memory: Quantity,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gpu: Option<u16>,
+}
+
+#[derive(Debug, Serialize)]
+struct Port {
+    name: String,
+    #[serde(flatten)]
+    option: PortOption,
+}
+
+#[derive(Debug, Clone, Copy, Serialize)]
+struct PortOption {
+    port: u16,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    local: Option<u16>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    protocol: Option<&'static str>,
+}
+
+#[derive(Debug, Serialize)]
+struct Price {
+    max: Money,
+    currency: Currency,
+    period: &'static str,
+}
+
+impl FromStr for PortOption {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (text, protocol) = match text.strip_suffix("/udp") {
+            Some(text) => (text, Some("udp")),
+            None => (text.strip_suffix("/tcp").unwrap_or(text), None),
+        };
+        let number = |text: &str| {
+            text.parse().ok().filter(|port| *port > 0).ok_or("use PORT or LOCAL:PORT with numbers from 1 to 65535")
+        };
+        match text.strip_prefix("127.0.0.1:").unwrap_or(text).split_once(':') {
+            Some((local, port)) => Ok(Self { port: number(port)?, local: Some(number(local)?), protocol }),
+            None => Ok(Self { port: number(text)?, local: None, protocol }),
+        }
+    }
+}
+
+impl ImageArgs {
+    /// Returns the document, unless the options name no image.
+    pub(super) fn document(&self, name: Option<&str>, args: Vec<String>) -> anyhow::Result<Option<Document>> {
+        let Some(image) = self.image.clone() else { return Ok(None) };
+        let name = name.map_or_else(|| name_of(&image), str::to_owned);
+        let workload = Workload {
+            name: name.clone(),
+            image: escaped(&image),
+            args,
+            resources: Resources { cpu: self.cpu.unwrap_or(IMAGE_CPU), memory: self.memory, gpu: self.gpu },
+            burstable: self.cpu.is_none(),
+            ports: self.ports(),
+            env: self.variables.read()?,
+            replicas: self.replicas,
+            lifetimes: if self.ephemeral { "kubernetes" } else { "docker" },
+            disk: self.disk,
+            reach: if self.reach.is_empty() { vec![PERMITTED_HOSTS.to_owned()] } else { self.reach.clone() },
+        };
+        let place = fields(&self.place.clone().map(constraints).transpose()?.unwrap_or_default())?;
+        let price = self.max_price.map(|it| Price { max: it.amount, currency: it.currency, period: it.period.name() });
+        let spec = Spec { workloads: [workload], place, price };
+        let document = Document { api_version: "tombolo/v1", kind: "Intent", metadata: Metadata { name }, spec };
+        document.described()?;
+        Ok(Some(document))
+    }
+
+    /// Applies `--where` to the placement conditions of a file.
+    pub(super) fn constrain(&self, place: &mut Constraints) -> anyhow::Result<()> {
+        let Some(selector) = self.place.clone() else { return Ok(()) };
+        let mut all: serde_json::Map<_, _> = serde_json::from_value(serde_json::to_value(&*place)?)?;
+        all.extend(fields(&constraints(selector)?)?);
+        *place = serde_json::from_value(all.into())?;
+        Ok(())
+    }
+
+    fn ports(&self) -> Vec<Port> {
+        let web = self.port.iter().position(|it| it.protocol.is_none() && WEB_PORTS.contains(&it.port));
+        let port = |(at, option): (usize, &PortOption)| {
+            let numbered = || format!("{}-{}", option.protocol.unwrap_or("port"), option.port);
+            Port { name: if Some(at) == web { "http".to_owned() } else { numbered() }, option: *option }
+        };
+        self.port.iter().enumerate().map(port).collect()
+    }
+}
+
+impl Document {
+    /// Returns the intent, as if a file had the document.
+    pub(super) fn described(&self) -> anyhow::Result<Described> {
+        let parsed = parse::parse(&serde_json::to_string(self)?);
+        let parsed = parsed.map_err(|error| anyhow!("{}: {}", option_of(&error.path), error.why))?;
+        let intent = parsed.resolve(|path| Err(anyhow!("{path} is not an image")))?;
+        Ok(Described::new(intent, Origin::Intent))
+    }
+
+    /// Prints the document for programs and files.
+    pub(super) fn print(&self) -> anyhow::Result<()> {
+        Ok(terminal::print_line(&terminal::serialise(self)?)?)
+    }
+}
+
+/// Returns the constraints that are set.
+fn fields(place: &Constraints) -> anyhow::Result<serde_json::Map<String, serde_json::Value>> {
+    let mut fields: serde_json::Map<_, _> = serde_json::from_value(serde_json::to_value(place)?)?;
+    fields.retain(|_, value| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty()));
+    Ok(fields)
+}
+
+/// Returns the last part of an image's repository, as a valid name.
+fn name_of(image: &str) -> String {
+    let image = match Source::of(image) {
+        Source::Archive(path) => path.rsplit('/').next().and_then(|name| name.split('.').next()).unwrap_or_default(),
+        Source::Engine(name) => name,
+        Source::Short(_) | Source::Registry => image,
+    };
+    let repository = image.split('@').next().and_then(|name| name.rsplit('/').next()).unwrap_or_default();
+    super::valid_name(repository.split(':').next().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+    use orchestrator::intent::{DEFAULT_WAIT, Image, Intent};
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        image: ImageArgs,
+        #[arg(long)]
+        wait: bool,
+    }
+
+    fn intent(line: &str, args: &[&str]) -> anyhow::Result<Intent> {
+        let Line { image, .. } = Line::try_parse_from(["submit"].into_iter().chain(line.split(' ')))?;
+        let document = image.document(None, args.iter().map(|it| (*it).to_owned()).collect())?.unwrap();
+        let Described { intent, .. } = document.described()?;
+        let saved = parse::parse(&serde_saphyr::to_string(&document)?)?.resolve(|path| Err(anyhow!("{path}")))?;
+        assert_eq!(saved, intent, "the saved file means the same");
+        Ok(intent)
+    }
+
+    #[test]
+    fn where_replaces_only_its_own_kind_of_condition_in_a_file() {
+        let Line { image, .. } = Line::parse_from(["submit", "--where", "domain=carla"]);
+        let in_file = Constraints { domains: vec!["ben".to_owned()], latency_ms: Some(20), ..Constraints::default() };
+        let mut place = in_file.clone();
+        image.constrain(&mut place).unwrap();
+        assert_eq!(place, Constraints { domains: vec!["carla".to_owned()], ..in_file });
+    }
+
+    #[test]
+    fn options_become_the_fields_of_an_intent() {
+        let line = "--image ghcr.io:443/lab/My_App:1.2 -p 8080:80 -p 53/udp -p 8000 --replicas 3 --gpu 1 --max-price 0.5EUR/h \
+                    --where domain=ben,gpu-memory>=24Gi";
+        let intent = intent(line, &[]).unwrap();
+        let component = &intent.workloads[0];
+        assert_eq!((&*intent.name, component.replicas), ("my-app", 3));
+        assert_eq!(component.workload.image, Image::Oci("ghcr.io:443/lab/My_App:1.2".to_owned()));
+        let ports: Vec<_> =
+            component.workload.ports.iter().map(|it| (&*it.name, it.port, it.protocol.is_tcp())).collect();
+        assert_eq!(ports, [("http", 80, true), ("udp-53", 53, false), ("port-8000", 8000, true)]);
+        assert_eq!(component.local, [("http".to_owned(), 8080)].into());
+        assert_eq!(
+            (intent.place.domains, intent.place.gpu.to_string()),
+            (vec!["ben".to_owned()], "gpu-memory>=24Gi".to_owned())
+        );
+        assert_eq!(intent.ceiling, Some("0.5EUR/h".parse().unwrap()));
+    }
+
+    #[test]
+    fn texts_that_look_like_yaml_stay_texts() {
+        let args = ["-g", "a: b # c", "null", "", "~", "1.10", "two\nlines\n", " *x", "'\"", "$(HOME)"];
+        let workload = intent("--image nginx -e A=no -e B=010 -e C=", &args).unwrap().workloads.remove(0).workload;
+        assert_eq!(workload.args, args);
+        assert_eq!(workload.env.values().collect::<Vec<_>>(), ["no", "010", ""]);
+    }
+
+    #[test]
+    fn a_container_without_ports_waits_no_longer_than_a_server() {
+        let intent = intent("--image redis", &[]).unwrap();
+        assert_eq!((intent.wait, intent.wait_limit()), (None, DEFAULT_WAIT));
+    }
+
+    #[test]
+    fn only_a_written_amount_of_cpu_is_a_limit() {
+        let bursts = |line| intent(line, &[]).unwrap().workloads[0].burstable_containers().contains(0);
+        assert_eq!(["--image redis", "--image redis --cpu 500m"].map(bursts), [true, false]);
+    }
+
+    #[test]
+    fn errors_name_the_option() {
+        for (line, option) in
+            [("--image nginx --cpu 0", "--cpu"), ("--image nginx -p 1:2:3", "--port"), ("-p 80", "--image")]
+        {
+            let error = intent(line, &[]).unwrap_err().to_string();
+            assert!(error.contains(option), "{line}: {error}");
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! `tombolo volume`: its subcommands, and the ones that copy no data.
+
+pub(crate) mod backup;
+pub(crate) mod export;
+mod import;
+pub(crate) mod meter;
+mod output;
+pub(crate) mod remote;
+mod select;
+mod staging;
+
+use std::io::{self, IsTerminal as _};
+
+use anyhow::{Context as _, ensure};
+use clap::{Args, Subcommand};
+use daemon::api::schema::{HostedVolume, ResizeBody, Volume, VolumeState};
+use kernel::Quantity;
+use serde_json::json;
+
+use crate::{
+    cells::{self, Cell as _},
+    cli::{
+        Global, TableArgs,
+        arguments::amounts,
+        client::{Client, complete},
+        exit::WrongUsage,
+        output::tables,
+        terminal,
+    },
+};
+use meter::{report, waiting};
+use remote::Patience;
+
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub(crate) struct VolumeArgs {
+    #[command(subcommand)]
+    command: Option<VolumeCommand>,
+    #[command(flatten)]
+    list: ListArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum VolumeCommand {
+    /// List volumes, including those of stopped and deleted workloads
+    #[command(alias = "ls")]
+    List {
+        /// Only list the volumes of this workload
+        #[arg(value_name = "APP", conflicts_with_all = ["hosted", "limit"], add = complete::intents())]
+        application: Option<String>,
+        #[command(flatten)]
+        list: ListArgs,
+    },
+    /// Change the size of a volume
+    ///
+    /// This restarts the services that use it. The new size is kept when you submit the workload again, unless you
+    /// have changed the volume's size in the file that you submit.
+    #[command(alias = "extend")]
+    Resize {
+        /// The volume, as APP/VOLUME
+        #[arg(add = complete::volumes())]
+        volume: String,
+        /// The new size, such as 20Gi
+        #[arg(value_parser = parse_size)]
+        size: Quantity,
+    },
+    /// Delete volumes and their data
+    ///
+    /// First stop the services that use the volumes. When you start those services again, they get empty volumes.
+    #[command(alias = "rm")]
+    Delete(DeleteArgs),
+    /// Save a volume as a tar archive
+    ///
+    /// Running services are paused for a moment, so that the copy is consistent. If an export to a file is interrupted,
+    /// repeat the command to resume it.
+    Export(export::ExportArgs),
+    /// Fill a volume from a tar archive or a folder
+    ///
+    /// The services that use it must be stopped. If the import is interrupted, repeat the command to resume it.
+    Import(import::ImportArgs),
+    /// Back up a workload's volumes to this node, once or on a schedule
+    Backup(backup::BackupArgs),
+    /// List the backups of volumes
+    Backups,
+    /// Restore volumes from a backup
+    ///
+    /// The services that use them must be stopped.
+    Restore(import::RestoreArgs),
+    /// Delete backups of a workload
+    DeleteBackup(backup::DeleteArgs),
+}
+
+#[derive(Debug, Args)]
+struct ListArgs {
+    /// List the volumes that this node stores as a provider
+    #[arg(long)]
+    hosted: bool,
+    #[command(flatten)]
+    table: TableArgs,
+}
+
+#[derive(Debug, Args)]
+struct DeleteArgs {
+    /// The volumes, each as APP/VOLUME
+    #[arg(required = true, value_name = "VOLUME", add = complete::volumes())]
+    volumes: Vec<String>,
+    /// Don't ask for confirmation on a terminal
+    #[arg(long, short)]
+    yes: bool,
+    #[command(flatten)]
+    patience: Patience,
+}
+
+pub(crate) async fn volume(global: &Global, args: VolumeArgs) -> anyhow::Result<()> {
+    match args.command.unwrap_or(VolumeCommand::List { application: None, list: args.list }) {
+        VolumeCommand::List { application: Some(name), list } => {
+            let intent = Client::find(global)?.get(super::intents::path(&name)?).await?;
+            tables::show_some(global, &tables::VOLUMES, &list.table, |row| row["intent"] == intent["id"]).await
+        }
+        VolumeCommand::List { application: None, list: args } => list(global, &args).await,
+        VolumeCommand::Resize { volume, size } => resize(global, &volume, size).await,
+        VolumeCommand::Delete(args) => delete(global, &args).await,
+        VolumeCommand::Export(args) => remote::interruptible(export::export(global, args)).await,
+        VolumeCommand::Import(args) => remote::interruptible(import::import(global, args)).await,
+        VolumeCommand::Backup(args) => backup::back_up(global, &args).await,
+        VolumeCommand::Backups => backup::list(global).await,
+        VolumeCommand::Restore(args) => remote::interruptible(import::restore(global, args)).await,
+        VolumeCommand::DeleteBackup(args) => backup::delete(global, &args).await,
+    }
+}
+
+async fn list(global: &Global, ListArgs { hosted, table }: &ListArgs) -> anyhow::Result<()> {
+    if *hosted {
+        return tables::show(global, &tables::HOSTED_VOLUMES, table).await;
+    }
+    tables::show(global, &tables::VOLUMES, table).await?;
+    if global.json() || table.state.is_some() || table.limit.is_some() {
+        return Ok(());
+    }
+    let mut hosted: Vec<HostedVolume> = Client::find(global)?.read("/v1/hosted/volumes").await?;
+    hosted.retain(|volume| volume.customer.is_some());
+    if !hosted.is_empty() {
+        terminal::print_line("\nstored here for others:")?;
+        tables::print(&tables::HOSTED_VOLUMES, &hosted)?;
+    }
+    Ok(())
+}
+
+fn parse_size(text: &str) -> anyhow::Result<Quantity> {
+    let size = amounts::bytes(text)?;
+    anyhow::ensure!(size >= Quantity::bytes(1 << 20), "use a size of at least 1Mi, such as 500Mi or 20Gi");
+    Ok(size)
+}
+
+async fn resize(global: &Global, name: &str, size: Quantity) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    let volume = select::one(&select::all(&client).await?, name)?;
+    let body = ResizeBody { size };
+    let resizing = waiting("asking the provider", client.put(select::path(&volume)?.push("size"), &body));
+    resizing.await.with_context(|| format!("cannot resize {}", volume.name))?;
+    let bytes = size.to_units();
+    let restarts = volume.state == VolumeState::InUse && volume.size_bytes != Some(bytes);
+    let effect = if restarts { format!("; {} is restarting", volume.workload) } else { String::new() };
+    let (name, size) = (&volume.name, cells::size(bytes));
+    let text = match volume.capacity_bytes.filter(|capacity| *capacity > bytes).map(cells::size) {
+        Some(capacity) => format!(
+            "set the size of {name} to {size}, but a Kubernetes cluster can't shrink a volume, so the volume takes up \
+             {capacity} until you move it to another provider{effect}"
+        ),
+        None => format!("resized {name} to {size}{effect}"),
+    };
+    report(global, &json!({ "volume": volume.name, "sizeBytes": bytes }), &text)
+}
+
+async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result<()> {
+    let all = select::all(&Client::find(global)?).await?;
+    // A mistake in one name must not leave the others deleted.
+    let mut volumes = Vec::new();
+    for name in &args.volumes {
+        let volume = select::one(&all, name)?;
+        ensure!(name.contains('/'), WrongUsage(format!("give the volume's full name, {}", volume.name)));
+        select::require_stopped(&all, &volume)?;
+        volumes.extend((!volumes.contains(&volume)).then_some(volume));
+    }
+    ensure!(args.yes || !io::stdin().is_terminal() || is_confirmed(&volumes)?, "nothing was deleted");
+    for volume in volumes {
+        let attempt = async |client: &Client, _: &_| client.delete(select::path(&volume)?).await;
+        let deleted = args.patience.retry(global, &format!("deleting {}", volume.name), attempt).await;
+        deleted.with_context(|| format!("cannot delete {}", volume.name))?;
+        report(global, &json!({ "volume": volume.name }), &format!("deleted {}", volume.name))?;
+    }
+    Ok(())
+}
+
+fn is_confirmed(volumes: &[Volume]) -> io::Result<bool> {
+    let names: Vec<_> = volumes.iter().map(|volume| volume.name.cell()).collect();
+    terminal::confirm(&format!("Delete all data in {}? This can't be undone.", names.join(", ")))
+}

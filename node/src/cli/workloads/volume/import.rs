@@ -1,0 +1,363 @@
+//! `tombolo volume import` and `restore`: replace the content of a volume.
+
+use std::{
+    fs::File,
+    io::{self, IsTerminal as _, Read},
+    path::PathBuf,
+};
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+use clap::Args;
+use daemon::api::schema::{Volume, VolumeState};
+use serde_json::json;
+use tempfile::TempDir;
+use volume_sync::{Error, Holes, Progress, Store, Transfer, VolumeId, Volumes};
+
+use super::{
+    backup, meter,
+    remote::{self, Patience},
+    select,
+    staging::{self, SNAPSHOT},
+};
+use crate::{
+    cells::{Cell as _, count, size},
+    cli::{
+        Global,
+        client::{Client, complete},
+        exit::WrongUsage,
+        paths, terminal,
+    },
+};
+
+#[derive(Debug, Args)]
+pub(super) struct ImportArgs {
+    /// The volume, as APP/VOLUME
+    #[arg(add = complete::volumes())]
+    volume: String,
+    /// A tar archive (plain, gzip or zstd), a folder, or - for an archive on standard input
+    #[arg(value_parser = paths())]
+    source: PathBuf,
+    /// Remove this many leading folders from the paths in the archive
+    #[arg(long, value_name = "NUMBER", default_value_t = 0)]
+    strip_components: usize,
+    /// Overwrite the old files directly, if the provider has no room for both them and the new ones; a failure then loses them
+    #[arg(long, requires = "replace")]
+    in_place: bool,
+    #[command(flatten)]
+    writer: Writer,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct RestoreArgs {
+    /// The workload, or a single volume as APP/VOLUME
+    #[arg(value_name = "APP", add = complete::intents())]
+    name: String,
+    /// The backup's number, from `tombolo volume backups`
+    backup: u64,
+    #[command(flatten)]
+    writer: Writer,
+}
+
+#[derive(Debug, Args)]
+struct Writer {
+    /// Delete the files that the volume already has
+    #[arg(long)]
+    replace: bool,
+    /// Set the owner of all files to these numeric ids, instead of keeping the original owners
+    #[arg(long, value_name = "USER:GROUP", value_parser = parse_owner)]
+    owner: Option<(u32, u32)>,
+    #[command(flatten)]
+    patience: Patience,
+}
+
+pub(super) async fn import(global: &Global, args: ImportArgs) -> anyhow::Result<()> {
+    let ImportArgs { volume, source, strip_components, in_place, writer } = args;
+    let all = select::all(&Client::find(global)?).await?;
+    let volume = select::one(&all, &volume)?;
+    let archive: Option<Box<dyn Read + Send>> = if source == *"-" {
+        ensure!(!io::stdin().is_terminal(), WrongUsage("pipe an archive into this command, or name a file".into()));
+        Some(Box::new(io::stdin()))
+    } else if source.is_dir() {
+        ensure!(strip_components == 0, WrongUsage("--strip-components only applies to archives".into()));
+        None
+    } else {
+        Some(Box::new(File::open(&source).with_context(|| format!("cannot read {}", source.display()))?))
+    };
+    writer.check(global, &all, &volume).await?;
+    let source = match archive {
+        Some(archive) => Source::unpack(&volume, archive, strip_components).await?,
+        None => Source::Folder(source),
+    };
+    let is_empty = source.check_size(&volume).await? == 0;
+    let old = writer.inspect(global, &volume).await?;
+    let would_only_delete = old.has_files && source.open().has_only_folders(VolumeId::ONLY).await?;
+    let name = &volume.name;
+    match &source {
+        Source::Folder(path) if is_empty || would_only_delete => bail!(
+            "{} is empty, so {name} is unchanged. If the folder is on another disk, check that it is mounted",
+            path.display()
+        ),
+        _ if would_only_delete => bail!(
+            "the archive has no files, so {name} is unchanged. To empty the volume, run `tombolo volume delete {name}`"
+        ),
+        _ => {}
+    }
+    let mut old_files = if old.has_files && !in_place { OldFiles::Kept } else { OldFiles::Overwritten };
+    if old_files == OldFiles::Kept && !old.can_be_kept {
+        terminal::eprint_line(
+            "warning: the provider runs an earlier version of Tombolo, so the old files are lost if this import fails",
+        );
+        old_files = OldFiles::Overwritten;
+    }
+    writer.write(global, &volume, &source, old_files).await?;
+    if writer.owner.is_none()
+        && let Some(before) = old.owner
+        && let Ok(after) = source.open().owner_of(VolumeId::ONLY).await
+    {
+        note_new_owner(before, after);
+    }
+    note_next_step(&volume);
+    Ok(())
+}
+
+pub(super) async fn restore(global: &Global, args: RestoreArgs) -> anyhow::Result<()> {
+    let RestoreArgs { name, backup: number, writer } = args;
+    let client = Client::find(global)?;
+    let (application, only) = select::split(&name);
+    let saved = backup::find(&client, application, number).await?.volumes;
+    let all = select::all(&client).await?;
+    let mut volumes = Vec::new();
+    for name in only.map_or(saved, |name| vec![name.to_owned()]) {
+        let has_id = |it: &&Volume| it.names().0 == application && VolumeId::of(&it.key).to_string() == name;
+        let volume = match all.iter().filter(has_id).collect::<Vec<_>>()[..] {
+            [volume] => volume.clone(),
+            _ => select::one(&all, &format!("{application}/{name}")).map_err(|error| {
+                anyhow!(
+                    "{error}. Restore one volume at a time by naming it as APP/VOLUME, or delete the \
+                    workload and submit it with --from-backup {number}"
+                )
+            })?,
+        };
+        writer.check(global, &all, &volume).await?;
+        let archive = backup::archive(&Client::find(global)?, application, number, &name, Holes::LeftOut).await?;
+        let source = Source::unpack(&volume, Box::new(archive), 0).await?;
+        source.check_size(&volume).await?;
+        volumes.push((volume, source));
+    }
+    // The other volumes are incomplete before the first is finished, so that no service starts on a mixture of old and new.
+    for (volume, source) in volumes.iter().skip(1) {
+        let begun =
+            writer.copy(global, volume, source, OldFiles::Overwritten, async |transfer| transfer.precopy().await).await;
+        begun.map_err(|error| explain(error, volume, source, OldFiles::Overwritten))?;
+    }
+    for (volume, source) in &volumes {
+        writer.write(global, volume, source, OldFiles::Overwritten).await?;
+    }
+    let is_restored = |volume: &Volume| volumes.iter().any(|(it, _)| it == volume);
+    for other in all
+        .iter()
+        .filter(|it| only.is_none() && it.names().0 == application && !it.mounts.is_empty() && !is_restored(it))
+    {
+        terminal::eprint_line(&format!("note: {} isn't in this backup, so it is unchanged", other.name.cell()));
+    }
+    volumes.first().into_iter().for_each(|(volume, _)| note_next_step(volume));
+    Ok(())
+}
+
+/// What a volume is like before an import.
+struct OldState {
+    has_files: bool,
+    /// Whether the provider can keep those files during the copy.
+    can_be_kept: bool,
+    /// `None` if the volume doesn't exist, or is incomplete.
+    owner: Option<(u32, u32)>,
+}
+
+/// What happens to the files of a volume while new ones arrive.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OldFiles {
+    Kept,
+    Overwritten,
+}
+
+/// The files to write.
+enum Source {
+    Folder(PathBuf),
+    Archive { store: Store, _folder: TempDir },
+}
+
+impl Source {
+    /// Reads the whole archive, so that a damaged one leaves the volume as it is.
+    async fn unpack(volume: &Volume, archive: Box<dyn Read + Send>, strip: usize) -> anyhow::Result<Self> {
+        let folder = staging::temporary()?;
+        let store = staging::open(folder.path())?;
+        let filled = store.clone();
+        let reading = meter::counting("reading the archive", move |counter| {
+            Ok(filled.read_tar(SNAPSHOT, counter.wrap_read(archive), strip))
+        });
+        let summary = reading.await?.map_err(|error| staging::explain(error, folder.path()));
+        let summary = summary.with_context(|| format!("cannot read the archive, so {} is unchanged", volume.name))?;
+        if let Some(top) = summary.top_folder {
+            terminal::eprint_line(&format!(
+                "warning: all files are in the folder '{}'. If they belong at the top of the volume, repeat the import with --replace --strip-components {}",
+                top.cell(),
+                strip + 1
+            ));
+        }
+        Ok(Self::Archive { store, _folder: folder })
+    }
+
+    fn open(&self) -> Volumes {
+        match self {
+            Self::Folder(path) => Volumes::live_folder(path),
+            Self::Archive { store, .. } => store.source(SNAPSHOT),
+        }
+    }
+
+    /// Returns the space that the files need, if the volume has that much.
+    async fn check_size(&self, Volume { name, size_bytes, .. }: &Volume) -> anyhow::Result<u64> {
+        let listing = meter::waiting("measuring the files", self.open().list()).await?;
+        let needed: u64 = listing.volumes.iter().map(|it| it.bytes).sum();
+        ensure!(
+            size_bytes.is_none_or(|limit| needed <= limit),
+            "{name} is too small for {} of files: enlarge it with `tombolo volume resize {name} {}Gi`",
+            size(needed),
+            (needed + needed / 2).div_ceil(1 << 30)
+        );
+        Ok(needed)
+    }
+}
+
+impl Writer {
+    /// Fails early, before a large archive is read.
+    async fn check(&self, global: &Global, all: &[Volume], volume: &Volume) -> anyhow::Result<()> {
+        select::require_stopped(all, volume)?;
+        if self.replace {
+            return Ok(());
+        }
+        let attempt = async |client: &Client, _: &_| {
+            Self::check_empty(&remote::connect(client, volume, false).await?, volume).await
+        };
+        self.patience.retry(global, &format!("checking {}", volume.name), attempt).await
+    }
+
+    async fn inspect(&self, global: &Global, volume: &Volume) -> anyhow::Result<OldState> {
+        let attempt = async |client: &Client, _: &_| {
+            let mut provider = remote::connect(client, volume, false).await?;
+            Ok(OldState {
+                has_files: has_files(&provider, volume).await?,
+                can_be_kept: provider.keep_old_files().await?,
+                owner: provider.owner_of(VolumeId::of(&volume.key)).await.ok(),
+            })
+        };
+        self.patience.retry(global, &format!("checking {}", volume.name), attempt).await
+    }
+
+    async fn check_empty(provider: &Volumes, volume: &Volume) -> anyhow::Result<()> {
+        ensure!(
+            !has_files(provider, volume).await?,
+            "{} already has files: add --replace to delete them. If you still need them, save them first with `tombolo volume export`",
+            volume.name
+        );
+        Ok(())
+    }
+
+    /// Runs one step of a transfer into the volume, with retries.
+    async fn copy<T>(
+        &self,
+        global: &Global,
+        volume: &Volume,
+        source: &Source,
+        old_files: OldFiles,
+        step: impl AsyncFn(Transfer<'_>) -> Result<T, Error>,
+    ) -> anyhow::Result<T> {
+        let id = VolumeId::of(&volume.key);
+        let attempt = async |client: &Client, progress: &Progress| {
+            let size = (volume.key.clone(), volume.size_bytes.unwrap_or_default());
+            let mut sink = remote::connect(client, volume, true).await?.with_sizes([size]);
+            // The service may have run since the first check.
+            if !self.replace {
+                Self::check_empty(&sink, volume).await?;
+            }
+            // A provider that crashed while it exchanged the files has nothing left to keep.
+            let is_staged =
+                old_files == OldFiles::Kept && has_files(&sink, volume).await? && sink.keep_old_files().await?;
+            let source = &match self.owner {
+                Some((user, group)) => source.open().with_owner(user, group),
+                None => source.open(),
+            };
+            let result = step(Transfer { source, sink: &sink, volumes: &[(VolumeId::ONLY, id)], progress }).await;
+            if is_staged && result.as_ref().is_err_and(|error| !error.is_transient()) {
+                // If this fails too, the provider frees the space before the service starts.
+                let _ = sink.discard_new_files(id).await;
+            }
+            Ok(result?)
+        };
+        self.patience.retry(global, &format!("writing {}", volume.name), attempt).await
+    }
+
+    async fn write(
+        &self,
+        global: &Global,
+        volume: &Volume,
+        source: &Source,
+        old_files: OldFiles,
+    ) -> anyhow::Result<()> {
+        let name = &volume.name;
+        let copied = self.copy(global, volume, source, old_files, async |transfer| transfer.run().await).await;
+        let summary = copied.map_err(|error| explain(error, volume, source, old_files))?;
+        staging::note_skipped(&summary);
+        let text = format!("wrote {} ({}) to {name}", count(summary.files as usize, "file"), size(summary.bytes));
+        meter::report(global, &json!({ "volume": name, "files": summary.files, "bytes": summary.bytes }), &text)
+    }
+}
+
+/// The rest of an interrupted copy counts as empty.
+async fn has_files(provider: &Volumes, volume: &Volume) -> Result<bool, Error> {
+    let listing = provider.list().await?;
+    Ok(listing.readable(VolumeId::of(&volume.key)).is_ok_and(|found| found.bytes > 0))
+}
+
+/// Says why a copy has failed, and what is left in the volume.
+fn explain(error: anyhow::Error, volume: &Volume, source: &Source, old_files: OldFiles) -> anyhow::Error {
+    let name = &volume.name;
+    match (error.downcast_ref(), source, old_files) {
+        (Some(Error::CannotPause), Source::Folder(path), _) => anyhow!(
+            "{} kept changing during the import, so {name} is {}: stop whatever writes to the folder, and repeat the command",
+            path.display(),
+            if old_files == OldFiles::Kept { "unchanged" } else { "incomplete" }
+        ),
+        (Some(Error::DiskFull), _, OldFiles::Kept) => anyhow!(
+            "the provider has no room for the old and the new files together, so {name} is unchanged. Add --in-place to \
+             overwrite the old files. They are then lost if the import fails, so save them first with `tombolo volume export`"
+        ),
+        (Some(Error::DiskFull), _, OldFiles::Overwritten) => {
+            anyhow!("cannot write {name}: the provider's disk has too little free space")
+        }
+        _ => error.context(format!("cannot write {name}")),
+    }
+}
+
+fn note_new_owner((user, group): (u32, u32), (new_user, new_group): (u32, u32)) {
+    // A service that runs as root can use any files.
+    if user != new_user && user != 0 {
+        terminal::eprint_line(&format!(
+            "warning: the volume belonged to {user}:{group}, but the owner of the imported files is {new_user}:{new_group}. \
+             If the service can't use them, repeat the import with --replace --owner {user}:{group}"
+        ));
+    }
+}
+
+fn parse_owner(text: &str) -> Result<(u32, u32), &'static str> {
+    let (user, group) = text.split_once(':').unwrap_or((text, text));
+    user.parse().ok().zip(group.parse().ok()).ok_or("use numeric ids, such as 1000:1000")
+}
+
+fn note_next_step(volume: &Volume) {
+    let command = match volume.state {
+        VolumeState::Idle => "start",
+        VolumeState::Kept => "intents restore",
+        VolumeState::InUse | VolumeState::Unused | VolumeState::Missing | VolumeState::Other(_) => return,
+    };
+    terminal::eprint_line(&format!("note: run `tombolo {command} {}` to start the workload", volume.names().0));
+}
