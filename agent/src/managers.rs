@@ -94,7 +94,7 @@ managers! {
 impl Managers {
     /// Returns the name of a workload that would lose the data of its volumes if this node were drained, because it keeps none.
     pub fn endangered_by_drain(&self) -> Option<String> {
-        let first = self.vfabric.with_data().find(|instance| !self.rear.keeps_data(&instance.allocation));
+        let first = self.vfabric.provider().with_data().find(|instance| !self.rear.keeps_data(&instance.allocation));
         first.map(|instance| instance.workload)
     }
 

@@ -9,14 +9,8 @@ use daemon_files::{
 };
 use daemon_host::{clock::Clock, host::AgentHandle};
 use driver::backend::Backend;
-use orchestrator::intent::{ALL_PORTS, CLUSTER_PORTS, UDP};
-use rear_proto::{
-    Signer,
-    gpu::Device,
-    library,
-    pod::COMPOSE,
-    tasks::{WORKERS, WORKERS_2},
-};
+use orchestrator::intent::Ability;
+use rear_proto::{Signer, gpu::Device, library};
 use runtime::{
     ClusterError, Containers, ContainersConfig, DiskFloor, Event, Isolation, Kubernetes, KubernetesConfig, Library,
     Network, OutsideMeter, RelayConfig, TrialFailure, Verdict,
@@ -49,23 +43,30 @@ pub(crate) struct Environment {
 /// whether it starts workers.
 pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernetes>) {
     let has_containers = config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME);
-    let words = &match cluster {
-        None if !has_containers => vec![library::FILES],
-        None => vec![library::IMAGES, library::FILES, ALL_PORTS, UDP, WORKERS, WORKERS_2, COMPOSE],
-        Some(cluster) => {
-            let has_program = cluster.receives_files();
-            let images = (has_program && config.runtime.kube_image_port > 0).then_some(library::IMAGES);
-            let with_program = [library::FILES, WORKERS, WORKERS_2, COMPOSE].into_iter().filter(|_| has_program);
-            images
-                .into_iter()
-                .chain(with_program)
-                .chain([CLUSTER_PORTS])
-                .chain(cluster.carries_udp().then_some(UDP))
-                .collect()
-        }
+    let abilities = match cluster {
+        Some(cluster) => abilities_of(cluster, config.runtime.kube_image_port > 0),
+        None if has_containers => Ability::OF_ENGINES.to_vec(),
+        None => vec![Ability::LibraryFiles],
     };
-    config.vfabric.runtimes.extend(words.iter().map(|word| (*word).to_owned()));
-    config.offer.iter_mut().for_each(|offer| add_runtimes(offer, words));
+    config.vfabric.runtimes.extend(abilities.iter().map(|ability| ability.word().to_owned()));
+    for offer in &mut config.offer {
+        add_runtimes(offer, &abilities);
+    }
+}
+
+fn abilities_of(cluster: &Kubernetes, serves_images: bool) -> Vec<Ability> {
+    let mut abilities = Vec::new();
+    if cluster.receives_files() {
+        if serves_images {
+            abilities.push(Ability::LibraryImages);
+        }
+        abilities.extend([Ability::LibraryFiles, Ability::Workers, Ability::TableWorkers, Ability::Compose]);
+    }
+    abilities.push(Ability::ClusterPorts);
+    if cluster.carries_udp() {
+        abilities.push(Ability::Udp);
+    }
+    abilities
 }
 
 /// The driver for pods, if a node has one, with what it tells about the machine or the cluster.

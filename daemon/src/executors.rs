@@ -16,9 +16,8 @@ use daemon_library::Library;
 use daemon_volumes::Copier;
 use futures::future::BoxFuture;
 use orchestrator::{intent::Protocol, messages::Order};
-use rear_proto::workload::Image;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
-use vfabric::messages::RuntimeCommand;
+use vfabric::{Program, messages::RuntimeCommand};
 
 use crate::workloads::WorkloadExecutor;
 
@@ -106,8 +105,8 @@ impl Executor for Executors {
                 self.spawn(daemon_gateway::notify(*news, self.gateway.clone(), self.agent.clone()));
             }
             Output::Runtime(RuntimeCommand::Start { instance, workload, within, abroad, options }) => {
-                if let Image::Service { name, .. } = workload.image {
-                    self.sold.open(instance, name);
+                if let Program::Account { service } = workload.program() {
+                    self.sold.open(instance, service.clone());
                 } else {
                     self.workloads.start(instance, *workload, within, abroad, *options);
                 }

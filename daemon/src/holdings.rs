@@ -58,11 +58,11 @@ impl Holdings {
         for sale in managers.rear.living().filter(|it| it.role.buyer().is_some()) {
             hosted.entry(owner(sale.id)).or_default();
         }
-        for vfabric::Occupant { instance, application, .. } in managers.vfabric.occupants() {
+        for vfabric::Occupant { instance, application, .. } in managers.vfabric.provider().occupants() {
             let name = ps::name(application.as_ref().map(ApplicationName::as_str), &instance.workload);
             hosted.entry(owner(instance.allocation)).or_default().workloads.push(name);
         }
-        for volume in managers.vfabric.volumes() {
+        for volume in managers.vfabric.provider().volumes() {
             hosted.entry(owner(volume.instance.allocation)).or_default().volumes += 1;
         }
         Self {

@@ -17,7 +17,8 @@ pub fn let_workloads_finish(agent: AgentHandle) -> BoxFuture<'static, ()> {
         let watch = Stopwatch::start();
         let mut deadlines = BTreeMap::new();
         loop {
-            let shutting_down = agent.read(|managers, _| managers.vfabric.shutting_down()).await.unwrap_or_default();
+            let shutting_down =
+                agent.read(|managers, _| managers.vfabric.provider().shutting_down()).await.unwrap_or_default();
             let now = watch.elapsed();
             if deadlines.is_empty() && !shutting_down.is_empty() {
                 tracing::warn!(

@@ -21,7 +21,7 @@ use futures::{
 use kernel::{Key, NodeId, Resources, Span, Time};
 use rear_proto::{
     pod::Bundle,
-    workload::{Cause, Image, LogLine, Reason, Status, Workload},
+    workload::{Cause, LogLine, Reason, Status},
 };
 use runtime::{DataOptions, Place, PodOptions, PodSpec, StartError};
 use tokio::sync::mpsc;
@@ -29,7 +29,10 @@ use tokio_util::{
     sync::{CancellationToken, DropGuard},
     task::TaskTracker,
 };
-use vfabric::messages::{Instance, Keep, RuntimeEvent};
+use vfabric::{
+    Deployment, Program,
+    messages::{Instance, Keep, RuntimeEvent},
+};
 
 pub use self::pod::Policy;
 use self::{
@@ -133,20 +136,16 @@ impl WorkloadExecutor {
     pub fn start(
         &mut self,
         instance: Instance,
-        mut workload: Workload,
+        mut workload: Deployment,
         within: Resources,
         abroad: bool,
         mut options: PodOptions,
     ) {
         let host_name = if abroad { self.names.domain.clone() } else { self.names.node.to_string() };
-        let needed = workload.image.needs();
+        let needed = workload.needs();
         let line = StartLine::new(&self.agent, &instance, &workload, &options);
-        match workload.image {
-            Image::Wasm { digest, .. } | Image::Component { digest, .. } => {
-                let mounts = match &mut workload.image {
-                    Image::Component { mounts, .. } => std::mem::take(mounts),
-                    _ => BTreeMap::new(),
-                };
+        match workload.program().clone() {
+            Program::Component { digest, mounts } => {
                 workload.env.insert(NODE_VARIABLE.to_owned(), host_name);
                 let spec = self.spec(&instance, workload, within, digest);
                 self.start_with(instance, Some(digest), async move |backends| {
@@ -155,7 +154,7 @@ impl WorkloadExecutor {
                     Ok(())
                 });
             }
-            Image::Oci(_) | Image::Pod(_) | Image::Service { .. } => {
+            Program::Container(_) | Program::Pod(_) | Program::InvalidPod(_) | Program::Account { .. } => {
                 match pod::pod(&instance, workload, within, abroad, &self.policy, host_name) {
                     Ok(mut pod) => {
                         let (bundles, places) = (Arc::clone(&self.bundles), self.places.clone());
@@ -218,7 +217,7 @@ impl WorkloadExecutor {
     }
 
     /// Restores the network of a guest's pod. If that fails, the pod stops without it.
-    pub fn reconnect(&mut self, instance: Instance, workload: Workload, options: PodOptions) {
+    pub fn reconnect(&mut self, instance: Instance, workload: Deployment, options: PodOptions) {
         let within = workload.resources;
         if let Ok(pod) = pod::pod(&instance, workload, within, true, &self.policy, self.names.domain.clone()) {
             self.start_with(instance, None, async move |backends| {
@@ -341,12 +340,12 @@ impl WorkloadExecutor {
     fn spec(
         &self,
         instance: &Instance,
-        workload: Workload,
+        workload: Deployment,
         within: Resources,
         digest: kernel::Digest,
     ) -> runtime::Spec {
         let limits = limits(&workload, within);
-        let Workload { resources, ports, args, env, restart, reach, .. } = workload;
+        let Deployment { resources, ports, args, env, restart, reach, .. } = workload;
         let network = permitted_hosts(&reach, &self.policy.reach);
         runtime::Spec {
             id: instance.to_string(),
@@ -365,7 +364,7 @@ impl WorkloadExecutor {
 async fn remove_leftovers(backends: &Backends, agent: &AgentHandle) {
     let query = |managers: &Managers, _: Time| {
         let live = managers.rear.allocations().filter(|it| it.status != rear::Status::Released);
-        let stored = managers.vfabric.stored().map(|instance| instance.allocation);
+        let stored = managers.vfabric.provider().stored().map(|instance| instance.allocation);
         live.map(|it| it.id).chain(stored).collect::<BTreeSet<_>>()
     };
     if let Ok(live) = agent.read(query).await {

@@ -2,7 +2,7 @@
 
 use rear_proto::workload as message;
 
-use super::{Image, Port, Workload};
+use super::{Deployment, Image, Port, Workload};
 
 impl From<Image> for message::Image {
     fn from(it: Image) -> Self {
@@ -14,6 +14,13 @@ impl From<Image> for message::Image {
             Image::Oci(reference) => Self::Oci(reference),
             Image::Pod(pod) => Self::Pod(pod.to_json()),
         }
+    }
+}
+
+impl Workload {
+    /// Returns it as the replica with this name.
+    pub(crate) fn deploy(self, name: String) -> Deployment {
+        message::Workload { name, ..self.into() }.into()
     }
 }
 

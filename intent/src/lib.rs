@@ -73,19 +73,20 @@ pub use gpus::GpuFilters;
 pub use image_needs::{ImageNeeds, rebuild_remedy};
 pub use kind::Kind;
 pub use local_build::LocalBuild;
+pub use manager_messages::{Ability, Deployment};
 pub use networks::MAX_SHARED_PORTS;
 pub use order::Condition;
 pub use out::{Out, OutKind};
 pub use parse::{ParseError, Parsed, parse, parse_many};
 pub use policy::Policy;
-pub use ports::{ALL_PORTS, CLUSTER_PORTS, Port, PortSource, Protocol, UDP};
+pub use ports::{Port, PortSource, Protocol};
 pub use resubmission::{NO_HOSTS, PERMITTED_HOSTS};
 pub use schedule::{Overlap, Run, Schedule};
 pub use service_names::{ServicePlace, current_name, label};
 pub use services::{Service, ServicePort};
 pub use tasks::{INDEX_VARIABLE, MAX_RETRIES, MAX_SLOTS, Priority, Tasks, Worker};
 pub use uses::UsedService;
-pub use volumes::{DeclaredVolume, NO_ROOT, NO_VOLUMES};
+pub use volumes::DeclaredVolume;
 
 /// Maximum number of workloads of one intent.
 pub const MAX_WORKLOADS: usize = 64;
@@ -332,7 +333,7 @@ impl Intent {
     }
 
     /// Returns the workload of each replica, with the name of its component and its number. Used services come last.
-    pub fn replicas(&self, id: IntentId) -> impl Iterator<Item = (message::Workload, String, u16)> {
+    pub fn replicas(&self, id: IntentId) -> impl Iterator<Item = (Deployment, String, u16)> {
         let replicas = self.workloads.iter().flat_map(move |component| {
             let replica = move |number| {
                 let workload =
@@ -344,7 +345,7 @@ impl Intent {
         // Only containers can use bought capacity, so it needs a provider that runs them.
         let capacity = self.capacity.map(|resources| {
             let workload = Workload::new(CAPACITY, Image::Oci(String::new()), resources);
-            (workload.into(), CAPACITY.to_owned(), 1)
+            (workload.deploy(CAPACITY.to_owned()), CAPACITY.to_owned(), 1)
         });
         let services = self.uses.iter().map(|service| (service.replica(), service.name.clone(), 1));
         replicas.chain(capacity).chain(services)

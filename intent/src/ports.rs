@@ -4,16 +4,9 @@ use rear_proto::workload as message;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Component, DataRules, Image, Intent, Service, Workload,
+    Ability, Component, DataRules, Deployment, Image, Intent, Service, Workload,
     check::{Checked, check_image, wrong},
 };
-
-/// The word among the runtimes of offers for nodes whose containers reach all TCP ports of each other.
-pub const ALL_PORTS: &str = "all-ports";
-/// The word for clusters, whose containers do so only if they all run there.
-pub const CLUSTER_PORTS: &str = "all-ports-in-cluster";
-/// The word for nodes whose containers serve and reach UDP ports.
-pub const UDP: &str = "udp";
 
 /// A port that a workload serves.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,12 +55,17 @@ impl Port {
 }
 
 impl Intent {
-    /// Returns the words that the offers for its containers need among their runtimes. The providers of clients need them, too.
-    pub fn port_words(&self) -> Vec<&'static str> {
+    /// Returns what it needs of the providers of all its containers. The providers of clients need them, too.
+    pub fn abilities(&self) -> Vec<Ability> {
         let has_all = self.needs_all_ports();
         let mut ports = self.workloads.iter().flat_map(|component| &component.workload.ports);
         let has_udp = ports.any(|port| port.protocol == Protocol::Udp && !port.optional);
-        has_all.then_some(ALL_PORTS).into_iter().chain(has_udp.then_some(UDP)).chain(self.worker_word()).collect()
+        let needs = [
+            has_all.then_some(Ability::AllPorts),
+            has_udp.then_some(Ability::Udp),
+            self.needs_table_workers().then_some(Ability::TableWorkers),
+        ];
+        needs.into_iter().flatten().collect()
     }
 
     /// Returns whether its containers may connect to ports of each other that they haven't listed.
@@ -164,10 +162,10 @@ impl Component {
         removed
     }
 
-    /// Returns the workload message for the provider of a replica, under the replica's name.
-    pub fn replica(&self, number: u16) -> message::Workload {
+    /// Returns what the provider of a replica runs, under the replica's name.
+    pub fn replica(&self, number: u16) -> Deployment {
         let workload = if self.workload.all_ports { self.open_replica(number) } else { self.workload.clone() };
-        message::Workload { name: self.replica_name(number), ..workload.into() }
+        workload.deploy(self.replica_name(number))
     }
 
     /// Returns a replica as a pod that admits all ports. Its host name is that of the replica, since its programs announce it.

@@ -1,20 +1,18 @@
 //! Builds the selectors of an intent's requests.
 
 use kernel::{Quantity, Resource};
+use manager_messages::Program;
 use rear_proto::{
     Selector,
-    pod::COMPOSE,
     selector::{Bounds, Field, Filter, SERVICE, WordTest},
-    tasks::WORKERS,
-    workload::{Image, Workload},
 };
 
-use crate::{ALL_PORTS, CLUSTER_PORTS, Constraints, Intent, NO_ROOT, NO_VOLUMES};
+use crate::{Ability, Constraints, Deployment, Intent};
 
 impl Intent {
     /// Returns the selector for a replica of the named workload.
-    pub fn selector(&self, name: &str, replica: &Workload) -> Selector {
-        let mut selector = selector(replica, &self.place, &self.port_words());
+    pub fn selector(&self, name: &str, replica: &Deployment) -> Selector {
+        let mut selector = selector(replica, &self.place, &self.abilities());
         // Explanations tell this filter from that of `where` by its list.
         if let architectures @ [_, ..] = self.architectures(name) {
             selector.filters.push(Filter::Word(Field::Architecture, WordTest::In(architectures.to_vec())));
@@ -23,35 +21,37 @@ impl Intent {
     }
 }
 
-/// Returns the selector of one replica. `port_words` are the runtimes that the ports of its intent demand for containers.
+/// Returns the selector of one replica. `shared` is what its intent needs for all containers.
 ///
 /// Leaves out the price: other nodes see the selector, and must not learn the most that the user would pay.
-pub fn selector(workload: &Workload, place: &Constraints, port_words: &[&str]) -> Selector {
-    if let Image::Service { name, .. } = &workload.image {
+pub fn selector(workload: &Deployment, place: &Constraints, shared: &[Ability]) -> Selector {
+    if let Program::Account { service: name } = workload.program() {
         return service(name, place);
     }
     // Only slices run workloads.
     let mut filters = vec![
         Filter::Word(Field::Kind, WordTest::Is("K8Slice".to_owned())),
-        Filter::Word(Field::Runtime, WordTest::Is(workload.image.runtime().to_owned())),
+        Filter::Word(Field::Runtime, WordTest::Is(workload.runtime().to_owned())),
     ];
-    let is_container = matches!(workload.image, Image::Oci(_) | Image::Pod(_));
-    let mut library_words: Vec<&str> = workload.image.library_words();
-    library_words.extend(workload.image.has_worker().then_some(WORKERS));
-    library_words.extend(workload.image.needs_compose().then_some(COMPOSE));
-    let words = library_words.into_iter().chain(port_words.iter().copied().filter(|_| is_container));
-    let test = |word: &str| match word {
-        // The orchestrator narrows this to one of them as soon as a replica has a place.
-        ALL_PORTS => WordTest::In([ALL_PORTS, CLUSTER_PORTS].map(str::to_owned).into()),
-        word => WordTest::Is(word.to_owned()),
-    };
-    filters.extend(words.map(|word| Filter::Word(Field::Runtime, test(word))));
-    if let Image::Pod(text) = &workload.image
-        && let Ok(pod) = rear_proto::pod::Pod::from_json(text)
-    {
-        let lacks = [pod.keeps_data().then_some(NO_VOLUMES), (!pod.seeds.is_empty()).then_some(NO_ROOT)];
-        let not = |word: &str| Filter::Word(Field::Runtime, WordTest::NotIn(vec![word.to_owned()]));
-        filters.extend(lacks.into_iter().flatten().map(not));
+    let mut abilities = workload.abilities();
+    if workload.has_containers() {
+        abilities.extend(shared);
+    }
+    for ability in abilities {
+        filters.push(match ability {
+            // The orchestrator narrows this to one of them as soon as a replica has a place.
+            Ability::AllPorts => {
+                let words = [Ability::AllPorts, Ability::ClusterPorts].map(|ability| ability.word().to_owned());
+                Filter::Word(Field::Runtime, WordTest::In(words.into()))
+            }
+            other => other.required(),
+        });
+    }
+    if workload.keeps_data() {
+        filters.push(Ability::NoVolumes.excluded());
+    }
+    if workload.pod().is_some_and(|pod| !pod.seeds.is_empty()) {
+        filters.push(Ability::NoRoot.excluded());
     }
     let mut need = workload.resources;
     need.pods = need.pods.max(Quantity::units(1));
@@ -108,7 +108,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use kernel::{Digest, Resources};
-    use rear_proto::workload::Restart;
+    use rear_proto::workload::{Image, Restart, Workload};
 
     use super::*;
 
@@ -128,7 +128,7 @@ mod tests {
             wall: None,
             reach: Vec::new(),
         };
-        assert_eq!(selector(&workload, &place, &[crate::UDP]).to_string(), expected);
+        assert_eq!(selector(&workload.into(), &place, &[Ability::Udp]).to_string(), expected);
     }
 
     #[test]

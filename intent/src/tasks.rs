@@ -7,14 +7,14 @@ use rear_proto::{
     pod::{Container, Mount, Value, Variable, Volume, VolumeSource},
     tasks::{
         Attempt, Brief, COUNT_VARIABLE, INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, MAX_TASKS, NUMBER_PLACEHOLDER,
-        SHARED_FOLDER_VARIABLE, TASK_VARIABLE, WORKER_PORT, WORKERS_2,
+        SHARED_FOLDER_VARIABLE, TASK_VARIABLE, WORKER_PORT,
     },
     workload::{self as message, Restart},
 };
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Component, Image, Intent, MAX_WORDS, Out, OutKind, WORKER_STORAGE, Workload,
+    Component, Deployment, Image, Intent, MAX_WORDS, Out, OutKind, WORKER_STORAGE, Workload,
     check::{Checked, most, wrong},
 };
 
@@ -142,11 +142,11 @@ impl Intent {
         }
     }
 
-    /// Returns the runtime that offers need, if workers of the first version would misread the job.
-    pub fn worker_word(&self) -> Option<&'static str> {
-        let worker = self.job()?.1.worker.as_ref()?;
+    /// Returns whether workers of the first version would misread the job.
+    pub(crate) fn needs_table_workers(&self) -> bool {
+        let Some(worker) = self.job().and_then(|(_, tasks)| tasks.worker.as_ref()) else { return false };
         let has_literal_names = worker.out.iter().any(|out| out.kind == OutKind::File);
-        (worker.stdin || worker.columns || worker.scatter || has_literal_names).then_some(WORKERS_2)
+        worker.stdin || worker.columns || worker.scatter || has_literal_names
     }
 
     /// Returns the reference of the job's input.
@@ -272,14 +272,14 @@ impl Component {
     }
 
     /// Returns the workload of a slot before it has a task.
-    pub fn slot(&self, intent: IntentId, number: u16) -> message::Workload {
+    pub fn slot(&self, intent: IntentId, number: u16) -> Deployment {
         let worker = self.tasks.as_ref().and_then(|tasks| tasks.worker.as_ref());
         let workload = worker.map_or_else(|| self.workload.clone(), |worker| self.worker_pod(worker, key(intent)));
-        message::Workload { name: self.replica_name(number), ..workload.into() }
+        workload.deploy(self.replica_name(number))
     }
 
     /// Returns the workload of a task that has a pod or a component of its own.
-    pub fn task(&self, tasks: &Tasks, Attempt { task, number }: Attempt) -> message::Workload {
+    pub fn task(&self, tasks: &Tasks, Attempt { task, number }: Attempt) -> Deployment {
         let mut workload = self.workload.clone();
         let stem = format!("{}-{}", workload.name, task - u32::from(tasks.indexed));
         let index = tasks.indexed.then(|| (INDEX_VARIABLE, task - 1));
@@ -300,7 +300,7 @@ impl Component {
         }
         // Its provider must not take it for the attempt before.
         let name = if number == 1 { stem } else { format!("{stem}-{number}") };
-        message::Workload { name, ..workload.into() }
+        workload.deploy(name)
     }
 
     /// Returns the settings for its workers; `None` if it has none.

@@ -9,8 +9,8 @@ use rear_proto::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::Intent;
 use super::check::{Checked, label, most, word, wrong};
+use super::{Deployment, Intent};
 
 /// Maximum number of used services: workloads get the accounts of all of them.
 const MAX_USES: usize = 16;
@@ -30,8 +30,8 @@ pub struct UsedService {
 
 impl UsedService {
     /// Returns the message that requests an account from the seller.
-    pub fn replica(&self) -> message::Workload {
-        message::Workload {
+    pub fn replica(&self) -> Deployment {
+        Deployment::from(message::Workload {
             name: self.name.clone(),
             image: message::Image::Service { name: self.service.clone(), extensions: Extensions::new() },
             resources: Resources::default(),
@@ -41,7 +41,7 @@ impl UsedService {
             restart: Restart::Always,
             wall: None,
             reach: Vec::new(),
-        }
+        })
     }
 }
 

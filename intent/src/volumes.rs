@@ -7,12 +7,6 @@ use rear_proto::pod::{Pod, Seed, SeedSource, VolumeSource};
 
 use super::{Component, Image};
 
-/// The word among the runtimes of a cluster's offers if it has no storage for persistent volumes. It names a lack, because the
-/// offers of earlier versions have volumes without saying so.
-pub const NO_VOLUMES: &str = "no-volumes";
-/// The same if it refuses the containers that give volumes their first files, which run as root.
-pub const NO_ROOT: &str = "no-root";
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeclaredVolume<'a> {
     /// Its name in the pod.

@@ -16,7 +16,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("kernel", &[]),
     ("rear-proto", &["kernel"]),
     ("manager-messages", TYPES),
-    ("intent", TYPES),
+    ("intent", MANAGER),
     ("orchestrator", &["kernel", "rear-proto", "manager-messages", "intent"]),
     ("rear", MANAGER),
     ("discovery", MANAGER),

@@ -7,7 +7,7 @@ use rear_proto::{
     selector::{Field, Filter, WordTest},
 };
 
-use crate::intent::ALL_PORTS;
+use crate::intent::Ability;
 
 /// Where the containers of an intent run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,7 +24,7 @@ impl Home {
     /// Leaves out all other offers.
     pub(crate) fn narrow(self, selector: &mut Selector) {
         selector.filters.push(match self {
-            Self::Machines => Filter::Word(Field::Runtime, WordTest::Is(ALL_PORTS.to_owned())),
+            Self::Machines => Ability::AllPorts.required(),
             Self::Cluster(cluster) => cluster.filter(),
         });
     }
@@ -32,9 +32,8 @@ impl Home {
     /// Returns whether a filter is one that [`narrow`](Self::narrow) adds.
     pub(crate) fn is_filter(filter: &Filter) -> bool {
         match filter {
-            Filter::Word(Field::Runtime, WordTest::Is(word)) => word == ALL_PORTS,
             Filter::Word(Field::Property(name), _) => name == CLUSTER_PROPERTY,
-            _ => false,
+            other => *other == Ability::AllPorts.required(),
         }
     }
 }

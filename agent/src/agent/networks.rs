@@ -79,7 +79,7 @@ impl Tables for OtherManagers<'_> {
     }
 
     fn networks_of(&self, replica: &Replica) -> Vec<String> {
-        let request = self.vfabric.request_at(replica.on, &replica.workload);
+        let request = self.vfabric.consumer().request_at(replica.on, &replica.workload);
         request.and_then(|request| self.orchestrator.services(request)).map(|it| it.networks).unwrap_or_default()
     }
 }

@@ -14,6 +14,7 @@ use daemon_http::{
 };
 use daemon_views::{listings::Listing, page::Page, tables as view};
 use kernel::{Key, Quantity, Resources};
+use orchestrator::intent::Ability;
 use rear::offer::Offer;
 use rear_proto::{Code, Mode, Refusal, Selector, library};
 
@@ -85,17 +86,12 @@ pub(crate) async fn offer(
     if let (Some(access), Some(around)) = (&offer.access, state.0.surroundings.as_ref()) {
         accounts::check(&access.account, &around.data).map_err(Problem::malformed)?;
     }
-    let words = [
-        library::IMAGES,
-        library::FILES,
-        orchestrator::intent::ALL_PORTS,
-        orchestrator::intent::UDP,
-        rear_proto::tasks::WORKERS,
-        rear_proto::tasks::WORKERS_2,
-        rear_proto::pod::COMPOSE,
-    ];
-    let known = state.0.agent.read(move |managers, _| words.map(|word| managers.vfabric.runs(word).then_some(word)));
-    add_runtimes(&mut offer, &known.await?.into_iter().flatten().collect::<Vec<_>>());
+    let known = state.0.agent.read(|managers, _| {
+        let mut abilities = Ability::OF_ENGINES.to_vec();
+        abilities.retain(|ability| managers.vfabric.provider().runs(ability.word()));
+        abilities
+    });
+    add_runtimes(&mut offer, &known.await?);
     let mut answer = deal(state.0.agent.command(Command::Offer(Box::new(offer))).await?)?;
     let flavours: Vec<_> = state.0.agent.read(|managers, _| managers.rear.flavours().collect()).await?;
     if let Deal::Offered { warning, .. } = &mut answer.0 {
@@ -223,7 +219,8 @@ async fn check_deletion(
         let is_named =
             |it: &&rear::Allocation| id.is_none_or(|id| it.id.0 == id || it.contract.is_some_and(|it| it.0 == id));
         let has_data = |id| {
-            managers.vfabric.with_data().any(|it| it.allocation == id) || managers.vfabric.kept_on(id).next().is_some()
+            managers.vfabric.provider().with_data().any(|it| it.allocation == id)
+                || managers.vfabric.provider().kept_on(id).next().is_some()
         };
         let is_lost = |id| !managers.rear.keeps_data(&id) && has_data(id);
         let of_others =

@@ -105,7 +105,7 @@ impl Accounts {
     pub(crate) async fn of_own(&self, on: Placement, workload: &str) -> Result<Vec<NamedAccount>, Refusal> {
         let name = workload.to_owned();
         let query = move |managers: &Managers, _: Time| {
-            let request = managers.vfabric.request_at(on, &name);
+            let request = managers.vfabric.consumer().request_at(on, &name);
             request.map_or(Some(Vec::new()), |request| managers.orchestrator.accounts_for(request))
         };
         let services = self.agent.read(query).await.map_err(|_| Refusal::from(Code::Unavailable))?;
@@ -156,7 +156,7 @@ impl Accounts {
     /// If one is missing for now.
     pub(crate) async fn of_instance(&self, instance: Instance) -> Result<Vec<NamedAccount>, Refusal> {
         let of = instance.clone();
-        let contract = self.agent.read(move |managers, _| managers.vfabric.contract_of(&of)).await;
+        let contract = self.agent.read(move |managers, _| managers.vfabric.provider().contract_of(&of)).await;
         let Instance { allocation, workload } = instance;
         match contract.map_err(|_| Refusal::from(Code::Unavailable))? {
             None => self.of_own(Placement::Local(allocation), &workload).await,

@@ -200,7 +200,10 @@ async fn for_latest<'a, T: Clone>(
 impl Parts {
     async fn is_terminating(&self, id: &str) -> bool {
         let Some(instance) = Instance::parse(id) else { return false };
-        self.agent.read(move |managers, _| managers.vfabric.is_terminating(&instance)).await.unwrap_or_default()
+        self.agent
+            .read(move |managers, _| managers.vfabric.provider().is_terminating(&instance))
+            .await
+            .unwrap_or_default()
     }
 
     async fn connect(&self, protocol: Protocol, instance: &str, port: u16) -> Option<Box<dyn Stream>> {
@@ -214,7 +217,7 @@ impl Parts {
     async fn user_of(&self, id: &str) -> Option<User> {
         let instance = Instance::parse(id)?;
         let of = instance.clone();
-        let contract = self.agent.read(move |managers, _| managers.vfabric.contract_of(&of)).await.ok()?;
+        let contract = self.agent.read(move |managers, _| managers.vfabric.provider().contract_of(&of)).await.ok()?;
         Some(match contract {
             Some(contract) => User::Customer(contract, instance),
             None => User::Own(instance),
@@ -223,7 +226,8 @@ impl Parts {
 
     /// Returns the replicas of a list for a workload under `recipient` that run on this node.
     async fn find_here(&self, recipient: ContractId, list: &ServiceList, more: &MoreList) -> BTreeMap<Key, String> {
-        let all = self.agent.read(|managers, _| managers.vfabric.customers_instances().collect::<Vec<_>>()).await;
+        let all =
+            self.agent.read(|managers, _| managers.vfabric.provider().customers_instances().collect::<Vec<_>>()).await;
         let tokens = all.unwrap_or_default().into_iter().filter_map(|(contract, instance)| {
             Some((self.tunnels.token(contract, recipient, &instance.workload)?, instance.to_string()))
         });

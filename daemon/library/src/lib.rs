@@ -62,11 +62,11 @@ use rear_proto::{
     Code, Refusal,
     library::{Blob, Position},
     wire::codec,
-    workload::Image,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use transport::Handle;
+use vfabric::Deployment;
 
 use self::blob_locks::BlobLocks;
 pub use self::{
@@ -233,7 +233,7 @@ impl Library {
     /// Removes files that nothing needs; `clean` decides how soon.
     async fn remove_unused(&self, clean: fn(&Store, Time, &BTreeSet<Digest>) -> Result<Cleaned, StoreError>) {
         let query = |managers: &agent::Managers, _| {
-            let hosted = managers.vfabric.images_here().flat_map(Image::library_references);
+            let hosted = managers.vfabric.provider().deployments().flat_map(Deployment::library_references);
             // Later replicas need the same files, even if the revision has changed since.
             let used = hosted.chain(managers.orchestrator.library_references());
             let used: Vec<_> = used.filter_map(|reference| reference.manifest()).collect();

@@ -39,7 +39,7 @@ impl Library {
     /// Returns the grant for a replica of this node.
     pub(super) async fn grant(&self, on: Placement, workload: String) -> Result<Grant, Refusal> {
         let access = self.0.agent.read(move |managers, _| {
-            managers.orchestrator.registry_access(managers.vfabric.request_at(on, &workload)?, on)
+            managers.orchestrator.registry_access(managers.vfabric.consumer().request_at(on, &workload)?, on)
         });
         // After a restart, this node may not have claimed the replica yet.
         let (submission, bundle) = access.await.ok().flatten().ok_or(Code::Unavailable)?;

@@ -15,12 +15,12 @@ use rear_proto::{
     Code, Refusal,
     library::{Blob, ItemName, JOB_INPUT, LibraryAnswer, LibraryRequest, MAX_PIECE},
     local::Placement,
-    workload::Image,
 };
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncSeekExt as _, AsyncWrite, AsyncWriteExt as _, BufReader},
     time::timeout,
 };
+use vfabric::Deployment;
 
 use super::{
     BLOCK, Library,
@@ -269,8 +269,8 @@ fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequ
             return Decision::Grant { on: Placement::Remote(*contract), workload: workload.clone() };
         }
         (Reader::Provider { contract, workload }, Some((item, digest))) => {
-            let image = managers.vfabric.image_at(Placement::Remote(*contract), workload);
-            let mut references = image.into_iter().flat_map(Image::library_references);
+            let deployment = managers.vfabric.consumer().deployment_at(Placement::Remote(*contract), workload);
+            let mut references = deployment.into_iter().flat_map(Deployment::library_references);
             if item.as_ref() == tags::ITEM {
                 let tag = references.find(|it| it.manifest() == Some(digest)).and_then(|it| tags::own(managers, &it));
                 return tag.map_or_else(refused, |tag| Decision::Tag(tag.to_string()));

@@ -40,7 +40,11 @@ impl Library {
         self.0.tags.lock().insert((instance, digest), tag);
         let library = self.clone();
         let forget_ended = move |managers: &Managers, _| {
-            library.0.tags.lock().retain(|(instance, _), _| managers.vfabric.image_of(instance).is_some());
+            library
+                .0
+                .tags
+                .lock()
+                .retain(|(instance, _), _| managers.vfabric.provider().deployment_of(instance).is_some());
         };
         let _ = self.0.agent.read(forget_ended).await;
     }

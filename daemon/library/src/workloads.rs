@@ -24,7 +24,7 @@ use rear_proto::{
 };
 use runtime::{ArrivingImage, ImageCopy, RegistryAccess, StoredImage, Stream};
 use tokio::sync::{Semaphore, SemaphorePermit, SetOnce};
-use vfabric::messages::Instance;
+use vfabric::{Deployment, messages::Instance};
 
 use super::{
     Library,
@@ -211,10 +211,14 @@ impl Parts {
     /// Returns the customer of an instance; `None` for this node's own.
     async fn customer(&self, instance: Instance) -> Result<Option<Customer<'_>>, Refusal> {
         let sold = self.library.0.agent.read(move |managers, _| {
-            let (contract, (customer, partition)) =
-                managers.vfabric.contract_of(&instance).zip(managers.vfabric.customer_of(&instance))?;
-            let program = Digest::of(&serde_json::to_vec(&managers.vfabric.image_of(&instance)).unwrap_or_default());
-            let budget = managers.vfabric.budget_of(&instance);
+            let (contract, (customer, partition)) = managers
+                .vfabric
+                .provider()
+                .contract_of(&instance)
+                .zip(managers.vfabric.provider().customer_of(&instance))?;
+            let image = managers.vfabric.provider().deployment_of(&instance).map(Deployment::original);
+            let program = Digest::of(&serde_json::to_vec(&image).unwrap_or_default());
+            let budget = managers.vfabric.provider().budget_of(&instance);
             let claimant = Claimant { instance, customer, program, budget, storage: partition.storage.to_units() };
             Some((contract, claimant, managers.contract.end_customer(&contract)))
         });
@@ -320,7 +324,7 @@ impl Parts {
         let store = self.library.store();
         let digests: BTreeSet<Digest> = wanted.iter().map(|(digest, _)| *digest).collect();
         let known = self.library.0.agent.read(move |managers, _| {
-            let hosted = managers.vfabric.customers_instances().map(|(_, instance)| instance).collect();
+            let hosted = managers.vfabric.provider().customers_instances().map(|(_, instance)| instance).collect();
             (hosted, managers.library.blobs().filter(|it| digests.contains(it)).collect::<BTreeSet<_>>())
         });
         let (hosted, own) = known.await.map_err(|_| Refusal::from(Code::Unavailable))?;

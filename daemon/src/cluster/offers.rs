@@ -10,7 +10,7 @@ use daemon_files::{
 };
 use daemon_host::host::AgentHandle;
 use kernel::{FlavourId, Quantity, Resources};
-use orchestrator::intent::{NO_ROOT, NO_VOLUMES};
+use orchestrator::intent::Ability;
 use rear::{ClusterId, offer::Offer};
 use rear_proto::{
     Kind, Money, Refusal,
@@ -62,7 +62,7 @@ impl Seller {
             if let Some(found) = found {
                 let isolates_pods = *is_isolated.borrow();
                 let VolumeLimits { lacks_storage, refuses_root, .. } = *volume_limits.borrow_and_update();
-                let lacks = [lacks_storage.then_some(NO_VOLUMES), refuses_root.then_some(NO_ROOT)];
+                let lacks = [lacks_storage.then_some(Ability::NoVolumes), refuses_root.then_some(Ability::NoRoot)];
                 let template = &mut template.clone();
                 add_runtimes(template, &Vec::from_iter(lacks.into_iter().flatten()));
                 let rules = Rules { template, limits: *limits, is_isolated: isolates_pods == Some(true) };

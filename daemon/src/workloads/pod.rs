@@ -1,15 +1,16 @@
 //! Converts workloads to the specifications of their drivers, within the limits and permissions of this node.
 
+use std::sync::Arc;
+
 use kernel::{Quantity, Resources, Span};
 use orchestrator::intent::LocalBuild;
 use rear_proto::{
     Refusal, gpu,
     library::Reference,
     pod::{Container, Pod, Value, Variable},
-    workload::{Image, Workload},
 };
 use runtime::{Place, PodSpec, Pull, registry_of};
-use vfabric::messages::Instance;
+use vfabric::{Deployment, Program, messages::Instance};
 
 /// The environment variable that tells a workload where it runs: the node's id, or only this domain's name if the
 /// workload belongs to another domain, which must not learn the node.
@@ -41,7 +42,7 @@ pub(crate) fn permitted_hosts(requested: &[String], permitted: &[String]) -> Vec
 }
 
 /// Returns the limits of a workload in its allocation. A workload without a limit of its own may use the whole allocation.
-pub(crate) fn limits(workload: &Workload, within: Resources) -> runtime::Limits {
+pub(crate) fn limits(workload: &Deployment, within: Resources) -> runtime::Limits {
     let of = |requested: Quantity, all: Quantity| if requested.is_zero() { all } else { requested.min(all) };
     let requested = workload.resources;
     runtime::Limits {
@@ -59,7 +60,7 @@ pub(crate) fn limits(workload: &Workload, within: Resources) -> runtime::Limits 
 /// A sentence for the customer, if the workload asks for something that containers don't get.
 pub(crate) fn pod(
     instance: &Instance,
-    workload: Workload,
+    workload: Deployment,
     within: Resources,
     abroad: bool,
     policy: &Policy,
@@ -70,14 +71,16 @@ pub(crate) fn pod(
     // Pods without a request share the storage, so the driver must know them.
     let storage_bytes = workload.resources.storage.min(within.storage).to_units();
     let limits = runtime::Limits { storage_bytes, ..limits(&workload, within) };
-    let Workload { name, image, ports, args, env, restart, reach, .. } = workload;
-    let mut pod = match image {
-        Image::Pod(text) => Pod::from_json(&text).map_err(|refusal| refusal.text())?,
-        Image::Oci(image) => {
+    let program = workload.program().clone();
+    let Deployment { name, ports, args, env, restart, reach, .. } = workload;
+    let mut pod = match program {
+        Program::Pod(pod) => Arc::unwrap_or_clone(pod),
+        Program::InvalidPod(refusal) => return Err(refusal.text()),
+        Program::Container(image) => {
             let env = env.into_iter().map(|(name, value)| Variable { name, value: Value::Text(value) }).collect();
             Pod::single(Container { name: "main".to_owned(), image, args, env, ..Container::default() })
         }
-        Image::Wasm { .. } | Image::Component { .. } | Image::Service { .. } => {
+        Program::Component { .. } | Program::Account { .. } => {
             return Err("the workload has no container image".to_owned());
         }
     };

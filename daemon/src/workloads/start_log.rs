@@ -3,9 +3,8 @@
 use agent::Managers;
 use daemon_host::host::AgentHandle;
 use daemon_views::{providers::Names, ps};
-use rear_proto::workload::Workload;
 use runtime::PodOptions;
-use vfabric::messages::Instance;
+use vfabric::{Deployment, messages::Instance};
 
 pub(super) struct StartLine {
     agent: AgentHandle,
@@ -15,7 +14,7 @@ pub(super) struct StartLine {
 }
 
 impl StartLine {
-    pub(super) fn new(agent: &AgentHandle, instance: &Instance, workload: &Workload, options: &PodOptions) -> Self {
+    pub(super) fn new(agent: &AgentHandle, instance: &Instance, workload: &Deployment, options: &PodOptions) -> Self {
         let row = ps::described(options.data.application.map(String::from), workload);
         Self { agent: agent.clone(), instance: instance.clone(), name: row.name, image: row.images.join(",") }
     }

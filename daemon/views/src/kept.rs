@@ -33,7 +33,7 @@ pub(crate) fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = W
 
 /// Names the workloads of an allocation, and their customer.
 fn described(managers: &Managers, now: Time, allocation: &Allocation) -> String {
-    let workloads = managers.vfabric.kept_on(allocation.id).collect::<Vec<_>>().join(", ");
+    let workloads = managers.vfabric.provider().kept_on(allocation.id).collect::<Vec<_>>().join(", ");
     match customer(managers, now, allocation) {
         Some(customer) => format!("workload {workloads} of {customer}"),
         None => format!("workload {workloads}"),

@@ -9,13 +9,8 @@ use agent::Managers;
 use daemon_schema::{Amounts, RunState, RunningWorkload, StoredWorkload};
 use kernel::{AllocationId, IntentId, NodeId, Time};
 use orchestrator::view::Condition;
-use rear_proto::{
-    application::ApplicationName,
-    local::Placement,
-    pod::Pod,
-    workload::{Image, Workload},
-};
-use vfabric::{Occupant, Program, ProgramState, messages::Instance};
+use rear_proto::{application::ApplicationName, local::Placement};
+use vfabric::{Deployment, HostedProgram, Occupant, Program, ProgramState, messages::Instance};
 
 use crate::providers::Names;
 
@@ -41,32 +36,34 @@ pub fn all(managers: &Managers, now: Time) -> Vec<RunningWorkload> {
 /// Returns the workloads on this machine, in no order.
 pub fn here(managers: &Managers, now: Time) -> Vec<RunningWorkload> {
     let names = Names::new(managers, now);
-    let rows = managers.vfabric.programs().filter_map(|Program { instance, application, workload, state, since }| {
-        let allocation = managers.rear.allocation(&instance.allocation)?;
-        // Its workloads were stopped before it got this status.
-        if state == ProgramState::Unknown && allocation.status == rear::Status::Kept {
-            return None;
-        }
-        let user = user(managers, &instance);
-        Some(RunningWorkload {
-            owner: user.clone().or_else(|| owner(managers, &names, allocation.id))?,
-            user,
-            own: matches!(allocation.role, rear::Role::Local { .. }),
-            intent: intent(managers, &instance),
-            allocation: Some(allocation.id),
-            contract: allocation.contract,
-            state: state.into(),
-            since,
-            ..described(application.map(String::from), &workload)
-        })
-    });
+    let rows = managers.vfabric.provider().programs().filter_map(
+        |HostedProgram { instance, application, workload, state, since }| {
+            let allocation = managers.rear.allocation(&instance.allocation)?;
+            // Its workloads were stopped before it got this status.
+            if state == ProgramState::Unknown && allocation.status == rear::Status::Kept {
+                return None;
+            }
+            let user = user(managers, &instance);
+            Some(RunningWorkload {
+                owner: user.clone().or_else(|| owner(managers, &names, allocation.id))?,
+                user,
+                own: matches!(allocation.role, rear::Role::Local { .. }),
+                intent: intent(managers, &instance),
+                allocation: Some(allocation.id),
+                contract: allocation.contract,
+                state: state.into(),
+                since,
+                ..described(application.map(String::from), &workload)
+            })
+        },
+    );
     rows.collect()
 }
 
 /// Returns the workloads that run on this machine or have left data here: by owner, the largest first.
 pub fn stored(managers: &Managers, now: Time) -> Vec<StoredWorkload> {
     let names = Names::new(managers, now);
-    let rows = managers.vfabric.occupants().filter_map(|Occupant { instance, application, bytes }| {
+    let rows = managers.vfabric.provider().occupants().filter_map(|Occupant { instance, application, bytes }| {
         let allocation = managers.rear.allocation(&instance.allocation)?;
         let kept =
             allocation.kept.filter(|_| allocation.status == rear::Status::Kept || allocation.resources.is_zero());
@@ -149,13 +146,13 @@ fn elsewhere(managers: &Managers, names: &Names<'_>, me: &str, id: IntentId) -> 
 }
 
 /// Returns a row with the fields that don't depend on where the workload runs.
-pub fn described(application: Option<String>, workload: &Workload) -> RunningWorkload {
+pub fn described(application: Option<String>, workload: &Deployment) -> RunningWorkload {
     RunningWorkload {
         name: name(application.as_deref(), &workload.name),
         application,
         workload: workload.name.clone(),
-        images: images(&workload.image),
-        has_containers: matches!(workload.image, Image::Oci(_) | Image::Pod(_)),
+        images: images(workload.program()),
+        has_containers: workload.has_containers(),
         reserved: Amounts(workload.resources),
         ..RunningWorkload::default()
     }
@@ -198,7 +195,7 @@ pub fn user(managers: &Managers, instance: &Instance) -> Option<String> {
 }
 
 fn intent(managers: &Managers, Instance { allocation, workload }: &Instance) -> Option<IntentId> {
-    managers.orchestrator.requester(managers.vfabric.request_at(Placement::Local(*allocation), workload)?)
+    managers.orchestrator.requester(managers.vfabric.consumer().request_at(Placement::Local(*allocation), workload)?)
 }
 
 fn node_name(names: &Names<'_>, node: &NodeId) -> String {
@@ -206,17 +203,16 @@ fn node_name(names: &Names<'_>, node: &NodeId) -> String {
 }
 
 /// Returns each image once, those of the main containers first.
-fn images(image: &Image) -> Vec<String> {
-    match image {
-        Image::Wasm { digest, .. } | Image::Component { digest, .. } => vec![format!("wasm@{digest}")],
-        Image::Oci(reference) => vec![reference.clone()],
-        Image::Service { .. } => Vec::new(),
-        Image::Pod(text) => {
-            let pod = Pod::from_json(text).unwrap_or_default();
+fn images(program: &Program) -> Vec<String> {
+    match program {
+        Program::Component { digest, .. } => vec![format!("wasm@{digest}")],
+        Program::Container(reference) => vec![reference.clone()],
+        Program::InvalidPod(_) | Program::Account { .. } => Vec::new(),
+        Program::Pod(pod) => {
             let mut images = Vec::new();
-            for container in pod.containers.into_iter().chain(pod.init_containers) {
+            for container in pod.containers.iter().chain(&pod.init_containers) {
                 if !images.contains(&container.image) {
-                    images.push(container.image);
+                    images.push(container.image.clone());
                 }
             }
             images

@@ -349,7 +349,7 @@ pub fn allocations(managers: &Managers, _now: Time) -> Render<Vec<schema::Alloca
         let data = allocation.kept.filter(|_| allocation.status == rear::Status::Kept)?;
         Some(schema::KeptAllocation {
             customer: allocation.role.buyer(),
-            workloads: managers.vfabric.kept_on(allocation.id).map(str::to_owned).collect(),
+            workloads: managers.vfabric.provider().kept_on(allocation.id).map(str::to_owned).collect(),
             bytes: Some(data.bytes).filter(|bytes| *bytes > 0),
             since: data.since,
             left_s: data.left.as_secs(),

@@ -69,7 +69,7 @@ fn row(view: &VolumeView, application: &str) -> Volume {
 pub fn hosted(managers: &Managers, now: Time) -> Vec<HostedVolume> {
     let allocations: BTreeMap<_, _> =
         managers.rear.living().chain(managers.rear.kept()).map(|it| (it.id, it)).collect();
-    let rows = managers.vfabric.volumes().map(|volume| {
+    let rows = managers.vfabric.provider().volumes().map(|volume| {
         let allocation = allocations.get(&volume.instance.allocation);
         let is_overdue = allocation.and_then(|it| it.kept.as_ref()).is_some_and(rear::KeptData::is_overdue);
         let state = match (volume.is_in_use, is_overdue) {

@@ -290,7 +290,9 @@ impl Conditions {
             Filter::Word(Field::Domain, WordTest::NotIn(words)) => add_words(&mut place.not_domains, words),
             Filter::Word(Field::Domain, WordTest::Is(word)) => self.add_domains(vec![word], at),
             Filter::Word(Field::Domain, WordTest::In(words)) => self.add_domains(words, at),
-            Filter::Word(Field::Runtime, WordTest::Is(word)) if word.eq_ignore_ascii_case(intent::UDP) => {
+            Filter::Word(Field::Runtime, WordTest::Is(word))
+                if word.eq_ignore_ascii_case(intent::Ability::Udp.word()) =>
+            {
                 self.needs_udp = true
             }
             // Each workload asks for these by itself.

@@ -26,7 +26,7 @@ const DNS: &str = "{ name: tcp, port: 53, local: 5353 }, { name: udp, port: 53, 
 fn one_number_serves_tcp_and_udp_once_each() {
     let dns = intent("image: a", &format!("ports: [{DNS}]")).unwrap();
     assert_eq!((dns.protocol("node", "tcp"), dns.protocol("node", "udp")), (Protocol::Tcp, Protocol::Udp));
-    assert_eq!(dns.port_words(), [UDP]);
+    assert_eq!(dns.abilities(), [Ability::Udp]);
     let twice = intent("image: a", &format!("ports: [{DNS}, {{ name: more, port: 53, protocol: UDP }}]"));
     assert!(twice.unwrap_err().contains("port number 53 is already used"));
     let other = intent("image: a", "ports: [{ name: a, port: 1, protocol: sctp }]");
@@ -37,7 +37,7 @@ fn one_number_serves_tcp_and_udp_once_each() {
 fn replicas_with_all_ports_are_pods_with_their_own_host_names() {
     for ports in ["all", "[all]", "[{ name: http, port: 80 }, all]"] {
         let open = intent("image: a", &format!("args: [b], replicas: 2, ports: {ports}")).unwrap();
-        assert_eq!(open.port_words(), [ALL_PORTS]);
+        assert_eq!(open.abilities(), [Ability::AllPorts]);
         let message::Image::Pod(text) = open.workloads[0].replica(2).image else { unreachable!() };
         let pod = Pod::from_json(&text).unwrap();
         assert_eq!((pod.all_ports, pod.hostname.as_deref()), (true, Some("node-2")));
@@ -45,7 +45,7 @@ fn replicas_with_all_ports_are_pods_with_their_own_host_names() {
     }
     let listed = intent("image: a", "replicas: 2, ports: [{ name: http, port: 80 }]").unwrap();
     assert_eq!(listed.workloads[0].replica(2).image, message::Image::Oci("a".to_owned()));
-    assert_eq!(listed.port_words(), [""; 0]);
+    assert_eq!(listed.abilities(), []);
 }
 
 #[test]

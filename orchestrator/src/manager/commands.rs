@@ -44,7 +44,7 @@ impl Manager {
         }
         self.check_submission_limit(&intent)?;
         let requests = intent.requests();
-        if contract.is_some() && intent.port_words().contains(&crate::intent::UDP) {
+        if contract.is_some() && intent.abilities().contains(&crate::intent::Ability::Udp) {
             let text =
                 "a manually created contract doesn't guarantee UDP support: submit the workload without the contract";
             return Err(Refusal::new(Code::Malformed, text));

@@ -3,7 +3,8 @@
 use std::ops::Bound;
 
 use kernel::{IntentId, RequestId};
-use rear_proto::workload::{Status, Workload};
+use manager_messages::Deployment;
+use rear_proto::workload::Status;
 
 use super::Manager;
 use crate::{
@@ -66,7 +67,7 @@ impl Manager {
     }
 
     /// Returns the programs of an intent that are deployed, or were left with a provider that doesn't respond.
-    pub fn deployed(&self, id: &IntentId) -> impl Iterator<Item = (&Workload, Option<RequestId>)> {
+    pub fn deployed(&self, id: &IntentId) -> impl Iterator<Item = (&Deployment, Option<RequestId>)> {
         let state = self.intents.get(id).filter(|state| !state.set.buys_capacity());
         let programs = state.into_iter().flat_map(|state| state.set.replicas.iter()).filter(|it| !it.is_service());
         let deployed = programs.filter(|it| matches!(it.state(), State::Deployed { .. }) || it.silence().is_some());

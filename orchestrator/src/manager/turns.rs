@@ -58,7 +58,7 @@ fn slots_covering(job: &IntentState, runtime: &str, need: &Resources) -> Option<
         let (slots, sum) = sites.entry((node, site)).or_default();
         slots.push(slot);
         *sum = sum.saturating_add(&workload.resources);
-        (also_runs(workload.image.runtime(), runtime) && sum.holds(need).is_ok()).then(|| (site, slots.clone(), *sum))
+        (also_runs(workload.runtime(), runtime) && sum.holds(need).is_ok()).then(|| (site, slots.clone(), *sum))
     })
 }
 

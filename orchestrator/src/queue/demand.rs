@@ -79,7 +79,7 @@ pub(crate) fn lacking(set: &ReplicaSet) -> Option<(&'static str, Resources, Reso
     let lacking = || set.replicas.iter().filter(|replica| replica.needs_place()).map(|replica| replica.workload());
     let largest = lacking().max_by_key(|it| (it.resources.gpu, it.resources.cpu, it.resources.memory))?;
     let all = lacking().fold(Resources::default(), |all, workload| all.saturating_add(&workload.resources));
-    Some((largest.image.runtime(), largest.resources, all))
+    Some((largest.runtime(), largest.resources, all))
 }
 
 /// Returns the number of replicas that have a place.
@@ -90,7 +90,7 @@ pub(crate) fn placed(set: &ReplicaSet) -> usize {
 /// Returns the places that it will give up by itself, those of slots and jobs: each with its machine, runtime and resources.
 pub(crate) fn passing_places(set: &ReplicaSet) -> impl Iterator<Item = (Option<Site>, &'static str, Resources)> {
     let passing = set.replicas.iter().filter(|it| it.policy().ends_by_itself() && it.place().is_some());
-    passing.map(|it| (it.site(), it.workload().image.runtime(), it.workload().resources))
+    passing.map(|it| (it.site(), it.workload().runtime(), it.workload().resources))
 }
 
 /// Returns the resources of some of its replicas. The capacity of another intent counts for that intent.

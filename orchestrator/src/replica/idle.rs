@@ -2,6 +2,7 @@
 
 use kernel::{RequestId, Time};
 use manager_messages::Keep;
+use manager_messages::Program;
 use rear_proto::{local::Placement, workload::Image};
 
 use super::state::{Replica, ReplicaData, Volumes};
@@ -140,5 +141,5 @@ impl IdleData {
 }
 
 pub(super) fn service_of(replica: &Replica) -> Option<String> {
-    if let Image::Service { name, .. } = &replica.workload.image { Some(name.clone()) } else { None }
+    if let Program::Account { service } = replica.workload.program() { Some(service.clone()) } else { None }
 }

@@ -148,14 +148,14 @@ impl OldCopies {
     pub(crate) fn is_open_early(&self, replicas: &Replicas, index: usize) -> bool {
         let runs = |state: &State| matches!(state, State::Deployed { run, .. } if run.status == Status::Running);
         self.serves_for(index)
-            && replicas.get(index).is_some_and(|it| !runs(&it.state) && it.workload.image.is_open_unready())
+            && replicas.get(index).is_some_and(|it| !runs(&it.state) && it.workload.is_open_unready())
     }
 
     /// Asks again for the ports that such a replica lacks, now that it is ready: they pass to it before the old one closes them.
     pub(super) fn take_ports_late(&self, cx: &mut Context<'_>, replicas: &Replicas, index: usize) {
         let replica = &replicas[index];
         let State::Deployed { request, run, .. } = &replica.state else { return };
-        if !self.serves_for(index) || !replica.workload.image.is_open_unready() {
+        if !self.serves_for(index) || !replica.workload.is_open_unready() {
             return;
         }
         let names = replica.workload.ports.iter().map(|port| port.name.clone());

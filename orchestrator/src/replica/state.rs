@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::{ClockCorrection, ContractId, FlavourId, Key, NodeId, Rebase, RequestId, Span, Time};
-use manager_messages::{ClusterId, DataPlace, Outlook, RemoteData};
+use manager_messages::{ClusterId, DataPlace, Deployment, Outlook, RemoteData};
 use rear_proto::{
     Action, Refusal,
     burst::ContainerSet,
@@ -11,7 +11,7 @@ use rear_proto::{
     lending::NoticeCause,
     local::Placement,
     price::Rate,
-    workload::{Cause, Reason, Status, Workload},
+    workload::{Cause, Reason, Status},
 };
 use serde::{Deserialize, Serialize};
 
@@ -35,7 +35,7 @@ pub(crate) const SLOT_RETRIES: u8 = 3;
 #[derive(Debug)]
 pub(crate) struct Replica {
     /// The workload, under the replica's own name.
-    pub(super) workload: Workload,
+    pub(super) workload: Deployment,
     /// Name of the workload in the intent.
     pub(super) component: String,
     /// Its number among the replicas of that workload, from 1.
@@ -280,7 +280,7 @@ pub(crate) struct Course {
 /// A change for which a replica has yet to restart.
 #[derive(Debug)]
 pub(super) struct Postponed {
-    pub(super) workload: Workload,
+    pub(super) workload: Deployment,
     /// The name whose address the replica has until then.
     pub(super) address_name: Option<String>,
     /// Whether a sibling had been deployed at the last check.
@@ -545,7 +545,7 @@ impl Replica {
     }
 
     /// Chooses the workload for its next deployment.
-    pub(crate) fn assign(&mut self, workload: Workload) {
+    pub(crate) fn assign(&mut self, workload: Deployment) {
         self.workload = workload;
     }
 }
@@ -589,7 +589,7 @@ const fn contract(on: Placement) -> Option<ContractId> {
 
 /// Read access for the other parts of the intent.
 impl Replica {
-    pub(crate) fn workload(&self) -> &Workload {
+    pub(crate) fn workload(&self) -> &Deployment {
         &self.workload
     }
 

@@ -170,7 +170,7 @@ impl Versions<'_> {
     /// Returns why a replica must not stop for a change, with the remedy.
     fn obstacle_to_stop(&self, index: usize, next: Option<&Replica>, needs_contract: bool) -> Option<String> {
         let replica = &self.old[index];
-        let declares = replica.workload().image.keeps_data();
+        let declares = replica.workload().keeps_data();
         let is_same = next.is_some_and(|next| next.workload() == replica.workload())
             && !has_newer_image(self.old, self.new.intent(), replica);
         let why = if is_same && !needs_contract {

@@ -219,15 +219,14 @@ impl Rollout {
         // A workload that had no names to follow doesn't learn the first ones.
         let follows = |intent: &Intent, workload: &str| intent.has_names() || !intent.networks_of(workload).is_empty();
         // The providers of its containers may lack an ability that they need now. Those that keep containers have all.
-        let had = set.intent().port_words();
+        let had = set.intent().abilities();
         let needs_more =
-            new.intent().port_words().iter().any(|word| !had.contains(word)) && !old.has_lasting_containers();
+            new.intent().abilities().iter().any(|ability| !had.contains(ability)) && !old.has_lasting_containers();
         // Scaling gives only a single workload its first name, its own, which is not worth a restart.
         let needs_names = self.kind.is_submission();
-        let is_container = matches!(old.workload().image, message::Image::Oci(_) | message::Image::Pod(_));
+        let is_container = old.workload().has_containers();
         let learns_names = !follows(set.intent(), old.component()) && follows(new.intent(), old.component());
-        let learns_names =
-            (learns_names && needs_names || needs_more && is_container) && !old.workload().image.keeps_data();
+        let learns_names = (learns_names && needs_names || needs_more && is_container) && !old.workload().keeps_data();
         let has_ended = old.is_service() && old.exit().is_some();
         let has_images = !has_newer_image(set, new.intent(), old);
         let has_protocols = old.workload().ports.iter().all(|port| {

@@ -3,8 +3,6 @@
 //! A single replica is called `web`, and the first of several `web-1`. Its provider knows it by that name, so it keeps the name
 //! until another version replaces it. Only its host name and its address follow the number of replicas.
 
-use rear_proto::workload::Workload;
-
 use super::{parting::has_newer_image, revision::UpdateKind};
 use crate::{
     intent::{self, Component, Image, Intent},
@@ -26,7 +24,8 @@ pub(super) fn keep_names(set: &ReplicaSet, new: &mut ReplicaSet, kind: UpdateKin
         // The replicas of a workload with all ports reach each other by their names.
         let may_keep = before.replica_name(1) == component.replica_name(1)
             || !component.workload.all_ports && !kind.is_submission();
-        let renamed = Workload { name: old.workload().name.clone(), ..new[first].workload().clone() };
+        let mut renamed = new[first].workload().clone();
+        renamed.name.clone_from(&old.workload().name);
         // Its provider finds its volumes and containers by that name.
         if old.own_data().is_some()
             || set.replicas.iter().position(is_first).is_some_and(|index| {

@@ -3,19 +3,14 @@
 use std::fmt;
 
 use rear_proto::{
-    Flavour, Selector, library,
-    pod::COMPOSE,
+    Flavour, Selector,
     selector::{Bounds, Field, Filter, WordTest},
-    tasks::{WORKERS, WORKERS_2},
 };
 
 use crate::{
     home::Home,
-    intent::{ALL_PORTS, NO_ROOT, NO_VOLUMES, UDP, rebuild_remedy},
+    intent::{Ability, rebuild_remedy},
 };
-
-const CONTAINERS: &str = "oci";
-const COMPONENTS: &str = "wasm";
 
 /// A condition that an offer doesn't meet, however much capacity it has free. Prints as the rest of a sentence about the provider.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,12 +77,14 @@ impl fmt::Display for Unmet {
 /// Returns what a selector needs of a provider besides running its kind of program, in words that follow "can".
 pub(crate) fn special_abilities(selector: &Selector) -> Vec<String> {
     let words = selector.filters.iter().filter_map(runtime);
-    // A job's own survey names its details.
-    let implied: &[&str] = if words.clone().any(|word| word == WORKERS) { &[library::FILES, WORKERS_2] } else { &[] };
-    words
-        .filter(|word| ![CONTAINERS, COMPONENTS, NO_VOLUMES, NO_ROOT].contains(word) && !implied.contains(word))
-        .map(describe)
-        .collect()
+    let has_workers = selector.filters.contains(&Ability::Workers.required());
+    let is_special = |word: &&str| match Ability::from_word(word) {
+        Some(Ability::Containers | Ability::Components | Ability::NoVolumes | Ability::NoRoot) => false,
+        // A job's own survey names its details.
+        Some(Ability::LibraryFiles | Ability::TableWorkers) => !has_workers,
+        Some(_) | None => true,
+    };
+    words.filter(is_special).map(describe).collect()
 }
 
 /// Returns the runtime that a filter asks for, or the lack that it rules out. The first of several is the one that the others can stand in for.
@@ -102,42 +99,46 @@ fn runtime(filter: &Filter) -> Option<&str> {
 
 /// Returns what a word among the runtimes of an offer lets its provider do.
 fn describe(word: &str) -> String {
-    let known = match word {
-        CONTAINERS => "run containers",
-        COMPONENTS => "run WebAssembly",
-        WORKERS => "run jobs with files or --each values",
-        WORKERS_2 => "run jobs with --scatter, --stdin, --out-file or CSV columns",
-        COMPOSE => "run the services of compose files",
-        ALL_PORTS => "connect services to each other on all ports",
-        NO_VOLUMES => "keep persistent volumes",
-        NO_ROOT => "copy initial files into the volumes of compose services",
-        UDP => "forward UDP ports",
-        library::IMAGES => "pull images from your library",
-        library::FILES => "fetch files from your library",
-        other => return format!("provide '{other}'"),
+    let known = match Ability::from_word(word) {
+        Some(Ability::Containers) => "run containers",
+        Some(Ability::Components) => "run WebAssembly",
+        Some(Ability::Workers) => "run jobs with files or --each values",
+        Some(Ability::TableWorkers) => "run jobs with --scatter, --stdin, --out-file or CSV columns",
+        Some(Ability::Compose) => "run the services of compose files",
+        Some(Ability::AllPorts) => "connect services to each other on all ports",
+        Some(Ability::NoVolumes) => "keep persistent volumes",
+        Some(Ability::NoRoot) => "copy initial files into the volumes of compose services",
+        Some(Ability::Udp) => "forward UDP ports",
+        Some(Ability::LibraryImages) => "pull images from your library",
+        Some(Ability::LibraryFiles) => "fetch files from your library",
+        Some(Ability::ClusterPorts) | None => return format!("provide '{word}'"),
     };
     known.to_owned()
 }
 
 fn remedy(word: &str, offer: &Flavour) -> &'static str {
-    match (word, offer.properties.is_from_cluster()) {
-        (COMPONENTS, true) => "it is a Kubernetes cluster: use another provider, or a container image",
-        (COMPONENTS, false) => "ask its operator to add \"wasm\" to the offer's `runtimes`",
-        (CONTAINERS, _) => "ask its operator to install Docker or Podman, and to run `tombolo init --runtime docker`",
-        (library::IMAGES, true) => {
+    match (Ability::from_word(word), offer.properties.is_from_cluster()) {
+        (Some(Ability::Components), true) => "it is a Kubernetes cluster: use another provider, or a container image",
+        (Some(Ability::Components), false) => "ask its operator to add \"wasm\" to the offer's `runtimes`",
+        (Some(Ability::Containers), _) => {
+            "ask its operator to install Docker or Podman, and to run `tombolo init --runtime docker`"
+        }
+        (Some(Ability::LibraryImages), true) => {
             "push the image to a registry, or ask the cluster's operator to set `runtime.kube-image-port`"
         }
-        (library::FILES | WORKERS | WORKERS_2 | COMPOSE, true) => {
+        (Some(Ability::LibraryFiles | Ability::Workers | Ability::TableWorkers | Ability::Compose), true) => {
             "ask the cluster's operator to upgrade Tombolo and, if the daemon runs outside the cluster, to set \
              `runtime.kube-image`"
         }
-        (NO_VOLUMES, _) => "ask the cluster's operator to add a default storage class",
-        (NO_ROOT, _) => {
+        (Some(Ability::NoVolumes), _) => "ask the cluster's operator to add a default storage class",
+        (Some(Ability::NoRoot), _) => {
             "the cluster refuses containers that run as root: ask its operator to permit the Pod Security level \
              `baseline`"
         }
-        (ALL_PORTS, true) => "ask the cluster's operator to upgrade Tombolo",
-        (UDP, true) => "ask the cluster's operator to run a current version of Tombolo inside the cluster",
+        (Some(Ability::AllPorts), true) => "ask the cluster's operator to upgrade Tombolo",
+        (Some(Ability::Udp), true) => {
+            "ask the cluster's operator to run a current version of Tombolo inside the cluster"
+        }
         (_, true) => "it is a Kubernetes cluster: use a provider with Docker or Podman",
         (_, false) => "ask its operator to upgrade Tombolo",
     }

@@ -10,10 +10,12 @@ use kernel::{Digest, Key, Resources, Span};
 use rear_proto::{
     Refusal,
     library::Reference,
-    pod::{Pod, Value},
+    pod::{Pod, Value, VolumeSource},
     tasks::{KEY_VARIABLE, TASK_VARIABLE},
     workload::{Image, Port, Restart, Workload},
 };
+
+use crate::Ability;
 
 /// One replica of a workload. Two deployments that differ can't share a running instance.
 #[derive(Clone, PartialEq, Eq)]
@@ -104,6 +106,35 @@ impl Deployment {
     /// Returns whether it declares persistent volumes.
     pub fn keeps_data(&self) -> bool {
         self.pod().is_some_and(Pod::keeps_data)
+    }
+
+    pub fn needs_compose(&self) -> bool {
+        self.pod().is_some_and(Pod::needs_compose)
+    }
+
+    /// Returns whether its ports are open while it is not ready, too.
+    pub fn is_open_unready(&self) -> bool {
+        self.pod().is_some_and(|pod| pod.open_unready)
+    }
+
+    /// Returns what its program needs of a provider besides the [driver](Self::runtime).
+    pub fn abilities(&self) -> Vec<Ability> {
+        let (has_images, has_files) = match &self.program {
+            Program::Component { .. } => (false, matches!(*self.original, Image::Component { .. })),
+            Program::Container(image) => (Reference::is_one(image), false),
+            Program::Pod(pod) => (
+                pod.all_containers().any(|container| Reference::is_one(&container.image)),
+                pod.volumes.iter().any(|volume| matches!(volume.source, VolumeSource::Library { .. })),
+            ),
+            Program::InvalidPod(_) | Program::Account { .. } => (false, false),
+        };
+        let needs = [
+            has_images.then_some(Ability::LibraryImages),
+            has_files.then_some(Ability::LibraryFiles),
+            self.has_worker().then_some(Ability::Workers),
+            self.needs_compose().then_some(Ability::Compose),
+        ];
+        needs.into_iter().flatten().collect()
     }
 
     /// Returns the name of the driver that runs it.

@@ -8,6 +8,7 @@
 //! - `partners.rs`: partners, with their zones and quotas
 //! - `offers.rs`: searches, and how orders are routed
 //! - `buying.rs`: orders and bought contracts
+//! - `ability.rs`: what a provider can do
 //! - `deployment.rs`: what a replica runs
 //! - `data.rs`: data that outlasts a workload
 //! - `lending.rs`: guests on a lent machine
@@ -16,6 +17,7 @@
 //!
 //! Types that the host of an agent also sees are in [`rear_proto::local`].
 
+mod ability;
 mod buying;
 mod cluster;
 mod contract;
@@ -34,6 +36,7 @@ mod usage;
 mod users;
 mod vfabric;
 
+pub use ability::Ability;
 pub use buying::{BoughtContract, FoundContract, OrderPlan, Outlook, Reservation, SearchOptions, Site};
 pub use cluster::{CLUSTER_PROPERTY, ClusterId, Together};
 pub use contract::ToContract;

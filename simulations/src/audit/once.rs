@@ -44,7 +44,7 @@ impl Once {
         // A restored provider knows nothing of the runs after its backup.
         let has_run = self.started.get(name).is_some_and(|at| *at != node || !world.is_restored(node));
         // A worker may start again to hand over its results.
-        if has_run && workload.restart == Restart::Never && !workload.image.has_worker() {
+        if has_run && workload.restart == Restart::Never && !workload.has_worker() {
             return failed("twice", node, format!("{name} was started again, although it must run at most once"));
         }
         Ok(())

@@ -34,7 +34,7 @@ pub(super) fn check(world: &World, parties: &Parties, model: &Model) -> Checked 
         let held = held.filter(|it| it.state == contract::ReservationState::Held).count();
         let remaining = [
             ("peerings", managers.vfabric.peerings().count()),
-            ("workloads", managers.vfabric.workloads().count()),
+            ("workloads", managers.vfabric.provider().workloads().count()),
             ("requests", managers.rear.pending()),
             ("holds", held),
             ("unfinished agreements", managers.contract.unsettled()),

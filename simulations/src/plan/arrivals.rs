@@ -2,7 +2,7 @@
 
 use kernel::{Digest, Quantity, Resources, Rng, Span};
 use orchestrator::intent::{
-    Component, Constraints, Image, Intent, KEPT_RUNS, Overlap, Port, Schedule, UsedService, Workload,
+    Component, Constraints, Deployment, Image, Intent, KEPT_RUNS, Overlap, Port, Schedule, UsedService, Workload,
 };
 use rear_proto::{
     Currency, Money, Period,
@@ -97,9 +97,11 @@ fn stream(scenario: &Scenario, load: &Load, mut rng: Rng, whole: &FullPlan, arri
 }
 
 /// Returns whether a workload exits with code 0 after a while.
-pub(crate) fn ends_by_itself(workload: &workload::Workload) -> bool {
-    let workload::Image::Pod(text) = &workload.image else { return workload.args == [ENDS] };
-    Pod::from_json(text).is_ok_and(|pod| pod.containers.iter().all(|container| container.args == [ENDS]))
+pub(crate) fn ends_by_itself(workload: &Deployment) -> bool {
+    match workload.pod() {
+        Some(pod) => pod.containers.iter().all(|container| container.args == [ENDS]),
+        None => workload.args == [ENDS],
+    }
 }
 
 /// Returns a pod with a volume that outlives it.

@@ -1,10 +1,10 @@
 //! Jobs with tasks: their intents, and the program that stands for a task in a simulated world.
 
 use kernel::{Quantity, Rng, Span};
-use orchestrator::intent::{Image, Intent, Tasks, Worker};
+use orchestrator::intent::{Deployment, Image, Intent, Tasks, Worker};
 use rear_proto::{
     pod::{Container, Pod},
-    workload::{self, Cause, Restart},
+    workload::{Cause, Restart},
 };
 
 use crate::scenario::{Range, TaskLoad};
@@ -24,10 +24,10 @@ pub(crate) struct TaskProgram {
 
 impl TaskProgram {
     /// Returns the program of a workload; `None` if it runs no tasks.
-    pub(crate) fn of(workload: &workload::Workload) -> Option<Self> {
-        match &workload.image {
-            workload::Image::Pod(text) => Self::parse(&Pod::from_json(text).ok()?.containers.first()?.args),
-            _ => Self::parse(&workload.args),
+    pub(crate) fn of(workload: &Deployment) -> Option<Self> {
+        match workload.pod() {
+            Some(pod) => Self::parse(&pod.containers.first()?.args),
+            None => Self::parse(&workload.args),
         }
     }
 

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use agent::{Agent, Event, Identity, Output};
 use kernel::{ClockCorrection, ContractId, Digest, Jump, JumpDetector, Key, NodeId, Span, Ticket, Time};
 use network::messages::{RelayRoute, Route};
-use rear_proto::{Row, data::PodOptions, workload::Workload};
-use vfabric::messages::Instance;
+use rear_proto::{Row, data::PodOptions};
+use vfabric::{Deployment, messages::Instance};
 
 use super::{
     links::Link,
@@ -91,7 +91,7 @@ pub(crate) struct RunState {
     /// Running instances.
     pub(crate) instances: BTreeSet<Instance>,
     /// Those of them that can't start because their volume is missing.
-    pub(crate) without_volume: BTreeMap<Instance, (Workload, PodOptions)>,
+    pub(crate) without_volume: BTreeMap<Instance, (Deployment, PodOptions)>,
     /// Its misbehaviour, if it has any.
     pub(crate) byzantine: Option<Box<Byzantine>>,
 }

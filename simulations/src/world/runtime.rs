@@ -4,9 +4,12 @@ use agent::Event;
 use kernel::Span;
 use rear_proto::{
     data::{DataReport, PodOptions},
-    workload::{Cause, Image, Reason, Status, Workload},
+    workload::{Cause, Image, Reason, Status},
 };
-use vfabric::messages::{Instance, Keep, RuntimeCommand, RuntimeEvent};
+use vfabric::{
+    Deployment,
+    messages::{Instance, Keep, RuntimeCommand, RuntimeEvent},
+};
 
 use super::{ScheduledEvent, World};
 use crate::plan::{NodeNo, ends_by_itself};
@@ -72,8 +75,8 @@ impl World {
         self.schedule_after(delay, ScheduledEvent::Stopped { node, run, instance: Box::new(instance), keep });
     }
 
-    fn accept_instance(&mut self, node: NodeNo, instance: Instance, workload: Workload, options: PodOptions) {
-        match &workload.image {
+    fn accept_instance(&mut self, node: NodeNo, instance: Instance, workload: Deployment, options: PodOptions) {
+        match workload.original() {
             Image::Wasm { digest, .. } if !self.node(node).modules.contains(digest) => {
                 let missing = RuntimeEvent::Missing { instance, digest: *digest };
                 return self.send_local(node, 1, 5, Event::Runtime(missing));
@@ -92,9 +95,9 @@ impl World {
     }
 
     /// Starts an accepted instance, unless a volume that it expects is missing.
-    fn start_instance(&mut self, node: NodeNo, instance: Instance, workload: Workload, options: PodOptions) {
+    fn start_instance(&mut self, node: NodeNo, instance: Instance, workload: Deployment, options: PodOptions) {
         let report = |status| Event::Runtime(RuntimeEvent::Status { instance: instance.clone(), status });
-        if workload.image.keeps_data() && self.volume(node, &instance).is_none() {
+        if workload.keeps_data() && self.volume(node, &instance).is_none() {
             if options.data.expects_data || options.volumes.contains(VOLUME) {
                 self.node_mut(node).running.without_volume.insert(instance.clone(), (workload, options));
                 let reason = Reason::new(Cause::NotStarted, "its volume is missing");

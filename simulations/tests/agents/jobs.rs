@@ -60,7 +60,7 @@ fn check_ended(world: &mut World) {
     let (managers, provider) = (world.all_managers(), world.managers_of(0));
     let live = managers.iter().flat_map(|it| it.contract.contracts()).filter(|it| it.state.is_live()).count();
     let taken = provider.rear.books().any(|book| !book.taken.is_zero());
-    if live > 0 || taken || provider.vfabric.workloads().count() > 0 {
+    if live > 0 || taken || provider.vfabric.provider().workloads().count() > 0 {
         world.fail(format!("the job has ended, but it left {live} live contracts, capacity or workloads"));
     }
     let rows = |table| world.disk(0).count(table, &[]);

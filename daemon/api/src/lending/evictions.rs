@@ -87,6 +87,7 @@ async fn check_data(state: &State, workloads: &[RunningWorkload]) -> Result<(), 
     let endangered = move |managers: &Managers, _| {
         managers
             .vfabric
+            .provider()
             .with_data()
             .find(|it| ids.contains(&it.allocation) && !managers.rear.keeps_data(&it.allocation))
     };
@@ -109,7 +110,7 @@ async fn stop(
     let calls = by_allocation.into_iter().map(|(allocation, RunningWorkload { owner, name, .. })| {
         let reason = reason.clone();
         state.0.agent.call(move |agent: &mut Agent, now, ticket| {
-            let fingerprints = agent.managers().vfabric.fingerprints(allocation);
+            let fingerprints = agent.managers().vfabric.provider().fingerprints(allocation);
             let order = EvictionOrder { allocation, owner, name, fingerprints, reason };
             agent.change_evictions(now, ticket, EvictionCommand::Evict(order))
         })

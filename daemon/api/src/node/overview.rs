@@ -87,7 +87,8 @@ fn read_map(managers: &Managers, now: Time) -> Map {
 pub(crate) async fn hosted(state: State) -> Result<Page<Vec<HostedWorkload>>, Problem> {
     let read = |managers: &Managers, _: Time| {
         let contracts: BTreeMap<_, _> = managers.contract.contracts().map(|it| (it.id, it)).collect();
-        let hosted: Vec<_> = managers.vfabric.workloads().filter(|workload| workload.contract.is_some()).collect();
+        let hosted: Vec<_> =
+            managers.vfabric.provider().workloads().filter(|workload| workload.contract.is_some()).collect();
         let row = move |workload: &vfabric::WorkloadView| {
             let contract = contracts.get(&workload.contract?)?;
             let (status, reason) = workload.status.as_ref().map(named_state).unzip();

@@ -53,7 +53,7 @@ pub(crate) fn lacks_images(intent: &Intent) -> bool {
 
 /// Notes which images the tags of an intent mean on this machine.
 pub(crate) async fn note_images(state: &State, intent: &mut Intent) -> Result<(), Problem> {
-    if !state.0.agent.read(|managers, _| managers.vfabric.runs(RUNTIME)).await? {
+    if !state.0.agent.read(|managers, _| managers.vfabric.provider().runs(RUNTIME)).await? {
         return Ok(());
     }
     for workload in intent.workloads.iter_mut().map(|component| &mut component.workload) {

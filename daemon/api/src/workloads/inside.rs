@@ -36,6 +36,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio_util::io::ReaderStream;
+use vfabric::Program;
 
 use self::mark::Mark;
 use super::{jobs, services, suspension};
@@ -124,27 +125,27 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
     replicas.sort_by_key(|replica| ReplicaStatus::from_name(&replica.status) != ReplicaStatus::Running);
     let placed = replicas.into_iter().filter_map(|replica| {
         let on = placement(managers, id, &replica)?;
-        Some((managers.vfabric.image_at(on, &replica.name)?, on, replica.name))
+        Some((managers.vfabric.consumer().deployment_at(on, &replica.name)?, on, replica.name))
     });
-    let is_pod = |image: &Image| matches!(image, Image::Oci(_) | Image::Pod(_));
-    let (image, on, workload) = placed.min_by_key(|(image, ..)| !is_pod(image)).ok_or_else(|| {
-        if let Some(hint) = managers.orchestrator.waiting_hint(id, place.as_ref().map(|it| &*it.workload)) {
-            return missing(hint);
+    let (deployment, on, workload) =
+        placed.min_by_key(|(deployment, ..)| !deployment.has_containers()).ok_or_else(|| {
+            if let Some(hint) = managers.orchestrator.waiting_hint(id, place.as_ref().map(|it| &*it.workload)) {
+                return missing(hint);
+            }
+            if let Some(service) = wanted.filter(|_| services::is_compose(managers, id)) {
+                return stopped(service);
+            }
+            let intent = managers.orchestrator.name(id).map_or_else(|| id.to_string(), str::to_owned);
+            let which = wanted.map(|name| format!(" '{name}'")).unwrap_or_default();
+            missing(format!("workload '{intent}' has no running replica{which}"))
+        })?;
+    let names = match deployment.program() {
+        Program::Container(_) => vec!["main".to_owned()],
+        Program::Pod(pod) => {
+            pod.containers.iter().chain(&pod.init_containers).map(|container| container.name.clone()).collect()
         }
-        if let Some(service) = wanted.filter(|_| services::is_compose(managers, id)) {
-            return stopped(service);
-        }
-        let intent = managers.orchestrator.name(id).map_or_else(|| id.to_string(), str::to_owned);
-        let which = wanted.map(|name| format!(" '{name}'")).unwrap_or_default();
-        missing(format!("workload '{intent}' has no running replica{which}"))
-    })?;
-    let names = match image {
-        Image::Oci(_) => vec!["main".to_owned()],
-        Image::Pod(text) => {
-            let Pod { containers, init_containers, .. } = Pod::from_json(text)?;
-            containers.into_iter().chain(init_containers).map(|container| container.name).collect()
-        }
-        Image::Wasm { .. } | Image::Component { .. } | Image::Service { .. } => {
+        Program::InvalidPod(refusal) => return Err(refusal.clone()),
+        Program::Component { .. } | Program::Account { .. } => {
             let text = format!(
                 "workload '{workload}' is not a container: WebAssembly components and purchased services have \
                      no shell or files"
@@ -171,7 +172,7 @@ fn placement(managers: &Managers, id: &IntentId, replica: &orchestrator::view::W
     let request = managers.orchestrator.request_of(id, Some(&replica.name))?;
     replica.contract.map(Placement::Remote).or_else(|| {
         let mut here = managers.rear.living().map(|allocation| Placement::Local(allocation.id));
-        here.find(|on| managers.vfabric.request_at(*on, &replica.name) == Some(request))
+        here.find(|on| managers.vfabric.consumer().request_at(*on, &replica.name) == Some(request))
     })
 }
 

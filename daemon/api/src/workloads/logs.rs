@@ -149,9 +149,9 @@ fn services_of(managers: &Managers, id: &IntentId, replica: &str, on: Option<Pla
     let view = managers.orchestrator.workloads(id).into_iter().find(|view| view.name == replica)?;
     let mut names = managers.orchestrator.definition(id)?.component(&view.component)?.service_names();
     if names.len() > 1
-        && let Some(Image::Pod(text)) = on.and_then(|on| managers.vfabric.image_at(on, replica))
+        && let Some(deployment) = on.and_then(|on| managers.vfabric.consumer().deployment_at(on, replica))
+        && let Some(pod) = deployment.pod()
     {
-        let pod = Pod::from_json(text).ok()?;
         names.retain(|name| pod.all_containers().any(|container| container.name == *name));
     }
     Some(names.into_iter().map(str::to_owned).collect())
@@ -160,7 +160,7 @@ fn services_of(managers: &Managers, id: &IntentId, replica: &str, on: Option<Pla
 fn which(managers: &Managers, intent: &IntentId, workload: Option<&str>) -> Option<Which> {
     let log = managers.orchestrator.log_of(intent, workload)?;
     let (placement, kept) = match log.place {
-        LogPlace::Live(request) => (managers.vfabric.placement_of(request), None),
+        LogPlace::Live(request) => (managers.vfabric.consumer().placement_of(request), None),
         LogPlace::Kept(lines) => (None, Some(lines.to_vec())),
     };
     let services = services_of(managers, intent, log.replica, placement).unwrap_or_default();

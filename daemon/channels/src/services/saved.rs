@@ -32,7 +32,8 @@ impl From<SavedServices> for KnownServices {
 impl ServiceNetwork {
     /// Stores the services of all instances of an application, because a list may arrive before the replicas that it names.
     pub(super) async fn save(&self, parts: &Parts, of: Instance) -> Option<()> {
-        let application = parts.agent.read(move |managers, _| managers.vfabric.application_of(&of)).await.ok()?;
+        let application =
+            parts.agent.read(move |managers, _| managers.vfabric.provider().application_of(&of)).await.ok()?;
         let mut changed = BTreeMap::new();
         for id in application.iter().map(Instance::to_string) {
             let Some(known) = self.known(&id) else { continue };
@@ -47,7 +48,8 @@ impl ServiceNetwork {
         if changed.is_empty() {
             return Some(());
         }
-        let existing = parts.agent.read(|managers, _| managers.vfabric.stored().map(|it| it.to_string()).collect());
+        let existing =
+            parts.agent.read(|managers, _| managers.vfabric.provider().stored().map(|it| it.to_string()).collect());
         let existing: BTreeSet<String> = existing.await.ok()?;
         let update = parts.saved.update(|all| {
             all.retain(|id, _| existing.contains(id));

@@ -187,7 +187,7 @@ impl Environment for Daemon {
 
     async fn instance(&self, contract: ContractId, workload: String) -> Result<String, Refusal> {
         let name = workload.clone();
-        let reading = self.agent.read(move |managers, _| managers.vfabric.instance_of(&contract, &name));
+        let reading = self.agent.read(move |managers, _| managers.vfabric.provider().instance_of(&contract, &name));
         let instance = reading.await.map_err(|_| Refusal::from(Code::Unavailable))?;
         let none =
             || Refusal::new(Code::NotFound, format!("no workload '{workload}' is running under contract {contract}"));
@@ -246,7 +246,10 @@ impl Environment for Daemon {
     }
 
     async fn lacks_volume_streams(&self, contract: ContractId) -> bool {
-        self.agent.read(move |managers, _| managers.vfabric.lacks_volume_streams(&contract)).await.unwrap_or_default()
+        self.agent
+            .read(move |managers, _| managers.vfabric.consumer().lacks_volume_streams(&contract))
+            .await
+            .unwrap_or_default()
     }
 
     async fn check_capacity(&self, contract: ContractId) -> Result<(), Refusal> {

@@ -120,7 +120,7 @@ pub(super) async fn open_here(
 
 async fn admit(agent: &AgentHandle, on: Placement, workload: String) -> Result<(Instance, u64), Refusal> {
     let admitting = agent.read(move |managers, _| {
-        managers.vfabric.admit_to_volumes(on, workload, |allocation| managers.rear.storage_limit(allocation))
+        managers.vfabric.provider().admit_to_volumes(on, workload, |allocation| managers.rear.storage_limit(allocation))
     });
     admitting.await.map_err(|_| Code::Unavailable)?
 }

@@ -40,7 +40,11 @@ fn one_service_of_a_shared_pod_stops_alone() {
     let mut harness = at_engine(application(&[(&["db", "backup"], &["data"])]));
     control(&mut harness, UserCommand::Stop(vec!["db".into()]));
     let deployed = confirm(&mut harness, 1).into_iter().find_map(|it| {
-        if let Effect::Vfabric(ToVfabric::Deploy { workload, .. }) = it { Some(workload.image) } else { None }
+        if let Effect::Vfabric(ToVfabric::Deploy { workload, .. }) = it {
+            Some(workload.original().clone())
+        } else {
+            None
+        }
     });
     let Some(Image::Pod(text)) = deployed else { panic!("expected a pod") };
     assert!(Pod::from_json(&text).unwrap().all_containers().map(|it| &it.name).eq(["backup"]));

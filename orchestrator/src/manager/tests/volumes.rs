@@ -35,7 +35,7 @@ fn pod_of(intent: &mut Intent) -> &mut Pod {
 fn orders(out: &[Effect]) -> Vec<String> {
     let describe = |effect: &Effect| match effect {
         Effect::Vfabric(ToVfabric::Deploy { request, workload, .. }) => {
-            let rear_proto::workload::Image::Pod(text) = &workload.image else { panic!("expected a pod") };
+            let rear_proto::workload::Image::Pod(text) = workload.original() else { panic!("expected a pod") };
             Some(format!("start {} as {}", request.0, Pod::from_json(text).unwrap().hostname.unwrap()))
         }
         Effect::Vfabric(ToVfabric::Undeploy { request, keep, .. }) => {

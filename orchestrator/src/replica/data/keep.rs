@@ -36,7 +36,7 @@ impl ReplicaSet {
         }
         let Some(replica) = self.replicas.get(index).filter(|_| stop != Stop::Removal) else { return Keep::Data };
         if let Some(slot) = &replica.slot {
-            let may_have_results = replica.workload.image.has_worker()
+            let may_have_results = replica.workload.has_worker()
                 && (stop == Stop::Restart
                     || stop == Stop::Loss && slot.has_reported()
                     || replica.needed_data().is_some());

@@ -41,12 +41,11 @@ const LOAN_ENDED: &str = "the loan has ended. Unless the provider has deleted th
 impl Replica {
     /// Returns whether it has persistent volumes: it declares some, or its provider has reported those of its image.
     pub(crate) fn has_volumes(&self) -> bool {
-        !self.is_slot()
-            && (self.data.is_some_and(|data| data.volumes != Volumes::None) || self.workload.image.keeps_data())
+        !self.is_slot() && (self.data.is_some_and(|data| data.volumes != Volumes::None) || self.workload.keeps_data())
     }
 
     pub(crate) fn has_only_image_volumes(&self) -> bool {
-        self.policy.data.keeps_files() && self.has_volumes() && !self.workload.image.keeps_data()
+        self.policy.data.keeps_files() && self.has_volumes() && !self.workload.keeps_data()
     }
 
     /// Returns the data that the replica looks for before it runs again.
@@ -194,7 +193,7 @@ impl Replica {
 
     fn update_data(&mut self, cx: &mut Context<'_>, volumes: Volumes) {
         let Self { data: Some(data), workload, .. } = self else { return };
-        let began_in_image = data.began_in_image || volumes != Volumes::None && !workload.image.keeps_data();
+        let began_in_image = data.began_in_image || volumes != Volumes::None && !workload.keeps_data();
         let written = ReplicaData {
             began_in_image,
             is_written: true,
@@ -249,7 +248,7 @@ impl ReplicaSet {
             data.is_gone = false;
             replica.course.is_preempted |= std::mem::take(&mut data.is_preempted);
         } else if let Some(place) = place {
-            let is_in_engine = self.contract.is_none() && replica.workload.image.needs_compose();
+            let is_in_engine = self.contract.is_none() && replica.workload.needs_compose();
             replica.data = Some(ReplicaData { is_in_engine, ..ReplicaData::new(place, node, Span::ZERO) });
         }
         let cluster = replica.found_cluster();
@@ -512,7 +511,7 @@ impl Placer {
 fn has_results(replica: &Replica) -> bool {
     // Only a slot with a worker has a volume.
     if replica.is_slot() {
-        replica.workload.image.keeps_data()
+        replica.workload.keeps_data()
     } else {
         replica.policy.runs_once() || replica.policy.ends_by_itself()
     }

@@ -1,12 +1,8 @@
 //! What a batch may do with the replicas that are its slots.
 
 use kernel::{Quantity, Resources, Span, Time};
-use manager_messages::{COLLECTOR_CPU, COLLECTOR_MEMORY};
-use rear_proto::{
-    Code, Refusal,
-    tasks::Attempt,
-    workload::{Status, Workload},
-};
+use manager_messages::{COLLECTOR_CPU, COLLECTOR_MEMORY, Deployment};
+use rear_proto::{Code, Refusal, tasks::Attempt, workload::Status};
 
 use crate::{
     batch::slot::Slot,
@@ -58,7 +54,7 @@ impl Replica {
     }
 
     /// Gives a slot without capacity the workload of a new one.
-    pub(crate) fn reopen(&mut self, workload: Workload) {
+    pub(crate) fn reopen(&mut self, workload: Deployment) {
         self.workload = workload;
         self.silence = None;
         // An ended job remembers where results are left.

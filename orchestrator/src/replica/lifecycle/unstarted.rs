@@ -5,6 +5,7 @@
 //! checks, so that a night in which this node sleeps counts as one.
 
 use kernel::Span;
+use manager_messages::Program;
 use manager_messages::{ToRear, ToVfabric};
 use rear_proto::{
     local::Placement,
@@ -48,7 +49,7 @@ impl ReplicaSet {
             return None;
         }
         let replica = &mut self.replicas[index];
-        let is_component = matches!(replica.workload.image, Image::Wasm { .. } | Image::Component { .. });
+        let is_component = matches!(replica.workload.program(), Program::Component { .. });
         let most = if is_component { COMPONENT_CHECKS } else { CHECKS } << replica.unprepared.min(MAX_DOUBLINGS);
         let State::Deployed { run, .. } = &mut replica.state else { return None };
         *run.start_checks.as_mut()? += 1;

@@ -78,7 +78,7 @@ impl ReplicaSet {
         let Some(OldCopy { by, workload, left, .. }) = silent else { return };
         let Some(SilentPlace { place, run, data }) = left else { return };
         // Its task has gone to another slot, and a pod can't report whether that is still needed.
-        if self.replicas[by].is_slot() && !self.replicas[by].workload.image.has_worker() {
+        if self.replicas[by].is_slot() && !self.replicas[by].workload.has_worker() {
             cx.emit(Effect::Rear(ToRear::Release { request }));
             self.releases.add(request, by, self.replicas[by].origin, Some(place.on), false);
             cx.is_dirty = true;

@@ -26,11 +26,11 @@ impl Replica {
 impl ReplicaSet {
     /// Infers what rows before version 14 lack.
     pub(super) fn infer_data(&mut self) {
-        for replica in self.replicas.iter_mut().filter(|it| !it.is_slot() && it.workload.image.keeps_data()) {
+        for replica in self.replicas.iter_mut().filter(|it| !it.is_slot() && it.workload.keeps_data()) {
             let Some(data) = replica.data.as_mut().filter(|data| data.is_written) else { continue };
             data.volumes =
                 if self.timeline.has_run() && !replica.awaits_others { Volumes::Certain } else { Volumes::Likely };
-            data.is_in_engine = !replica.awaits_others && replica.workload.image.needs_compose();
+            data.is_in_engine = !replica.awaits_others && replica.workload.needs_compose();
         }
     }
 

@@ -33,7 +33,7 @@ impl Replica {
     }
 
     const fn is_container(&self) -> bool {
-        matches!(self.workload.image, Image::Oci(_) | Image::Pod(_))
+        self.workload.has_containers()
     }
 
     /// Returns whether it has a new place that it can give up without any loss.

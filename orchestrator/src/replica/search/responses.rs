@@ -146,7 +146,7 @@ impl ReplicaSet {
             replica.renews_images = false;
             if let Some(data) = replica.data.as_mut().filter(|data| data.volumes != Volumes::None && !data.is_in_engine)
             {
-                data.is_in_engine = replica.workload.image.needs_compose();
+                data.is_in_engine = replica.workload.needs_compose();
             }
             self.old_copies.take_ports_late(cx, &self.replicas, index);
             self.stop_old_copies(cx, |copy| copy.by == index);

@@ -243,7 +243,7 @@ fn shortage(set: &ReplicaSet, replica: &Replica) -> String {
     if let Some(build) = set.intent.local_build(&replica.component) {
         return build.explain(format!("this node has no suitable offer with {need} free for {name}"));
     }
-    let kind = if matches!(replica.workload.image, Image::Oci(_) | Image::Pod(_)) { " for containers" } else { "" };
+    let kind = if replica.workload.has_containers() { " for containers" } else { "" };
     let abilities = special_abilities(&set.intent.selector(&replica.component, &replica.workload));
     let abilities = (!abilities.is_empty()).then(|| format!("can {}", abilities.join(" and ")));
     let place = (set.intent.place != Constraints::default()).then(|| "fits `where`".to_owned());

@@ -8,7 +8,8 @@
 //! The row lists a replica on trial among the unstarted ones. After a restart, either version may run, so it is stopped again.
 
 use kernel::Span;
-use rear_proto::workload::{Reason, Status, Workload};
+use manager_messages::Deployment;
+use rear_proto::workload::{Reason, Status};
 
 use crate::{
     context::{Context, TimerKind},
@@ -53,7 +54,7 @@ impl ReplicaSet {
     }
 
     /// Gives a replica its new version, and stops the old one.
-    pub(super) fn change_in_place(&mut self, cx: &mut Context<'_>, index: usize, workload: Workload) {
+    pub(super) fn change_in_place(&mut self, cx: &mut Context<'_>, index: usize, workload: Deployment) {
         let replica = &mut self.replicas[index];
         replica.workload = workload;
         replica.is_changing = true;

@@ -1,7 +1,8 @@
 //! Postpones the restart of a single replica that gets siblings, so that it serves until one of them does.
 
 use kernel::Span;
-use rear_proto::workload::{Status, Workload};
+use manager_messages::Deployment;
+use rear_proto::workload::Status;
 
 use crate::{
     context::{Context, TimerKind},
@@ -36,7 +37,7 @@ impl ReplicaSet {
     }
 
     /// Lets a replica run on as it is. Call this before the intent changes.
-    pub(super) fn postpone(&mut self, cx: &mut Context<'_>, index: usize, workload: Workload) {
+    pub(super) fn postpone(&mut self, cx: &mut Context<'_>, index: usize, workload: Deployment) {
         self[index].course.postponed =
             Some(Box::new(Postponed { workload, address_name: self.address_name(index), has_seen_sibling: false }));
         cx.set_timer(TimerKind::Postponed, cx.now + PATIENCE);

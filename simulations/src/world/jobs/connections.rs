@@ -78,7 +78,7 @@ impl World {
             Placement::Local(allocation) => Some((customer, Instance { allocation, workload: workload.clone() })),
             Placement::Remote(contract) => {
                 let (provider, contract) = self.far_end(customer, contract)?;
-                Some((provider, self.managers(provider)?.vfabric.instance_of(&contract, workload)?))
+                Some((provider, self.managers(provider)?.vfabric.provider().instance_of(&contract, workload)?))
             }
         }
     }

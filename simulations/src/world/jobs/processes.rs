@@ -4,9 +4,12 @@ use agent::Event;
 use kernel::{AllocationId, Span};
 use rear_proto::{
     tasks::{TaskEnd, describe},
-    workload::{Cause, Reason, Restart, Status, Workload},
+    workload::{Cause, Reason, Restart, Status},
 };
-use vfabric::messages::{Instance, Keep, RuntimeEvent};
+use vfabric::{
+    Deployment,
+    messages::{Instance, Keep, RuntimeEvent},
+};
 
 use super::{Jobs, Step, checkpoints::Work, connections::Payload, worker::Worker};
 use crate::{
@@ -104,7 +107,7 @@ impl World {
         &mut self,
         node: NodeNo,
         instance: &Instance,
-        workload: &Workload,
+        workload: &Deployment,
         start: Span,
     ) {
         let Some(program) = TaskProgram::of(workload) else { return };
@@ -112,7 +115,7 @@ impl World {
         // The name ends with the number of its slot or task, unless a job has a single slot.
         let (job, number) = workload.name.rsplit_once('-').unwrap_or((&workload.name, ""));
         let once = (workload.restart == Restart::Never).then(|| job.to_owned());
-        let kind = match self.volume(node, instance).filter(|_| workload.image.has_worker()) {
+        let kind = match self.volume(node, instance).filter(|_| workload.has_worker()) {
             Some(volume) => {
                 let results = self.jobs.kept.remove(&volume).unwrap_or_default();
                 Kind::Worker(Box::new(Worker::new(results, self.now)), volume)

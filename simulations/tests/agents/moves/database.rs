@@ -272,7 +272,8 @@ impl Database {
                 Some(self.world.provider_of(OWNER, contract)?.0).filter(|it| self.world.are_in_touch(OWNER, *it))?
             }
         };
-        let (instance, _) = self.world.managers(node)?.vfabric.admit_to_volumes(*on, workload.clone(), |_| 0).ok()?;
+        let (instance, _) =
+            self.world.managers(node)?.vfabric.provider().admit_to_volumes(*on, workload.clone(), |_| 0).ok()?;
         Some(Stream { node, run: self.world.starts(node), instance })
     }
 

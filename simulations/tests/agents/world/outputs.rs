@@ -85,7 +85,7 @@ impl OutputState {
         if workload.image.keeps_data() || workload.image.has_worker() || !workload.args.is_empty() {
             return;
         }
-        let Image::Wasm { digest, .. } = workload.image else {
+        let Image::Wasm { digest, .. } = *workload.original() else {
             self.error = Some(format!("{} starts an image that no intent has", world.name(node)));
             return;
         };

@@ -147,7 +147,7 @@ impl World {
                             let (node, contract) = self
                                 .provider_of(index, contract)
                                 .expect("the path of a running workload must have all its contracts");
-                            (node, self.managers_of(node).vfabric.instance_of(&contract, &workload.name))
+                            (node, self.managers_of(node).vfabric.provider().instance_of(&contract, &workload.name))
                         }
                     };
                     if !instance.as_ref().is_some_and(|it| self.instances(node).any(|runs| runs == it)) {

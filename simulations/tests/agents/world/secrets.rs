@@ -159,7 +159,7 @@ impl World {
         managers.rear.ratings().for_each(|it| print(&it));
         managers.network.routers().for_each(|it| print(&it));
         managers.vfabric.peerings().for_each(|it| print(&it));
-        managers.vfabric.workloads().for_each(|it| print(&it));
+        managers.vfabric.provider().workloads().for_each(|it| print(&it));
         managers.orchestrator.intents().for_each(|it| print(&it));
         managers.federation.members().for_each(|it| print(&it));
         if let Some(secret) = secrets.find(domain, text.as_bytes(), backed) {

@@ -31,7 +31,7 @@ fn with_gpus(managers: &Managers, id: &IntentId) -> Vec<(String, PodPlace)> {
         let request = managers.orchestrator.request_of(id, Some(name))?;
         let mut allocations = managers.rear.living().map(|allocation| allocation.id);
         allocations
-            .find(|it| managers.vfabric.request_at(Placement::Local(*it), name) == Some(request))
+            .find(|it| managers.vfabric.consumer().request_at(Placement::Local(*it), name) == Some(request))
             .map(PodPlace::Here)
     };
     let replicas = managers.orchestrator.workloads(id).into_iter().filter(|replica| has_gpus(&replica.name));

@@ -1,0 +1,96 @@
+//! What a provider can do. Offers and selectors carry each ability as a word among the runtimes.
+
+use rear_proto::{
+    library,
+    pod::COMPOSE,
+    selector::{Field, Filter, WordTest},
+    tasks::{WORKERS, WORKERS_2},
+    workload::CONTAINERS,
+};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ability {
+    Containers,
+    /// It runs WebAssembly components.
+    Components,
+    /// It pulls images from its customer's library.
+    LibraryImages,
+    /// It fetches files from its customer's library.
+    LibraryFiles,
+    /// Its containers reach all TCP ports of each other.
+    AllPorts,
+    /// It is a cluster, whose containers reach all ports of each other only if they all run there.
+    ClusterPorts,
+    /// Its containers serve and reach UDP ports.
+    Udp,
+    /// It starts the workers of jobs.
+    Workers,
+    /// Its workers also take standard input, tables of values and literal file names.
+    TableWorkers,
+    /// It knows the parts of pods that compose files need.
+    Compose,
+    /// It is a cluster without storage for persistent volumes. This names a lack, because the offers of earlier versions have volumes
+    /// without saying so.
+    NoVolumes,
+    /// It is a cluster that refuses the containers that give volumes their first files, which run as root.
+    NoRoot,
+}
+
+impl Ability {
+    const ALL: [Self; 12] = [
+        Self::Containers,
+        Self::Components,
+        Self::LibraryImages,
+        Self::LibraryFiles,
+        Self::AllPorts,
+        Self::ClusterPorts,
+        Self::Udp,
+        Self::Workers,
+        Self::TableWorkers,
+        Self::Compose,
+        Self::NoVolumes,
+        Self::NoRoot,
+    ];
+
+    /// What a machine with Docker or Podman can do besides running containers.
+    pub const OF_ENGINES: [Self; 7] = [
+        Self::LibraryImages,
+        Self::LibraryFiles,
+        Self::AllPorts,
+        Self::Udp,
+        Self::Workers,
+        Self::TableWorkers,
+        Self::Compose,
+    ];
+
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Containers => CONTAINERS,
+            Self::Components => "wasm",
+            Self::LibraryImages => library::IMAGES,
+            Self::LibraryFiles => library::FILES,
+            Self::AllPorts => "all-ports",
+            Self::ClusterPorts => "all-ports-in-cluster",
+            Self::Udp => "udp",
+            Self::Workers => WORKERS,
+            Self::TableWorkers => WORKERS_2,
+            Self::Compose => COMPOSE,
+            Self::NoVolumes => "no-volumes",
+            Self::NoRoot => "no-root",
+        }
+    }
+
+    pub fn from_word(word: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|ability| ability.word() == word)
+    }
+
+    /// Returns the filter for the offers that have it.
+    pub fn required(self) -> Filter {
+        Filter::Word(Field::Runtime, WordTest::Is(self.word().to_owned()))
+    }
+
+    /// Returns the filter for the offers that don't have it.
+    pub fn excluded(self) -> Filter {
+        Filter::Word(Field::Runtime, WordTest::NotIn(vec![self.word().to_owned()]))
+    }
+}
