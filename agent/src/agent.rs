@@ -280,7 +280,7 @@ impl Agent {
     fn announce_identity(&mut self, now: Time, addresses: Vec<String>) {
         if let Some(status) = self.managers.federation.status(now) {
             let domain = status.domain;
-            let outer = self.managers.federation.outer_addresses();
+            let outer = self.managers.federation.own_domain().outer_addresses();
             if !outer.is_empty() {
                 self.queue.push(ManagerInput::Discovery(discovery::Input::OuterAddresses(outer)));
             }

@@ -57,8 +57,10 @@ impl Grants {
         let (federation, mut all) = (&managers.federation, BTreeMap::new());
         for (partner, link) in federation.interconnect().links() {
             for (zone, _) in federation.interconnect().zones() {
-                let used =
-                    without_storage(&federation.taken(partner, zone), federation.returned_storage(partner, zone));
+                let used = without_storage(
+                    &federation.zones().taken(partner, zone),
+                    federation.zones().returned_storage(partner, zone),
+                );
                 if used.is_zero() {
                     continue;
                 }
@@ -104,7 +106,7 @@ pub fn check_accounted(managers: &Managers, of: impl Fn(&NodeId) -> Option<Domai
     for (partner, sold) in sold {
         let mut taken = Resources::default();
         for (zone, _) in managers.federation.interconnect().zones() {
-            sum(&mut taken, &managers.federation.taken(&partner, zone));
+            sum(&mut taken, &managers.federation.zones().taken(&partner, zone));
         }
         if let Err(short) = taken.holds(&sold) {
             let what = format!(

@@ -383,7 +383,7 @@ fn membership(
     };
     if status.role == Role::Node
         && config.role == Role::Supernode
-        && let Some(row) = membership.as_supernode(now)
+        && let Some(row) = membership.own_domain().as_supernode(now)
     {
         return Ok((status.domain, config.role, Some(row)));
     }

@@ -21,60 +21,82 @@
 //!                        └──► KeepConnected to its supernodes ──► HELLO ──► MemberUp{realm: Partner}
 //! ```
 //!
+//! The state is divided into parts with private fields. A part gets the others as arguments, and only those in earlier rows of this
+//! table. It returns what the later ones must do. `manager/` dispatches the inputs, and holds the workflows that change several parts,
+//! such as HELLO, ACCEPT and lending. Nothing depends on it.
+//!
+//! | module | parts | state |
+//! |---|---|---|
+//! | `env` | `Env` | timers, random numbers and pending requests |
+//! | `peers` | [`Peers`] | connected nodes, kept connections, clocks and duplicates |
+//! | `membership` | [`OwnDomain`], [`Rosters`], `Issuer` | credentials, members, their names, addresses and users; join tokens |
+//! | `partners` | `Partners`, `Invitations`, [`PartnerRequests`] | partner records and the nodes of other domains; invitations; requests |
+//! | `federations` | `Federations` | governance messages and their sync (MINUTES); undecided admissions to pools |
+//! | `replicas` | `Replicas` | the zones and partner links of the domain's other supernodes (KEEPING) |
+//! | `zones` | [`Zones`], `Successions`, [`Receipts`] | zones, partner links, quotas and statements; replaced borrowers; receipts |
+//! | `pools` | `Pools` | meetings with the members of pools, and the nodes to relay for |
+//!
+//! The last two rows read the earlier ones through `view.rs`. The rules that the parts apply are in modules of their own, which emit no
+//! effects: `domain_trust`, `interconnect`, `quota_use`, `receipt` and `governance`.
+//!
 //! | subject | files |
 //! |---|---|
 //! | founding and joining a domain | `genesis.rs` |
-//! | certificates | `domain_trust.rs`, `manager/issuing.rs`, `manager/renewal.rs`, `manager/rejoining.rs` |
-//! | partners by invitation, and by request | `manager/inviting.rs`, `manager/partnerships.rs`, `manager/partner_requests.rs`, `manager/http_requests.rs` |
-//! | loans, which are invitations that include a shared zone | `manager/loans.rs`, `manager/successions.rs` |
-//! | pools, whose members become partners by themselves | `manager/pools.rs` |
-//! | signed monthly sums | `receipt.rs`, `manager/receipts.rs` |
+//! | certificates | `domain_trust.rs`, `membership/issuing.rs`, `membership/renewal.rs`, `membership/rejoining.rs` |
+//! | partners by invitation, and by request | `manager/inviting.rs`, `manager/partnerships.rs`, `manager/partner_requests.rs` |
+//! | loans, which are invitations that include a shared zone | `manager/loans.rs`, `zones/loans.rs`, `zones/successions.rs` |
+//! | pools, whose members become partners by themselves | `pools.rs`, `manager/pools.rs` |
+//! | signed monthly sums | `receipt.rs`, `zones/receipts.rs` |
 //! | automatic registration of a lender's zones | `interconnect/borrowing.rs` |
-//! | nodes of other domains | `manager/foreign_nodes.rs` |
-//! | the addresses revealed to other domains | `manager/outer_addresses.rs` |
-//! | operator commands, and reasons to refuse them | `manager/zone_commands.rs`, `interconnect/changes.rs` |
+//! | nodes of other domains | `partners/foreign_nodes.rs`, `manager/foreign_nodes.rs` |
+//! | the addresses revealed to other domains | `membership/addresses.rs` |
+//! | operator commands, and reasons to refuse them | `manager/commands.rs`, `zones/commands.rs`, `interconnect/changes.rs` |
 //! | state of the link to each partner | `interconnect/partner_link.rs` |
-//! | replication between supernodes (KEEPING), and take-over | `manager/replication.rs` |
+//! | replication between supernodes (KEEPING), and take-over | `zones/replication.rs`, `replicas.rs` |
 //! | proposals and votes | `governance/state.rs` |
 //! | counting votes | `rear-proto/src/governance/tally.rs` |
 //! | decisions, and the resulting members | `governance/decision_log.rs`, `governance/membership.rs` |
-//! | removing absent members from a pool | `governance/absence.rs`, `manager/pools/vanished.rs` |
+//! | removing absent members from a pool | `governance/absence.rs`, `manager/pool_commands.rs` |
 //! | the members of a network | `governance/network.rs` |
 //! | proposals that conflict with existing networks | `governance/state/networks.rs` |
-//! | zones for all members of a federation | `manager/federation_zones.rs`, `interconnect/federation_zones.rs` |
-//! | MINUTES, and business that a federation forbids | `manager/federations.rs` (`Manager::business_ban`) |
+//! | zones for all members of a federation | `zones/federation_shares.rs`, `interconnect/federation_zones.rs` |
+//! | MINUTES, and business that a federation forbids | `federations/sync.rs`, `federations.rs` (`business_ban`) |
 
-mod authorise;
 mod catalogues;
-mod clocks;
 pub mod commands;
 pub mod config;
 mod domain_trust;
+mod env;
+mod federations;
 pub mod genesis;
 pub mod governance;
 pub mod interconnect;
-mod invitations;
 mod manager;
-mod member_table;
+mod membership;
 pub mod messages;
 mod partners;
+mod peers;
+mod pools;
 mod quota_use;
 pub mod receipt;
 mod record;
+mod replicas;
 mod secrets;
 mod timers;
-mod tokens;
-mod visitors;
+mod view;
 mod warning;
+mod zones;
 
-pub use authorise::LibraryReader;
 pub use catalogues::{CatalogueAddress, ParseCatalogueError};
-pub use clocks::ClockProblem;
 pub use config::Config;
+pub use federations::MAX_POOL_MEMBERS;
 pub use manager::{
-    Duplicate, IntroducedDomain, Loan, MAX_POOL_MEMBERS, Manager, NetworkAccess, NetworkCaller, PartnerRequestView,
-    PoolView, Status, TokenKind, is_node_name, loan_zone,
+    IntroducedDomain, LibraryReader, Loan, Manager, NetworkAccess, NetworkCaller, PoolView, Status, TokenKind,
 };
+pub use membership::{OwnDomain, Rosters, is_node_name};
 pub use messages::{Effect, Input};
+pub use partners::{PartnerRequestView, PartnerRequests};
+pub use peers::{ClockProblem, Duplicate, Peers};
 pub use record::{owner, owner_role};
 pub use warning::{Warning, WarningKind};
+pub use zones::{Receipts, Zones, loan_zone};

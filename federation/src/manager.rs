@@ -1,289 +1,170 @@
-//! The manager: its state, and the handler of each input and timer.
+//! The manager: its parts, and the dispatch of each input and timer. Its modules hold the workflows that span several parts.
 
+mod authorise;
+mod certificates;
 mod clock;
+mod commands;
 mod connections;
-mod duplicates;
-mod federation_zones;
 mod federations;
 mod foreign_nodes;
-mod guarantees;
 mod hello;
-mod http_partners;
-mod http_requests;
-mod introductions;
 mod inviting;
-mod issuer_commands;
-mod issuing;
 mod loans;
 mod members;
-mod names;
 mod networks;
-mod outer_addresses;
-mod partner_links;
-mod partner_records;
 mod partner_requests;
-mod partner_sharing;
+mod partners;
 mod partnerships;
-mod peer;
 mod peer_exchange;
+mod pool_commands;
 mod pools;
-mod quotas;
-mod receipts;
-mod rejoining;
-mod renewal;
-mod renewals;
-mod replication;
-mod request_places;
-mod requests;
 mod restore;
-mod rosters;
-mod shares;
-mod status;
-mod successions;
-mod user_limits;
-mod waiting;
-mod zone_commands;
-mod zone_sharing;
+mod views;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
-use kernel::{ClockCorrection, DomainKey, NodeId, OutgoingRequestId, RateLimit, Resources, Rng, Time, Timers, Wake};
-use manager_messages::{Partner, ToContract, ToDiscovery, ToFederation};
+use kernel::{ClockCorrection, NodeId, OutgoingRequestId, RateLimit, Rng, Time, Wake};
+use manager_messages::{PartnerUsage, ToFederation};
 use rear_proto::{
-    Refusal, Response, Signed, Signer, Table,
-    flavour::Party,
-    local::DomainSecret,
-    membership::{Certificate, Role},
-    partner::PartnerState,
-    user::UserName,
+    Refusal, Request, Response, Signer, extensions::Extended as _, membership::Role, partner::PartnerState,
 };
 
 use crate::{
-    clocks::ClockProblem,
     config::Config,
-    domain_trust::DomainTrust,
-    invitations::Invitations,
-    member_table::MemberTable,
+    env::{Env, PendingRequest},
+    federations::Federations,
+    interconnect::Interconnect,
+    membership::{Issuer, OwnDomain, Rosters},
     messages::{CommandResponse, Context, Effect, FederationRequest, Input},
-    partners::Partners,
-    record,
+    partners::{Invitations, PartnerRequests, Partners},
+    peers::Peers,
+    pools::Pools,
+    replicas::Replicas,
     timers::{RoundLimit, Timer},
-    tokens::Tokens,
-    visitors::Visitors,
+    view::view,
+    zones::{Offer, Receipts, Successions, Task, USAGE, Zones},
 };
-pub use duplicates::Duplicate;
-pub use introductions::IntroducedDomain;
+
+pub use authorise::LibraryReader;
 pub use inviting::TokenKind;
 pub use loans::Loan;
-pub use names::is_node_name;
 pub use networks::{NetworkAccess, NetworkCaller};
-pub use partner_requests::PartnerRequestView;
-pub use pools::{MAX_POOL_MEMBERS, PoolView};
-pub use shares::loan_zone;
-pub use status::Status;
-
-use connections::KeptConnection;
-use federations::FederationSync;
-use foreign_nodes::ForeignNode;
-use partner_links::LinkState;
-use partner_requests::PartnerRequests;
 use partnerships::PendingAcceptance;
-use peer::Peer;
-use pools::Pools;
-use receipts::{Offer, Receipts};
-use replication::Replication;
-use requests::PendingRequest;
-use restore::Restored;
-use successions::Succession;
+pub use views::{IntroducedDomain, PoolView, Status};
 
 /// The Federation Manager.
 #[derive(Debug)]
 pub struct Manager {
-    config: Config,
-    signer: Signer,
+    config: Arc<Config>,
     me: NodeId,
-    rng: Rng,
-    /// The number of this node's run: higher after each restart.
-    run: u32,
+    env: Env,
+
+    peers: Peers,
+    own_domain: OwnDomain,
+    rosters: Rosters,
+    issuer: Issuer,
+    partners: Partners,
+    invitations: Invitations,
+    partner_requests: PartnerRequests,
+    /// Boxed, like several of the next parts: only supernodes fill them.
+    federations: Box<Federations>,
+    replicas: Replicas,
+    zones: Box<Zones>,
+    successions: Successions,
+    receipts: Box<Receipts>,
+    pools: Box<Pools>,
+
+    // The two handshakes, HELLO and ACCEPT, involve nearly all parts, so the manager runs them itself.
     /// The number of the last HELLO sent.
     hello_number: u64,
-    /// The domain, its issuers and removals; `None` for a node without a domain.
-    trust: Option<DomainTrust>,
-    /// This node's own certificate.
-    own: Option<Signed<Certificate>>,
-    /// This node's role, by its own certificate.
-    role: Role,
-    /// The secret that the domain's supernodes share. Supernodes have it, and issuers, which hand it out.
-    secret: Option<DomainSecret>,
-    /// This node's own addresses.
-    addresses: Vec<String>,
-    /// The outer addresses of the domain's other supernodes, as they have told them in this run; empty for those without any.
-    outer: BTreeMap<NodeId, Vec<String>>,
-    /// Members to connect to first, as the issuer named them.
-    bootstrap: Vec<Party>,
-    members: MemberTable,
-    /// This node's name for people; may be empty.
-    name: String,
-    /// The names of members.
-    names: BTreeMap<NodeId, String>,
-    /// Connected nodes, members or not.
-    ///
-    /// Boxed, like other values here: a `BTreeMap` allocates space for eleven entries at once, and most nodes have few.
-    peers: BTreeMap<NodeId, Box<Peer>>,
-    /// Nodes that the transport keeps connected, with their addresses.
-    kept: BTreeMap<NodeId, KeptConnection>,
-    partners: Partners,
-    /// Partners' supernodes and catalogues of other domains.
-    foreign: BTreeMap<NodeId, ForeignNode>,
-    visitors: Visitors,
-    invitations: Invitations,
+    hellos: RateLimit<NodeId>,
+    news_rounds: RoundLimit,
     /// Other domains' invitations that this node is accepting.
     accepting: BTreeMap<OutgoingRequestId, PendingAcceptance>,
-    /// The partners, as last sent to the other managers.
-    announced: Option<Arc<[Partner]>>,
-    /// Partners with changes that this domain's nodes have not received yet.
-    unsent_partners: BTreeSet<DomainKey>,
-    sharing: RoundLimit,
-    last_described: Option<Time>,
-    tokens: Tokens,
-    user_limits: BTreeMap<UserName, Resources>,
-    /// The roster of each issuer.
-    rosters: BTreeMap<NodeId, manager_messages::Roster>,
-    /// At an issuer: the users of members that have left its roster because their certificates have expired.
-    lapsed: BTreeMap<NodeId, UserName>,
-    timers: Timers<Timer>,
-    hellos: RateLimit<NodeId>,
-    joins: RateLimit<NodeId>,
     accepts: RateLimit<NodeId>,
-    /// Limits how often a partner domain may change its issuer list or description.
-    news: RateLimit<DomainKey>,
-    /// Limits the messages of partner domains about zones and federations.
-    partner_messages: RateLimit<DomainKey>,
-    pending_requests: BTreeMap<OutgoingRequestId, (NodeId, PendingRequest)>,
-    next_request: u64,
-    news_rounds: RoundLimit,
-    renewals_tried: u64,
-    restored: Restored,
-    /// Boxed, like several of the next fields: only supernodes fill them.
-    links: Box<LinkState>,
-    federations: Box<FederationSync>,
-    pools: Box<Pools>,
-    receipts: Box<Receipts>,
-    /// The loans that have moved to another key, by their first key.
-    successions: BTreeMap<DomainKey, Succession>,
-    partner_requests: PartnerRequests,
-    replication: Box<Replication>,
-    clock_trouble: Option<ClockProblem>,
-    /// Another node that runs with this node's key, as last reported.
-    duplicate: Option<Duplicate>,
 }
 
 impl Manager {
     /// Creates a manager without a domain; restored rows make the node a member.
     pub fn new(config: Config, signer: Signer, rng: Rng) -> Self {
+        let config = Arc::new(config);
+        let me = signer.id();
         Self {
-            hellos: RateLimit::new(config.rate_window),
-            joins: RateLimit::new(config.rate_window),
-            accepts: RateLimit::new(config.rate_window),
-            news: RateLimit::new(config.rate_window),
-            partner_messages: RateLimit::new(config.rate_window),
-            config,
-            me: signer.id(),
-            signer,
-            rng,
-            run: 0,
-            hello_number: 0,
-            trust: None,
-            own: None,
-            role: Role::Node,
-            secret: None,
-            addresses: Vec::new(),
-            outer: BTreeMap::new(),
-            bootstrap: Vec::new(),
-            members: MemberTable::default(),
-            name: String::new(),
-            names: BTreeMap::new(),
-            peers: BTreeMap::new(),
-            kept: BTreeMap::new(),
-            partners: Partners::default(),
-            foreign: BTreeMap::new(),
-            visitors: Visitors::default(),
-            invitations: Invitations::new(),
-            accepting: BTreeMap::new(),
-            announced: None,
-            unsent_partners: BTreeSet::new(),
-            sharing: RoundLimit::default(),
-            last_described: None,
-            tokens: Tokens::new(),
-            user_limits: BTreeMap::new(),
-            rosters: BTreeMap::new(),
-            lapsed: BTreeMap::new(),
-            timers: Timers::default(),
-            pending_requests: BTreeMap::new(),
-            next_request: 0,
-            news_rounds: RoundLimit::default(),
-            renewals_tried: 0,
-            restored: Restored::default(),
-            links: Box::default(),
-            federations: Box::default(),
-            pools: Box::default(),
+            me,
+            env: Env::new(config.clone(), rng),
+            peers: Peers::new(config.clone()),
+            own_domain: OwnDomain::new(config.clone(), signer),
+            rosters: Rosters::new(me),
+            issuer: Issuer::new(config.clone(), me),
+            partners: Partners::new(config.clone(), me),
+            invitations: Invitations::new(config.clone()),
+            partner_requests: PartnerRequests::new(config.clone()),
+            federations: Box::new(Federations::new(config.clone())),
+            replicas: Replicas::default(),
+            zones: Box::new(Zones::new(config.clone(), me)),
+            successions: Successions::default(),
             receipts: Box::default(),
-            successions: BTreeMap::new(),
-            partner_requests: PartnerRequests::default(),
-            replication: Box::default(),
-            clock_trouble: None,
-            duplicate: None,
+            pools: Box::new(Pools::new(config.clone())),
+            hello_number: 0,
+            hellos: RateLimit::new(config.rate_window),
+            news_rounds: RoundLimit::default(),
+            accepting: BTreeMap::new(),
+            accepts: RateLimit::new(config.rate_window),
+            config,
         }
     }
 
-    /// Creates the secret of a domain that was founded before domains had secrets. Only a sole issuer may do so: two
-    /// issuers would create two different secrets.
-    fn create_secret(&mut self, cx: &mut Context<'_>) {
-        let issuers = self.trust.as_ref().map(|trust| trust.issuers().issuers.as_slice());
-        if self.secret.is_none() && issuers == Some(&[self.me]) {
-            let secret = DomainSecret(self.rng.bytes());
-            cx.emit(Effect::Keep(record::secret(&secret)));
-            self.secret = Some(secret);
-        }
+    pub const fn peers(&self) -> &Peers {
+        &self.peers
     }
 
-    /// Sends the domain's secret to Discovery, at a supernode.
-    fn send_secret(&self, cx: &mut Context<'_>) {
-        if self.role == Role::Supernode {
-            cx.emit_all(self.secret.clone().map(|secret| Effect::Discovery(ToDiscovery::Secret(secret))));
-        }
+    pub const fn own_domain(&self) -> &OwnDomain {
+        &self.own_domain
     }
 
-    /// Sends this node's proof of membership to Contract.
-    fn send_credentials(&self, cx: &mut Context<'_>) {
-        cx.emit_all(
-            self.credentials().map(|credentials| Effect::Contract(ToContract::Credentials(Box::new(credentials)))),
-        );
+    pub const fn rosters(&self) -> &Rosters {
+        &self.rosters
     }
 
-    /// Stores this node's proof of membership, and sends it to Contract.
-    fn store_credentials(&self, cx: &mut Context<'_>) {
-        cx.emit_all(self.credentials().map(|credentials| Effect::Keep(record::own(&credentials))));
-        self.send_credentials(cx);
+    pub const fn partner_requests(&self) -> &PartnerRequests {
+        &self.partner_requests
+    }
+
+    pub const fn zones(&self) -> &Zones {
+        &self.zones
+    }
+
+    pub const fn receipts(&self) -> &Receipts {
+        &self.receipts
+    }
+
+    /// Returns the domain's zones and partner links.
+    pub const fn interconnect(&self) -> &Interconnect {
+        self.zones.interconnect()
     }
 
     /// Handles a message from another manager of this node.
     fn handle_message(&mut self, cx: &mut Context<'_>, message: ToFederation) {
         match message {
-            ToFederation::TakeQuota { order, quota_order, route } => self.take_quota(cx, order, *quota_order, route),
-            ToFederation::ContractMade { order, contract } => self.contract_made(cx, order, contract),
+            ToFederation::TakeQuota { order, quota_order, route } => {
+                self.zones.take_quota(cx, view!(self), order, *quota_order, route)
+            }
+            ToFederation::ContractMade { order, contract } => {
+                self.zones.contract_made(cx, &self.federations, order, contract)
+            }
             ToFederation::LookUpName { node } => {
-                let named =
-                    self.name(&node).map(|name| manager_messages::ToContract::Named { node, name: name.to_owned() });
+                let named = self
+                    .own_domain
+                    .name(&node)
+                    .map(|name| manager_messages::ToContract::Named { node, name: name.to_owned() });
                 cx.emit_all(named.map(Effect::Contract));
             }
-            ToFederation::UsageChanged if self.role == Role::Supernode => self.plan_signing(cx.now),
+            ToFederation::UsageChanged if self.own_domain.role() == Role::Supernode => {
+                self.receipts.plan_signing(&mut self.env, cx.now)
+            }
             ToFederation::UsageChanged => {}
             ToFederation::Usage(usage) => self.usage_summed(cx, &usage),
-            ToFederation::ReturnQuota { order } => self.return_quota(cx, order),
+            ToFederation::ReturnQuota { order } => self.zones.return_quota(cx, &mut self.env, view!(self), order),
         }
     }
 
@@ -296,13 +177,41 @@ impl Manager {
         match request {
             FederationRequest::Hello(hello) => self.handle_hello(cx, from, &hello),
             FederationRequest::Join(join) => {
-                self.certify_node(cx, from, &join).map(|it| self.joined(cx.now, &from, it))
+                let certificate = self.certify_node(cx, from, &join)?;
+                Ok(self.own_domain.joined(&self.peers, cx.now, &from, certificate))
             }
             FederationRequest::Accept(accept) => self.accept_domain(cx, from, *accept).map(Response::Accepted),
             FederationRequest::Partners(partners) => self.handle_partners(cx, from, *partners),
-            FederationRequest::Statement(statement) => self.handle_statement(cx, from, *statement),
-            FederationRequest::Keeping(state) => self.handle_keeping(cx, from, *state),
+            FederationRequest::Statement(statement) => {
+                if self.zones.handle_statement(cx, &mut self.env, view!(self), from, *statement)? {
+                    self.pools.schedule(&mut self.env, &self.federations, cx.now);
+                }
+                Ok(Response::Noted)
+            }
+            FederationRequest::Keeping(state) => {
+                self.replicas.handle_keeping(cx, &self.own_domain, from, *state)?;
+                self.zones.announce_partners(cx, view!(self));
+                self.zones.update_visible_zones(cx, view!(self));
+                Ok(Response::Noted)
+            }
             FederationRequest::Minutes(sync) => self.handle_sync(cx, from, *sync),
+        }
+    }
+
+    /// Handles Contract's sums.
+    fn usage_summed(&mut self, cx: &mut Context<'_>, usage: &PartnerUsage) {
+        for task in self.receipts.take_tasks() {
+            match task {
+                Task::Sign(ticket) => {
+                    for (node, statements) in self.receipts.sign_changes(view!(self), cx.now, ticket, usage) {
+                        let mut hello = self.hello(cx.now, &node);
+                        hello.set(USAGE, &statements);
+                        self.env.send_request(cx, PendingRequest::Usage, self.peers.party(node), Request::Hello(hello));
+                    }
+                    self.receipts.end_round(cx, &mut self.env, usage);
+                }
+                Task::Respond(held) => self.receipts.respond(cx, view!(self), *held, usage),
+            }
         }
     }
 }
@@ -315,37 +224,60 @@ impl kernel::Manager for Manager {
         let cx = &mut Context::new(now, out);
         match input {
             Input::Manager(message) => self.handle_message(cx, message),
-            Input::Unused { order, sale } => self.mark_unused(cx, order, sale),
-            Input::NotUnused(order) => self.unmark_unused(cx, &order),
+            Input::Unused { order, sale } => self.zones.mark_unused(cx, view!(self), order, sale),
+            Input::NotUnused(order) => self.zones.unmark_unused(cx, view!(self), &order),
             Input::PeerUp { party } => self.peer_up(cx, party),
-            Input::PeerFrom { node, address } => drop(self.partner_requests.sources.insert(node, address)),
+            Input::PeerFrom { node, address } => self.partner_requests.note_source(node, Some(address)),
             Input::PeerDown { node } => self.peer_down(cx, &node),
             Input::PeerRequest { ticket, from, request } => {
                 let offer = Offer::of(from, &request);
                 let answer = self.handle_request(cx, from, request).unwrap_or_else(Response::from);
-                self.reply_with_usage(cx, ticket, offer, answer);
+                self.receipts.reply_with_usage(cx, view!(self), ticket, offer, answer);
             }
-            Input::PeerResponse { request_id, from, answer } => match self.take_pending(request_id, from) {
+            Input::PeerResponse { request_id, from, answer } => match self.env.take_request(request_id, from) {
                 Some(PendingRequest::Hello) => self.handle_hello_response(cx, request_id, from, answer),
-                Some(PendingRequest::Renewal) => self.handle_renewal_response(cx, answer),
+                Some(PendingRequest::Renewal) => {
+                    let is_renewed = self.own_domain.handle_renewal_response(cx, &mut self.env, answer);
+                    if is_renewed {
+                        self.send_news(cx);
+                    }
+                }
                 Some(PendingRequest::Accept) => self.handle_accept_response(cx, request_id, answer),
-                Some(PendingRequest::Partners) => self.handle_partners_response(now, from, &answer),
+                Some(PendingRequest::Partners) => {
+                    self.peers.handle_partners_response(&mut self.env, now, from, &answer)
+                }
                 Some(PendingRequest::Statement(partner, number)) => {
-                    self.handle_statement_response(cx, partner, number, &answer)
+                    self.zones.handle_statement_response(cx, &mut self.env, view!(self), partner, number, &answer)
                 }
                 Some(PendingRequest::Ping(ticket, at)) => self.handle_ping_response(cx, ticket, from, at, answer),
-                Some(PendingRequest::Keeping) => self.handle_keeping_response(now, from, &answer),
+                Some(PendingRequest::Keeping) => {
+                    self.zones.handle_keeping_response(&mut self.env, view!(self), now, from, &answer)
+                }
                 Some(PendingRequest::Minutes(federation)) => self.handle_sync_response(cx, from, federation, answer),
                 Some(PendingRequest::Rejoin(ticket)) => self.handle_rejoin_response(cx, ticket, from, answer),
                 Some(PendingRequest::Meet(member)) => self.handle_meet_response(cx, member, from, answer),
-                Some(PendingRequest::Usage) => self.handle_usage_response(cx, from, answer),
+                Some(PendingRequest::Usage) => self.receipts.handle_usage_response(cx, from, answer),
                 None => {}
             },
             Input::Addresses(addresses) => self.addresses_changed(cx, addresses),
-            Input::Named(name) => self.rename(cx, name),
-            Input::DuplicateReported { by, refused, address } => self.record_duplicate(now, by, refused, address),
+            Input::Named(name) => {
+                if self.own_domain.rename(name) {
+                    self.send_news(cx);
+                }
+            }
+            Input::DuplicateReported { by, refused, address } => {
+                if by == self.me
+                    || self.own_domain.is_live(now, &by)
+                    || self.partners.may_know_addresses(&self.own_domain, &by)
+                {
+                    self.peers.record_duplicate(now, by, refused, address);
+                }
+            }
             Input::Invite { ticket, role, ttl } => {
-                let result = self.invite(cx, role, None, ttl);
+                let result = self
+                    .issuer
+                    .invite(cx, &mut self.env, &self.own_domain, &self.rosters, (role, None), ttl)
+                    .map(CommandResponse::Invited);
                 cx.emit(Effect::Respond { ticket, result });
             }
             Input::Remove { ticket, node } => {
@@ -362,7 +294,8 @@ impl kernel::Manager for Manager {
                 }
             }
             Input::SetPartnerAccess { ticket, name, on } => {
-                let result = self.set_state(cx, &name, if on { PartnerState::On } else { PartnerState::Suspended });
+                let result =
+                    self.set_partner_state(cx, &name, if on { PartnerState::On } else { PartnerState::Suspended });
                 cx.emit(Effect::Respond { ticket, result });
             }
             Input::PartnerRemove { ticket, name, force, uses } => {
@@ -370,9 +303,19 @@ impl kernel::Manager for Manager {
                 cx.emit(Effect::Respond { ticket, result });
             }
             Input::OperatorCommand { ticket, verb, known } => self.operate(cx, ticket, *verb, &known),
-            Input::FederationAction { ticket, act } => self.govern(cx, ticket, *act),
+            Input::FederationAction { ticket, act } => {
+                let result = self.execute_action(cx, *act).map(CommandResponse::Governed);
+                cx.emit(Effect::Respond { ticket, result });
+            }
             Input::Gateway { ticket, partner, report } => {
-                let result = self.handle_report(cx, partner, report);
+                let result = self.zones.handle_report(
+                    cx,
+                    &mut self.env,
+                    view!(self),
+                    &mut self.partner_requests,
+                    partner,
+                    report,
+                );
                 cx.emit(Effect::Respond { ticket, result });
             }
             Input::ClockJumped => self.compare_clocks_anew(cx),
@@ -385,50 +328,57 @@ impl kernel::Manager for Manager {
     }
 
     fn next_wake(&self) -> Option<Wake> {
-        self.timers.next_wake()
+        self.env.timers.next_wake()
     }
 
     fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(now, out);
-        while let Some(timer) = self.timers.due(now) {
+        while let Some(timer) = self.env.timers.due(now) {
             match timer {
                 Timer::Hello(node) => self.send_hello(cx, node),
                 Timer::SendNews => self.send_news(cx),
-                Timer::Renew => self.renew(cx),
+                Timer::Renew => {
+                    if self.own_domain.renew(cx, &mut self.env, &self.peers) {
+                        self.send_news(cx);
+                    }
+                }
                 Timer::RenewDescription => _ = self.sign_description(cx),
                 Timer::MembersEnd => {
-                    self.check_expired(cx);
+                    self.own_domain.check_expired(cx, &mut self.env, &mut self.peers);
                     self.update_description(cx);
                 }
-                Timer::RevocationEnds(node) => self.revocation_ends(cx, node),
-                Timer::TokenEnds(digest) => {
-                    if self.tokens.remove(&digest) {
-                        cx.emit(Effect::Keep(rear_proto::Row::drop(Table::Tokens, digest.as_bytes())));
-                    }
+                Timer::RevocationEnds(node) => {
+                    self.own_domain.revocation_ends(cx, &mut self.env, &mut self.peers, node)
                 }
+                Timer::TokenEnds(digest) => self.issuer.forget_token(cx, digest),
                 Timer::Describe => self.update_description(cx),
                 Timer::ForeignEnds(node) => self.foreign_ends(cx, node),
-                Timer::InvitationEnds(digest) => {
-                    if self.invitations.remove(&digest) {
-                        cx.emit(Effect::Keep(record::invitation(&digest, None)));
-                    }
-                }
+                Timer::InvitationEnds(digest) => self.invitations.expire(cx, digest),
                 // A forgotten member would become a partner again.
-                Timer::PartnerEnds(domain) if self.is_pool_member(&domain) => {}
-                Timer::PartnerEnds(domain) => self.forget_partner(cx, &domain),
-                Timer::Share => self.share(cx),
-                Timer::ShareWith(node) => self.share_with(cx, node),
-                Timer::Statement(partner) => self.send_statement(cx, partner),
-                Timer::Notify(partner) => self.notify(cx, partner),
-                Timer::Replicate(node) => self.send_update(cx, node),
-                Timer::Waiting => self.answer_waiting(cx),
+                Timer::PartnerEnds(domain) if self.federations.is_pool_member(&domain) => {}
+                Timer::PartnerEnds(domain) => self.partners.forget(cx, &mut self.env, &domain),
+                Timer::Share => self.partners.share(cx, &mut self.env, &self.peers, &self.own_domain),
+                Timer::ShareWith(node) => {
+                    self.partners.share_with(cx, &mut self.env, &self.peers, &self.own_domain, node)
+                }
+                Timer::Statement(partner) => self.zones.send_statement(cx, &mut self.env, view!(self), partner),
+                Timer::Notify(partner) => self.zones.notify(cx, partner),
+                Timer::Replicate(node) => self.zones.send_update(cx, &mut self.env, view!(self), node),
+                Timer::Waiting => self.zones.answer_waiting(cx, &mut self.env),
                 // Validated when the operator made the request. If sending fails now, the next timer retries.
                 Timer::Apply(domain) => drop(self.contact_planned(cx, None, domain)),
-                Timer::Count => self.count_votes(cx),
-                Timer::GovernanceSync => self.send_new_messages(cx),
+                Timer::Count => {
+                    let changed = self.federations.count_votes(cx, &self.peers, &self.own_domain, &self.partners);
+                    self.apply_changes(cx, changed);
+                }
+                Timer::GovernanceSync => {
+                    self.federations.send_new_messages(cx, &mut self.env, &self.peers, &self.own_domain, &self.partners)
+                }
                 Timer::Pools => self.tend_pools(cx),
-                Timer::Meet(member) => self.meet(cx, member),
-                Timer::Sign => self.sign_usage(cx, None),
+                Timer::Meet(member) => {
+                    self.pools.meet(cx, &mut self.env, view!(self), self.zones.interconnect(), member)
+                }
+                Timer::Sign => self.receipts.sign_usage(cx, None),
             }
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kernel::{AllocationId, Digest, NodeId, OutgoingRequestId, Span, Ticket, Time};
 use manager_messages::{Partner, ToContract, ToDiscovery, ToFederation, ToOrchestrator, ToRear};
 use rear_proto::{
-    Refusal, Request, Response, Row,
+    Code, Refusal, Request, Response, Row,
     flavour::{Domain, Party},
     local::Realm,
     membership::{Role, Token},
@@ -19,6 +19,11 @@ use crate::commands::{CommandContext, CommandResult, FederationAction, OperatorC
 
 /// The time of the present input, and its effects so far.
 pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
+
+/// The refusal for every request that is not allowed: the same text for every reason.
+pub(crate) fn not_a_member() -> Refusal {
+    Code::NotAMember.into()
+}
 
 /// Inputs of the Federation Manager.
 #[allow(clippy::large_enum_variant, reason = "an input is handled at once and never stored")]

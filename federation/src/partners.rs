@@ -3,27 +3,47 @@
 //! Name and state follow the latest decision of any of this domain's operators; the partner's issuers and supernodes
 //! follow its own signatures. So supernodes that have received the same messages, in any order, agree.
 
-use std::collections::BTreeMap;
+mod foreign_nodes;
+mod invitations;
+mod records;
+mod request_places;
+mod requests;
+mod sharing;
+mod visitors;
 
-use kernel::{ClockCorrection, DomainKey, NodeId, Rebase as _, Span, Time};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use kernel::{ClockCorrection, DomainKey, NodeId, RateLimit, Rebase as _, Span, Time};
 use rear_proto::{
     Code, Refusal, Signed,
     membership::Descriptor,
     partner::{PartnerRecord, PartnerState},
 };
 
-use crate::domain_trust::DomainTrust;
+use crate::{config::Config, domain_trust::DomainTrust, timers::RoundLimit};
+
+pub(crate) use foreign_nodes::{ForeignNode, HAS_ENDED, NodeChange};
+pub(crate) use invitations::{Invitations, is_reply, reconnection_secret, reply_secret};
+pub(crate) use requests::{PartnerRequest, is_wanted};
+pub use requests::{PartnerRequestView, PartnerRequests};
+use visitors::Visitors;
 
 /// How long a removed partner is remembered. A supernode that is offline for longer would bring the partner back.
 ///
 /// As long as the default lifetime of a certificate: a supernode that was itself removed has no valid one by then.
 pub(crate) const REMEMBERED: Span = Span::secs(30 * 86_400);
+
 /// How far another supernode's decision may be dated in the future: a date far ahead would override all later
 /// decisions.
 const MAX_CLOCK_SKEW: Span = Span::secs(86_400);
+
 /// Maximum size of a partner's description in bytes. Together with its issuer list of at most 64 KiB it fits into one
 /// message; a full list of removals takes 80 KiB.
 const MAX_DESCRIPTOR: usize = 128 << 10;
+
 /// Maximum size of a partner's issuer list in bytes.
 const MAX_LIST: usize = 80 << 10;
 
@@ -77,7 +97,7 @@ impl Partner {
 }
 
 /// Applies another domain's description, unless it is too long to pass on. Returns whether it contained news.
-pub(crate) fn learn_descriptor(trust: &mut DomainTrust, descriptor: &Signed<Descriptor>, now: Time) -> bool {
+fn learn_descriptor(trust: &mut DomainTrust, descriptor: &Signed<Descriptor>, now: Time) -> bool {
     if descriptor.bytes().len() > MAX_DESCRIPTOR {
         return false;
     }
@@ -85,30 +105,64 @@ pub(crate) fn learn_descriptor(trust: &mut DomainTrust, descriptor: &Signed<Desc
     news.adopted || !news.revoked.is_empty()
 }
 
-/// All partners by domain key; boxed, since a `BTreeMap` allocates space for eleven entries at once.
-#[derive(Debug, Default)]
-pub(crate) struct Partners(BTreeMap<DomainKey, Box<Partner>>);
+/// The partners, and the known nodes of other domains.
+#[derive(Debug)]
+pub(crate) struct Partners {
+    config: Arc<Config>,
+    me: NodeId,
+    /// Boxed, since a `BTreeMap` allocates space for eleven entries at once.
+    by_domain: BTreeMap<DomainKey, Box<Partner>>,
+    /// Partners' supernodes and catalogues of other domains.
+    foreign: BTreeMap<NodeId, ForeignNode>,
+    visitors: Visitors,
+    /// Partners with changes that this domain's nodes have not received yet.
+    unsent: BTreeSet<DomainKey>,
+    sharing: RoundLimit,
+    /// Limits how often a partner domain may change its issuer list or description.
+    news: RateLimit<DomainKey>,
+}
 
 impl Partners {
+    pub(crate) fn new(config: Arc<Config>, me: NodeId) -> Self {
+        Self {
+            news: RateLimit::new(config.rate_window),
+            config,
+            me,
+            by_domain: BTreeMap::new(),
+            foreign: BTreeMap::new(),
+            visitors: Visitors::default(),
+            unsent: BTreeSet::new(),
+            sharing: RoundLimit::default(),
+        }
+    }
+
+    pub(crate) const fn foreign(&self) -> &BTreeMap<NodeId, ForeignNode> {
+        &self.foreign
+    }
+
+    pub(crate) const fn visitors(&self) -> &Visitors {
+        &self.visitors
+    }
+
     pub(crate) fn get(&self, domain: &DomainKey) -> Option<&Partner> {
-        self.0.get(domain).map(Box::as_ref)
+        self.by_domain.get(domain).map(Box::as_ref)
     }
 
-    pub(crate) fn get_mut(&mut self, domain: &DomainKey) -> Option<&mut Partner> {
-        self.0.get_mut(domain).map(Box::as_mut)
+    fn get_mut(&mut self, domain: &DomainKey) -> Option<&mut Partner> {
+        self.by_domain.get_mut(domain).map(Box::as_mut)
     }
 
-    pub(crate) fn put(&mut self, domain: DomainKey, partner: Partner) {
-        self.0.insert(domain, Box::new(partner));
+    fn put(&mut self, domain: DomainKey, partner: Partner) {
+        self.by_domain.insert(domain, Box::new(partner));
     }
 
     /// Adjusts all times to the new clock. Returns the partners whose stored records change.
     ///
     /// The time of a decision stays, since all supernodes order decisions by it. The exception is a time so far ahead
     /// that no other supernode has accepted it: it would block all later decisions.
-    pub(crate) fn rebase_times(&mut self, set: &ClockCorrection) -> Vec<DomainKey> {
+    fn rebase_records(&mut self, set: &ClockCorrection) -> Vec<DomainKey> {
         let mut changed = Vec::new();
-        for (domain, partner) in &mut self.0 {
+        for (domain, partner) in &mut self.by_domain {
             partner.last_heard.rebase(set);
             if partner.decided.0 > set.after + MAX_CLOCK_SKEW && set.rebase_changes(&mut partner.decided.0) {
                 changed.push(*domain);
@@ -117,12 +171,12 @@ impl Partners {
         changed
     }
 
-    pub(crate) fn remove(&mut self, domain: &DomainKey) -> bool {
-        self.0.remove(domain).is_some()
+    fn remove(&mut self, domain: &DomainKey) -> bool {
+        self.by_domain.remove(domain).is_some()
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&DomainKey, &Partner)> {
-        self.0.iter().map(|(domain, partner)| (domain, partner.as_ref()))
+        self.by_domain.iter().map(|(domain, partner)| (domain, partner.as_ref()))
     }
 
     /// Returns the partners, active or suspended.
@@ -157,13 +211,12 @@ impl Partners {
         self.live().any(|(domain, partner)| partner.name == name && Some(domain) != but)
     }
 
-    /// Makes space for another partner. Returns the removed partner to forget for it, if necessary; `Err` if no partner
-    /// was removed.
-    pub(crate) fn make_room(&mut self, most: usize) -> Result<Option<DomainKey>, ()> {
-        if self.0.len() < most {
+    /// Returns the removed partner to forget for a new one, if that is necessary; `Err` if no partner was removed.
+    fn oldest_removed(&self, most: usize) -> Result<Option<DomainKey>, ()> {
+        if self.by_domain.len() < most {
             return Ok(None);
         }
-        let removed = self.0.iter().filter(|(_, partner)| !partner.is_live());
+        let removed = self.by_domain.iter().filter(|(_, partner)| !partner.is_live());
         let oldest = removed.min_by_key(|(domain, partner)| (partner.decided, **domain)).map(|(domain, _)| *domain);
         oldest.map(Some).ok_or(())
     }
@@ -177,7 +230,7 @@ impl Partners {
         if decided.0 > now + MAX_CLOCK_SKEW || list.bytes().len() > MAX_LIST {
             return None;
         }
-        let Some(known) = self.0.get_mut(&domain) else {
+        let Some(known) = self.by_domain.get_mut(&domain) else {
             let mut trust = DomainTrust::new(&list)?;
             if let Some(descriptor) = &descriptor {
                 learn_descriptor(&mut trust, descriptor, now);
@@ -202,6 +255,6 @@ impl Partners {
 }
 
 /// Returns whether another domain's issuer list is short enough to pass on.
-pub(crate) fn is_short(list: &Signed<rear_proto::membership::IssuerList>) -> bool {
+fn is_short(list: &Signed<rear_proto::membership::IssuerList>) -> bool {
     list.bytes().len() <= MAX_LIST
 }

@@ -433,6 +433,11 @@ pub(crate) fn key32(table: Table, key: &[u8]) -> Result<[u8; 32], RecordError> {
     key.try_into().map_err(|_| damaged(table, format!("its key has {} bytes, not 32", key.len())))
 }
 
+/// Creates the error for a row whose key no part knows.
+pub(crate) fn unknown_key(table: Table, key: &[u8]) -> RecordError {
+    damaged(table, format!("unknown key '{}'", String::from_utf8_lossy(key)))
+}
+
 /// Creates the error for a damaged row.
 pub(crate) fn damaged(table: Table, why: impl Into<String>) -> RecordError {
     RecordError { table: table.name(), why: why.into() }

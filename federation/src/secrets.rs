@@ -6,6 +6,9 @@ use std::collections::BTreeMap;
 
 use kernel::Digest;
 
+/// Stands for "no token": a member sends it to renew its certificate.
+pub(crate) const NO_SECRET: [u8; 16] = [0; 16];
+
 /// Records by the digests of their secrets.
 #[derive(Debug)]
 pub(crate) struct Secrets<R>(pub(crate) BTreeMap<Digest, R>);

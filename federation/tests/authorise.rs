@@ -326,7 +326,7 @@ fn access_table_for_all_requests_callers_and_roles() {
     for (column, role) in [Role::Node, Role::Supernode, Role::Catalogue].into_iter().enumerate() {
         let net = met(role);
         let manager = &net.nodes[&ME].manager;
-        let verbs = verbs(&manager.credentials().unwrap());
+        let verbs = verbs(&manager.own_domain().credentials().unwrap());
         assert_eq!(verbs.iter().map(Request::name).collect::<std::collections::BTreeSet<_>>().len(), 18);
         for (caller, may) in &rows {
             for request in &verbs {

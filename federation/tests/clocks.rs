@@ -21,7 +21,7 @@ fn short_clock_jump_expires_nothing() {
     manager.handle(set.after, Input::ClockJumped, &mut out);
     manager.wake(set.after, &mut out);
     assert!(!out.iter().any(|effect| matches!(effect, Effect::MemberGone { .. })));
-    assert!(manager.is_revoked(&id(4)));
+    assert!(manager.own_domain().is_revoked(&id(4)));
     net.now = set.after;
     assert_eq!(net.live(2), [1, 3]);
 }

@@ -16,7 +16,7 @@ fn duplicates_show_a_warning_with_remedy() {
         let warning = net.warning(2).unwrap();
         assert!(warning.contains("/ip4/10.0.0.7/tcp/9") && warning.contains("init --join"), "{warning}");
         assert_eq!(warning.contains("refuses this one"), refused, "{warning}");
-        let duplicate = net.nodes[&2].manager.duplicate(net.now).unwrap();
+        let duplicate = net.nodes[&2].manager.peers().duplicate(net.now).unwrap();
         assert_eq!((duplicate.refused, duplicate.by), (refused, id(1)));
     }
 }

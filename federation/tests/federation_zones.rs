@@ -85,7 +85,7 @@ fn shares_end_with_the_federation() {
     let end = propose(&mut net, 0, Some(federation), Change::DissolveFederation);
     vote(&mut net, 1, end, true);
     assert_eq!(granted(&net, 1), None);
-    assert_eq!(net.nodes[&at(0)].manager.federations_with(&zone_id(1)).count(), 0);
+    assert_eq!(net.nodes[&at(0)].manager.zones().federations_with(&zone_id(1)).count(), 0);
     let again = OperatorCommand::ShareWithFederation { zone: zone_id(1), federation, limit: None };
     assert!(net.refused(at(0), again).text().contains("activated federation"));
 }

@@ -100,10 +100,10 @@ fn descriptions_of_two_issuers_converge() {
     for n in [2, 3] {
         net.join(n, 1, Role::Supernode, Config::default());
     }
-    let mut list = net.nodes[&1].manager.credentials().unwrap().list.claimed().cloned().unwrap();
+    let mut list = net.nodes[&1].manager.own_domain().credentials().unwrap().list.claimed().cloned().unwrap();
     (list.number, list.issuers) = (2, vec![id(1), id(2)]);
     let list = Signed::new(list, &domain_signer("alpha"));
-    let certificate = net.nodes[&1].manager.credentials().unwrap().certificate;
+    let certificate = net.nodes[&1].manager.own_domain().credentials().unwrap().certificate;
     let hello = Hello { credentials: Some(Credentials { list, certificate }), ..net.hello_of(1) };
     send_hello(&mut net, 99, 1, &hello);
     // Node 3 moves while it is connected only to node 1; node 2 knows its old address.

@@ -151,13 +151,13 @@ fn requests_are_bounded_and_replace_only_rejected_ones() {
             source,
         };
         report(net, GatewayReport::Requested(Box::new(request)));
-        net.nodes[&1].manager.applications().any(|it| it.domain.key == DomainKey([number; 32]))
+        net.nodes[&1].manager.partner_requests().applications().any(|it| it.domain.key == DomainKey([number; 32]))
     };
     assert!((0..64).all(|number| ask(&mut net, number)) && !ask(&mut net, 64));
     net.done(1, OperatorCommand::Reject("p9".to_owned()));
     assert!(ask(&mut net, 64));
     assert_eq!((100..200).filter(|number| ask(&mut net, *number)).count(), 32, "another address must get its half");
-    assert_eq!(net.nodes[&1].manager.applications().count(), 64);
+    assert_eq!(net.nodes[&1].manager.partner_requests().applications().count(), 64);
 }
 
 /// Plans another partner at a supernode, and lets it present certificate 9, which has the same names as all others.
@@ -206,8 +206,11 @@ fn a_refused_caller_hides_no_trouble_and_is_shown_for_a_day() {
     report(&mut net, GatewayReport::Invalid("invalid".to_owned()));
     report(&mut net, GatewayReport::RefusedCaller("refused".to_owned()));
     let manager = &net.nodes[&1].manager;
-    assert_eq!(manager.trouble(&PLATFORM), Some("invalid"));
-    assert_eq!([net.now, net.now + DAY].map(|at| manager.refused_caller(at, &PLATFORM)), [Some("refused"), None]);
+    assert_eq!(manager.zones().trouble(&PLATFORM), Some("invalid"));
+    assert_eq!(
+        [net.now, net.now + DAY].map(|at| manager.zones().refused_caller(at, &PLATFORM)),
+        [Some("refused"), None]
+    );
 }
 
 #[test]

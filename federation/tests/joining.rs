@@ -216,7 +216,7 @@ fn certificates_are_renewed_at_half_of_their_life() {
 #[test]
 fn a_renewal_asked_too_early_gives_the_same_certificate() {
     let mut net = Net::domain(2);
-    let own = net.nodes[&2].manager.credentials().unwrap();
+    let own = net.nodes[&2].manager.own_domain().credentials().unwrap();
     net.advance(DAY.times(10));
     let Response::Joined(joined) = net.join_with(2, 1, [0; 16]) else { panic!("refused") };
     assert_eq!(joined.credentials, own);

@@ -170,7 +170,7 @@ fn quota_is_enforced_and_returned() {
     let mut out = Vec::new();
     let (now, orders) = (net.now, [2, 4].map(|n| AllocationId([n; 16])));
     net.nodes.get_mut(&BETA).unwrap().manager.reconcile(now, orders.into_iter(), &mut out);
-    assert_eq!(net.nodes[&BETA].manager.taken(&key("alpha"), &zone_id(1)).cpu, Quantity::units(2));
+    assert_eq!(net.nodes[&BETA].manager.zones().taken(&key("alpha"), &zone_id(1)).cpu, Quantity::units(2));
     // A zone that is not registered has no quota.
     assert_eq!(net.order(5, 2, 1).unwrap_err().code(), Code::NotShared);
 }

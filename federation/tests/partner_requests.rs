@@ -26,10 +26,10 @@ fn requesting_domain_becomes_partner_after_approval() {
     let mut net = open_to_requests();
     // Alpha does not accept requests, so it ignores this one; beta repeats it in case that changes.
     assert_eq!(net.operate(BETA, request(ALPHA, "alpha")), Ok(CommandResult::Pending));
-    assert_eq!(net.nodes[&ALPHA].manager.applications().count(), 0);
+    assert_eq!(net.nodes[&ALPHA].manager.partner_requests().applications().count(), 0);
     net.done(BETA, OperatorCommand::Delete("alpha".to_owned()));
     assert_eq!(net.operate(ALPHA, request(BETA, "beta")), Ok(CommandResult::Pending));
-    let requests: Vec<_> = net.nodes[&BETA].manager.applications().collect();
+    let requests: Vec<_> = net.nodes[&BETA].manager.partner_requests().applications().collect();
     assert_eq!((requests.len(), requests[0].domain.key, requests[0].message.as_str()), (1, key("alpha"), "may we?"));
     assert!(net.views(BETA).is_empty() && net.views(ALPHA).is_empty());
     // The other domain may forget the request, which is repeated.
@@ -49,7 +49,7 @@ fn rejected_domain_retries_rarely_and_can_still_be_approved() {
     assert_eq!(net.operate(ALPHA, request(BETA, "beta")), Ok(CommandResult::Pending));
     net.done(BETA, OperatorCommand::Reject("alpha".to_owned()));
     net.advance(Span::secs(20));
-    assert!(net.nodes[&ALPHA].manager.turned_down(&key("beta")).is_some());
+    assert!(net.nodes[&ALPHA].manager.partner_requests().turned_down(&key("beta")).is_some());
     let earlier = net.requests.len();
     net.advance(Span::secs(600));
     assert!(net.requests[earlier..].iter().filter(|(.., what)| *what == "ACCEPT").count() <= 4);
@@ -57,7 +57,7 @@ fn rejected_domain_retries_rarely_and_can_still_be_approved() {
     net.done(BETA, OperatorCommand::Approve { domain: "alpha".to_owned(), name: "alpha".to_owned() });
     net.advance(Span::secs(200));
     assert_eq!(net.views(ALPHA), ["beta On theirs on: 11*"]);
-    assert!(net.nodes[&ALPHA].manager.turned_down(&key("beta")).is_none());
+    assert!(net.nodes[&ALPHA].manager.partner_requests().turned_down(&key("beta")).is_none());
 }
 
 #[test]
@@ -89,7 +89,8 @@ fn waiting_requests_are_limited_and_rejected_ones_make_room() {
         net.input(BETA, federation::Input::PeerFrom { node, address });
         // A refused request is repeated later, so its result says nothing.
         let _ = net.operate(n, request(BETA, "beta"));
-        let waiting: Vec<_> = net.nodes[&BETA].manager.applications().map(|it| it.domain.name).collect();
+        let waiting: Vec<_> =
+            net.nodes[&BETA].manager.partner_requests().applications().map(|it| it.domain.name).collect();
         (waiting.len(), waiting.contains(&format!("d{n}")))
     };
     assert!((100..164).all(|n| ask(&mut net, n).1));

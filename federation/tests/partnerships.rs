@@ -142,7 +142,7 @@ fn unauthorised_accepts_get_the_same_refusal() {
     assert_eq!(net.accept_with(12, 1, token.secret), uniform(), "a plain node");
     let accept = Accept {
         secret: token.secret,
-        credentials: net.nodes[&11].manager.credentials().unwrap(),
+        credentials: net.nodes[&11].manager.own_domain().credentials().unwrap(),
         descriptor: None,
         addresses: Vec::new(),
         extensions: Extensions::new(),

@@ -148,12 +148,13 @@ fn named_members_need_valid_certificates() {
     let mut net = Net::domain(2);
     net.found(9, "beta", Config::default());
     net.events.clear();
-    let foreign = (net.nodes[&9].manager.credentials().unwrap().certificate, addresses(9));
-    let mut stranger = net.nodes[&1].manager.credentials().unwrap().certificate.claimed().cloned().unwrap();
+    let foreign = (net.nodes[&9].manager.own_domain().credentials().unwrap().certificate, addresses(9));
+    let mut stranger =
+        net.nodes[&1].manager.own_domain().credentials().unwrap().certificate.claimed().cloned().unwrap();
     stranger.node = id(7);
     let forged = (rear_proto::Signed::new(stranger, &signer(2)), addresses(7));
-    let own = (net.nodes[&1].manager.credentials().unwrap().certificate, addresses(8));
-    let known = (net.nodes[&2].manager.credentials().unwrap().certificate, addresses(8));
+    let own = (net.nodes[&1].manager.own_domain().credentials().unwrap().certificate, addresses(8));
+    let known = (net.nodes[&2].manager.own_domain().credentials().unwrap().certificate, addresses(8));
     let members = codec::encode(&vec![foreign, forged, own, known]);
     for bytes in [members, vec![0xff; 100], vec![]] {
         let hello = Hello { extensions: Extensions::from([(1, bytes)]), ..net.hello_of(2) };
@@ -168,7 +169,7 @@ fn named_members_need_valid_certificates() {
 #[test]
 fn removed_members_are_neither_named_nor_accepted() {
     let mut net = Net::domain(4);
-    let certificate = net.nodes[&3].manager.credentials().unwrap().certificate;
+    let certificate = net.nodes[&3].manager.own_domain().credentials().unwrap().certificate;
     net.remove(1, 3).unwrap();
     net.advance(Span::secs(1));
     net.events.clear();

@@ -110,7 +110,7 @@ fn members_that_join_at_once_become_partners_and_lend_nothing_unasked() {
             assert!(is_partner(&campus.net, node, other) && campus.relays_for(node, other), "{node} {other}");
             assert_eq!(campus.borrows(node, other), other == BETA, "{node} {other}");
         }
-        assert_eq!(campus.net.nodes[&node].manager.applications().count(), 0);
+        assert_eq!(campus.net.nodes[&node].manager.partner_requests().applications().count(), 0);
         assert!(campus.net.nodes[&node].partners.iter().all(|partner| partner.is_of_pool));
     }
     assert_eq!(campus.members(ALPHA), ["beta", "delta", "gamma"]);

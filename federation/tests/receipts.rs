@@ -29,7 +29,8 @@ fn count(net: &mut Net, lent: u64, borrowed: u64) {
 
 /// Returns the agreed core hours in a node's receipts.
 fn agreed(net: &Net, node: u8) -> Vec<u64> {
-    let all = net.nodes[&node].manager.receipts().inspect(|it| assert!(it.verify().is_ok())).map(Receipt::agreed);
+    let all =
+        net.nodes[&node].manager.receipts().latest().inspect(|it| assert!(it.verify().is_ok())).map(Receipt::agreed);
     all.map(|it| (it.lent.cores + it.borrowed.cores) / 1_000_000).collect()
 }
 
@@ -52,11 +53,11 @@ fn an_absent_partner_signs_when_it_returns() {
     net.disconnect(ALPHA, BETA);
     count(&mut net, 5, 5);
     net.done(BETA, OperatorCommand::SignUsage);
-    assert!(net.nodes[&BETA].manager.unsigned_nodes().eq([&id(ALPHA)]));
+    assert!(net.nodes[&BETA].manager.receipts().unsigned_nodes().eq([&id(ALPHA)]));
     net.advance(HOUR.times(3));
     net.connect(ALPHA, BETA);
     net.advance(Span::secs(30));
-    assert_eq!((agreed(&net, BETA), net.nodes[&BETA].manager.unsigned_nodes().count()), (vec![5], 0));
+    assert_eq!((agreed(&net, BETA), net.nodes[&BETA].manager.receipts().unsigned_nodes().count()), (vec![5], 0));
 }
 
 #[test]
@@ -86,7 +87,7 @@ fn any_change_to_a_receipt_is_noticed() {
     let mut net = Net::partners();
     count(&mut net, 88, 80);
     net.done(BETA, OperatorCommand::SignUsage);
-    let receipt = net.nodes[&BETA].manager.receipts().next().unwrap().clone();
+    let receipt = net.nodes[&BETA].manager.receipts().latest().next().unwrap().clone();
     let bytes = codec::encode(&receipt);
     for place in 0..bytes.len() {
         let mut changed = bytes.clone();

@@ -105,7 +105,7 @@ fn descriptor(by: u8, list: u64, sequence: u64, revoked: &[(u8, u64)]) -> Signed
 
 /// Sends an issuer list to a node.
 fn send_issuer_list(net: &mut Net, n: u8, list: Signed<IssuerList>) {
-    let own = net.nodes[&n].manager.credentials().unwrap();
+    let own = net.nodes[&n].manager.own_domain().credentials().unwrap();
     let credentials = Some(Credentials { list, certificate: own.certificate });
     let hello = Hello { credentials, descriptor: None, addresses: vec![], now: net.now, extensions: Extensions::new() };
     net.send(99, n, FederationRequest::Hello(Box::new(recoded(&hello))));
@@ -113,7 +113,7 @@ fn send_issuer_list(net: &mut Net, n: u8, list: Signed<IssuerList>) {
 
 /// Sends a description to a node, with the proof of membership of any node.
 fn described(net: &mut Net, n: u8, from: u8, proof: Option<u8>, descriptor: Signed<Descriptor>) {
-    let credentials = proof.and_then(|n| net.nodes[&n].manager.credentials());
+    let credentials = proof.and_then(|n| net.nodes[&n].manager.own_domain().credentials());
     let (descriptor, extensions) = (Some(descriptor), Extensions::new());
     let hello = Hello { credentials, descriptor, addresses: vec![], now: net.now, extensions };
     net.send(from, n, FederationRequest::Hello(Box::new(recoded(&hello))));

@@ -116,12 +116,12 @@ fn a_member_that_returns_keeps_its_user() {
     net.add(2, federation::genesis::joined(&token, id(2), &joined, net.now).unwrap(), Config::default());
     net.advance(DAY.times(40));
     net.join(3, 1, Role::Node, Config::default());
-    assert!(net.nodes[&1].manager.member_users().is_empty());
+    assert!(net.nodes[&1].manager.rosters().member_users().is_empty());
     net.restart(1);
     net.connect(1, 2);
     let token = net.invite(1, Role::Node, DAY).unwrap();
     net.done(2, OperatorCommand::Rejoin(Box::new(token)));
-    assert_eq!(net.nodes[&1].manager.member_users(), [(id(2), "bob".parse().unwrap())].into());
+    assert_eq!(net.nodes[&1].manager.rosters().member_users(), [(id(2), "bob".parse().unwrap())].into());
 }
 
 #[test]
@@ -160,5 +160,5 @@ fn a_member_with_an_expired_certificate_returns_with_a_token() {
 
     net.connect(1, 2);
     net.remove(1, 2).unwrap();
-    assert!(rejoin(&mut net, Role::Node).is_err() && !net.nodes[&1].manager.is_live(net.now, &id(2)));
+    assert!(rejoin(&mut net, Role::Node).is_err() && !net.nodes[&1].manager.own_domain().is_live(net.now, &id(2)));
 }

@@ -23,7 +23,7 @@ fn alpha_and_beta() -> Net {
 }
 
 fn record(net: &Net, of: u8, name: &str, state: PartnerState, decided: Time) -> PartnerRecord {
-    let list = net.nodes[&of].manager.credentials().unwrap().list;
+    let list = net.nodes[&of].manager.own_domain().credentials().unwrap().list;
     PartnerRecord { name: name.to_owned(), list, descriptor: None, state, decided: (decided, id(2)) }
 }
 

@@ -30,7 +30,7 @@ impl Agent {
 
     /// Adds a note on a wrong clock to the reason why a workload was not placed, if the clock may be the cause.
     pub(super) fn add_clock_hint(&self, input: ManagerInput) -> ManagerInput {
-        let Some(trouble) = self.managers.federation.clock_trouble() else { return input };
+        let Some(trouble) = self.managers.federation.peers().clock_trouble() else { return input };
         let ManagerInput::Orchestrator(input) = input else { return input };
         let explained = match *input {
             Input::Manager(ToOrchestrator::Failed { request, refusal })

@@ -20,7 +20,11 @@ impl Agent {
 
     /// Returns the refusal of new intents and orders, if this node was removed from its domain.
     pub(super) fn removal(&self) -> Option<Refusal> {
-        self.managers.federation.removal().map(|removal| Refusal::new(Code::NotAMember, removal.to_string()))
+        self.managers
+            .federation
+            .own_domain()
+            .removal()
+            .map(|removal| Refusal::new(Code::NotAMember, removal.to_string()))
     }
 
     /// Returns the input for a command.
@@ -110,7 +114,7 @@ impl Agent {
             }
             Command::Follow(command) => ManagerInput::Discovery(discovery::Input::PullCommand { ticket, command }),
             Command::Library(command) => {
-                let credentials = self.managers.federation.credentials().map(Box::new);
+                let credentials = self.managers.federation.own_domain().credentials().map(Box::new);
                 ManagerInput::Library(Box::new(library::Input::Command { ticket, command, credentials }))
             }
             Command::Gateway { partner, report } => {

@@ -135,7 +135,7 @@ async fn workload(
         let neighbours = Neighbours {
             own,
             lost: lost.map(|member| member.node).collect(),
-            names: managers.federation.names(),
+            names: managers.federation.own_domain().names(),
             latencies,
             partners: partners::remedies(managers, now),
         };

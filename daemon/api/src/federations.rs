@@ -208,7 +208,7 @@ pub(crate) async fn delete(state: State, Path(which): Path<String>) -> Answer<Fe
 
 /// Plain nodes only read the federations of their domain.
 async fn check_supernode(state: &State) -> Result<(), Problem> {
-    if state.0.agent.read(|managers, _| managers.federation.role() == Role::Supernode).await? {
+    if state.0.agent.read(|managers, _| managers.federation.own_domain().role() == Role::Supernode).await? {
         return Ok(());
     }
     let text = "only a supernode can propose and vote for its domain: run this command on a supernode (`tombolo peers` lists \

@@ -156,7 +156,7 @@ async fn create_self(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> 
 /// Returns an address of this supernode, with its id.
 async fn address(state: &State) -> Result<Option<String>, Problem> {
     let id = state.0.id;
-    let addresses = state.0.agent.read(|managers, _| managers.federation.own_addresses().to_vec()).await?;
+    let addresses = state.0.agent.read(|managers, _| managers.federation.own_domain().addresses().to_vec()).await?;
     Ok(addresses.first().map(|address| format!("{address}/p2p/{id}")))
 }
 

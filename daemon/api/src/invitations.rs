@@ -23,7 +23,9 @@ pub(crate) async fn issue(state: &State, command: OperatorCommand) -> Result<Opt
         other => return Err(unexpected(&other)),
     };
     let me = state.0.id;
-    if let Some(name) = state.0.agent.read(move |managers, _| managers.federation.name(&me).map(str::to_owned)).await? {
+    if let Some(name) =
+        state.0.agent.read(move |managers, _| managers.federation.own_domain().name(&me).map(str::to_owned)).await?
+    {
         replace_default_name(&mut token, name);
     }
     Ok(Some(token))

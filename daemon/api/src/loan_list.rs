@@ -82,7 +82,8 @@ fn lent(managers: &Managers, now: Time, me: NodeId, partners: &Partners) -> Vec<
                 direction: "lent".into(),
                 partner: loan.borrower,
                 zone: id.to_string(),
-                machine: machine.map(|node| federation.name(&node).map_or_else(|| node.short(), str::to_owned)),
+                machine: machine
+                    .map(|node| federation.own_domain().name(&node).map_or_else(|| node.short(), str::to_owned)),
                 state: state.into(),
                 limit: limits(&loan.limit),
                 used: Amounts(used.unwrap_or_default()),

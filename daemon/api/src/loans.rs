@@ -123,7 +123,9 @@ pub(crate) async fn limit(
 ) -> Answer<LoanLimit> {
     let (_, zone) = machine(&state, node.as_deref()).await?;
     let limit = match meant_pool(&state, &zone, pool, to.clone()).await? {
-        Some(pool) => state.0.agent.read(move |managers, _| managers.federation.pool_limit(&zone, pool.id)).await?,
+        Some(pool) => {
+            state.0.agent.read(move |managers, _| managers.federation.zones().pool_limit(&zone, pool.id)).await?
+        }
         None => state.0.agent.read(move |managers, _| managers.federation.loan_limit(&zone, to.as_deref())).await??,
     };
     Ok(axum::Json(LoanLimit { limit: zones::limits(&limit) }))
@@ -208,7 +210,8 @@ async fn end_for_pool(state: &State, zone: ZoneId, pool: PoolView) -> Answer<Loa
     let buyers = state.0.agent.read(move |managers, _| managers.federation.pool_buyers(&id)).await?;
     operate(state, OperatorCommand::UnshareFromFederation { zone: zone.clone(), federation: pool.id }).await?;
     let id = zone.clone();
-    let contracts = state.0.agent.read(move |managers, _| managers.federation.count_unshared(&buyers, &id)).await?;
+    let contracts =
+        state.0.agent.read(move |managers, _| managers.federation.zones().count_unshared(&buyers, &id)).await?;
     let ending = async || {
         let zone = zone.clone();
         state.0.agent.read(move |managers, _| managers.federation.unshared_contracts(&zone)).await

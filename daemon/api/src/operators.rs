@@ -160,7 +160,7 @@ pub(crate) async fn request(state: State, Json(body): Json<RequestBody>) -> Answ
 /// Lists the domains that have requested a partnership.
 pub(crate) async fn requests(state: State) -> Answer<Vec<PartnershipRequest>> {
     let query = |managers: &Managers, now: Time| {
-        let all = managers.federation.applications();
+        let all = managers.federation.partner_requests().applications();
         all.map(|it| PartnershipRequest {
             domain: it.domain.name,
             key: it.domain.key,

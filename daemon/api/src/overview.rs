@@ -62,7 +62,7 @@ fn read_map(managers: &Managers, now: Time) -> Map {
         MapNode { node, name, role: role.into(), connected, last_heard_at, offered_millicores, free_millicores }
     };
     let me = own.map(|own| {
-        let name = managers.federation.name(&own.node).map(str::to_owned);
+        let name = managers.federation.own_domain().name(&own.node).map(str::to_owned);
         node(own.node, name, own.role.name(), true, Some(now))
     });
     let members = managers.federation.members().filter(|member| !member.revoked);

@@ -114,14 +114,14 @@ pub(super) fn table(managers: &Managers, now: Time) -> Vec<ListedPartner> {
     let planned = planned.map(|(domain, link)| planned_partner(managers, domain, link));
     let known = known.iter().map(|view| partner(view, interconnect.link(&view.domain.key), role, now));
     let listed = |partner: Partner| {
-        let failed_notifications = managers.federation.failed_notifications(&partner.key);
+        let failed_notifications = managers.federation.zones().failed_notifications(&partner.key);
         ListedPartner {
             failed_notifications,
             told_in_vain: failed_notifications,
-            trouble: (managers.federation.trouble(&partner.key).map(str::to_owned))
+            trouble: (managers.federation.zones().trouble(&partner.key).map(str::to_owned))
                 .or_else(|| certificate_end(interconnect.link(&partner.key)?, now))
                 // Anybody can cause this one, so it hides no other.
-                .or_else(|| managers.federation.refused_caller(now, &partner.key).map(str::to_owned)),
+                .or_else(|| managers.federation.zones().refused_caller(now, &partner.key).map(str::to_owned)),
             partner,
         }
     };
@@ -147,7 +147,7 @@ fn role(managers: &Managers, now: Time) -> Option<Role> {
 
 /// Returns a partner that was only planned, or that uses HTTP.
 fn planned_partner(managers: &Managers, domain: &DomainKey, link: &PartnerLink) -> Partner {
-    let state = match (managers.federation.turned_down(domain), link.dial()) {
+    let state = match (managers.federation.partner_requests().turned_down(domain), link.dial()) {
         (Some(_), _) => "Rejected",
         (None, Some(dial)) if dial.secret == [0; 16] => "Requested",
         (None, _) => "Planned",

@@ -28,7 +28,7 @@ pub(super) async fn test(state: State) -> Answer<Vec<Reachability>> {
 fn testers(managers: &Managers, now: Time) -> Vec<(NodeId, Option<String>, Vec<String>)> {
     let partners = managers.federation.partners(now).filter_map(|partner| {
         let (supernode, _) = partner.supernodes.into_iter().find(|(_, connected)| *connected)?;
-        Some((supernode.node, Some(partner.name), managers.federation.outer_addresses()))
+        Some((supernode.node, Some(partner.name), managers.federation.own_domain().outer_addresses()))
     });
     let members = managers.federation.members().filter(|member| member.connected && !member.revoked);
     partners.take(ASKED).chain(members.map(|member| (member.node, member.name, Vec::new())).take(ASKED)).collect()

@@ -23,7 +23,7 @@ pub(crate) async fn list(state: State, UrlQuery(query): UrlQuery<ReceiptQuery>) 
                 && to.is_none_or(|to| it.month <= to)
                 && (query.partner.is_none() || query.partner == partner_name(managers, now, &it.with.1))
         };
-        managers.federation.receipts().filter(|it| it.own().is_some_and(is_meant)).cloned().collect::<Vec<_>>()
+        managers.federation.receipts().latest().filter(|it| it.own().is_some_and(is_meant)).cloned().collect::<Vec<_>>()
     };
     let mut receipts = state.0.agent.read(read).await?;
     receipts.sort_by_key(|it| it.own().map(|own| own.month));
@@ -34,7 +34,8 @@ pub(crate) async fn list(state: State, UrlQuery(query): UrlQuery<ReceiptQuery>) 
 pub(crate) async fn sign(state: State) -> Answer<UsageSigned> {
     operate(&state, OperatorCommand::SignUsage).await?;
     let read = |managers: &Managers, now: Time| {
-        let names = managers.federation.unsigned_nodes().filter_map(|node| partner_name(managers, now, node));
+        let names =
+            managers.federation.receipts().unsigned_nodes().filter_map(|node| partner_name(managers, now, node));
         names.collect::<BTreeSet<_>>().into_iter().collect()
     };
     Ok(axum::Json(UsageSigned { unsigned: state.0.agent.read(read).await? }))

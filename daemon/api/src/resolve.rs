@@ -305,7 +305,7 @@ pub(crate) async fn flavour(state: &State, wanted: &str) -> Result<FlavourId, Pr
 pub(crate) async fn node(state: &State, wanted: &str) -> Result<NodeId, Problem> {
     let me = state.0.id;
     find(state, "node", wanted, move |managers, now| {
-        let names = managers.federation.names();
+        let names = managers.federation.own_domain().names();
         let members = managers.federation.members().map(|member| (member.node, member.role.name()));
         let sellers = managers.discovery.candidates(now).map(|view| (view.flavour.provider.node, "provider"));
         let all: BTreeMap<_, _> = sellers.chain(members).chain([(me, "this node")]).collect();

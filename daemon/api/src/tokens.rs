@@ -262,7 +262,7 @@ pub(super) async fn create(
     Json(body): Json<TokenBody>,
 ) -> Answer<NewToken> {
     if body.user.is_some()
-        && let Some(user) = state.0.agent.read(|managers, _| managers.federation.node_user()).await?
+        && let Some(user) = state.0.agent.read(|managers, _| managers.federation.rosters().node_user()).await?
     {
         return Err(Problem::malformed(format!(
             "you can't choose a token's user here, because this node was invited for one user and all its workloads \

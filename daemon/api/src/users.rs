@@ -42,10 +42,11 @@ async fn rows(state: &State, extra: Option<UserName>) -> Result<Vec<User>, Probl
     let intents = state.0.reader.intents().await?;
     let intents: Vec<_> = intents.views().filter(|it| !it.phase.has_ended()).map(|it| it.user).collect();
     let read = move |managers: &Managers, _| {
-        let intents: Vec<_> = intents.iter().filter_map(|user| managers.federation.node_user().or(*user)).collect();
-        let limits = managers.federation.effective_limits();
-        let mut members = managers.federation.member_users();
-        members.retain(|node, _| !managers.federation.is_revoked(node));
+        let intents: Vec<_> =
+            intents.iter().filter_map(|user| managers.federation.rosters().node_user().or(*user)).collect();
+        let limits = managers.federation.rosters().effective_limits();
+        let mut members = managers.federation.rosters().member_users();
+        members.retain(|node, _| !managers.federation.own_domain().is_revoked(node));
         let names: BTreeSet<_> =
             limits.keys().chain(members.values()).chain(&tokens).chain(&intents).copied().chain(extra).collect();
         let row = |name| User {
@@ -61,7 +62,7 @@ async fn rows(state: &State, extra: Option<UserName>) -> Result<Vec<User>, Probl
 }
 
 fn limit_of(managers: &Managers, user: UserName) -> Resources {
-    managers.federation.user_limits().get(&user).copied().unwrap_or(Quota::whole().limit)
+    managers.federation.rosters().user_limits().get(&user).copied().unwrap_or(Quota::whole().limit)
 }
 
 fn limited_amounts(limit: &Resources) -> AmountsBody {

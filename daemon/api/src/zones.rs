@@ -218,7 +218,8 @@ pub(crate) async fn unshare_from_federation(state: State, Path((zone, which)): P
 }
 
 async fn federation_of_supernode(state: &State, which: &str) -> Result<FederationId, Problem> {
-    if !state.0.agent.read(|managers, _| managers.federation.role() == membership::Role::Supernode).await? {
+    if !state.0.agent.read(|managers, _| managers.federation.own_domain().role() == membership::Role::Supernode).await?
+    {
         return Err(Problem::not_found(
             "only a supernode can share zones: run this command on the supernode that manages the zone",
         ));
@@ -260,7 +261,7 @@ pub(crate) async fn deregister(state: State, Path(zone): Path<String>, Json(body
 /// Returns a warning for a zone whose nodes were all removed from the domain.
 fn without_nodes(managers: &Managers, id: &ZoneId, nodes: &Nodes) -> Option<String> {
     let Nodes::Listed(nodes) = nodes else { return None };
-    let are_removed = nodes.iter().all(|node| managers.federation.is_revoked(node));
+    let are_removed = nodes.iter().all(|node| managers.federation.own_domain().is_revoked(node));
     are_removed.then(|| {
         format!(
             "all nodes of zone {id} were removed from the domain: delete the zone, or create it again with other nodes"
@@ -278,7 +279,7 @@ fn table(managers: &Managers) -> Vec<Zone> {
         let missing = |missing: &Resources| {
             format!("the nodes of zone {id} need an additional {missing} to cover the capacity guaranteed to partners")
         };
-        let federations = managers.federation.federations_with(id).map(|(id, limit)| {
+        let federations = managers.federation.zones().federations_with(id).map(|(id, limit)| {
             let name = managers.federation.governance().and_then(|governance| name_of(governance, &id));
             ZoneFederation { id, name: name.unwrap_or_default(), limit: limits(limit) }
         });
@@ -329,7 +330,7 @@ fn user(managers: &Managers, partner: &DomainKey, link: &PartnerLink, zone: &Zon
 
 /// Returns what a partner has reserved in a zone, or the storage that it really occupies on this machine if that is more.
 pub(crate) fn used(managers: &Managers, partner: &DomainKey, zone: &ZoneId) -> Resources {
-    let reserved = managers.federation.taken(partner, zone);
+    let reserved = managers.federation.zones().taken(partner, zone);
     let whole_mebibytes = managers.rear.occupied_by(*partner, zone).to_units() >> 20 << 20;
     Resources { storage: kernel::Quantity::bytes(whole_mebibytes).max(reserved.storage), ..reserved }
 }

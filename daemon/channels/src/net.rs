@@ -300,7 +300,10 @@ impl Net {
                 }
                 Some(transport::Event::DuplicatePeer { peer, kept, refused }) => {
                     // Strangers could otherwise fill the log, and only their own operators can mend it.
-                    let is_member = self.agent.read(move |managers, now| managers.federation.is_live(now, &peer)).await;
+                    let is_member = self
+                        .agent
+                        .read(move |managers, now| managers.federation.own_domain().is_live(now, &peer))
+                        .await;
                     if matches!(is_member, Ok(true)) {
                         tracing::warn!(
                             %peer, %kept, %refused,

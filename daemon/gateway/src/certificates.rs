@@ -34,8 +34,9 @@ pub(super) async fn watch(agent: AgentHandle, identity: Arc<Identity>, unknown: 
 async fn check(agent: &AgentHandle, identity: &Identity, all: bool) {
     let query = move |managers: &Managers, _: Time| {
         let partners = managers.federation.interconnect().links();
-        let partners = partners
-            .filter(|(partner, link)| link.has_begun() && (all || managers.federation.has_failed_to_connect(partner)));
+        let partners = partners.filter(|(partner, link)| {
+            link.has_begun() && (all || managers.federation.zones().has_failed_to_connect(partner))
+        });
         partners
             .filter_map(|(partner, link)| Some((*partner, link.name().to_owned(), link.web()?.address.clone())))
             .collect()

@@ -122,7 +122,7 @@ async fn register(
     ConnectInfo(caller): ConnectInfo<Caller>,
     body: Bytes,
 ) -> Answer {
-    let accepts = agent.read(|managers, _| managers.federation.accepts_requests()).await;
+    let accepts = agent.read(|managers, _| managers.federation.partner_requests().accepts_requests()).await;
     if !accepts.unwrap_or(false) {
         return Err(Failed(StatusCode::NOT_FOUND, "this domain does not accept partnership requests".to_owned()));
     }

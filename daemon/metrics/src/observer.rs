@@ -110,7 +110,7 @@ impl Observer for Counting {
     fn after_decision(&mut self, now: Time, batch: &Batch, managers: &Managers) {
         self.next.after_decision(now, batch, managers);
         if let Some((peer, span)) = self.round_trip.take() {
-            let realm = if managers.federation.is_live(now, &peer) { "own" } else { "partner" };
+            let realm = if managers.federation.own_domain().is_live(now, &peer) { "own" } else { "partner" };
             let labels: Labels = vec![("realm", realm.to_owned())];
             self.counted.round_trip.get_or_create(&labels).observe(span.to_std().as_secs_f64());
         }

@@ -63,7 +63,7 @@ pub(super) fn sums(managers: &Managers, now: Time) -> Sums {
         *sums.peers.entry(("own", member.connected)).or_default() += 1;
     }
     // Only supernodes connect to partners.
-    let is_supernode = managers.federation.role() == Role::Supernode;
+    let is_supernode = managers.federation.own_domain().role() == Role::Supernode;
     for partner in managers.federation.partners(now).filter(|_| is_supernode) {
         for (_, is_connected) in &partner.supernodes {
             *sums.peers.entry(("partner", *is_connected)).or_default() += 1;

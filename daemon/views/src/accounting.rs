@@ -135,7 +135,7 @@ pub fn lending(managers: &Managers, now: Time) -> Vec<Lending> {
 
 fn name(managers: &Managers, node: &NodeId) -> String {
     let stored = || Some(managers.contract.usage_peer(node)?.name.as_str());
-    managers.federation.name(node).or_else(stored).map_or_else(|| node.to_string(), str::to_owned)
+    managers.federation.own_domain().name(node).or_else(stored).map_or_else(|| node.to_string(), str::to_owned)
 }
 
 /// Returns a function that names nodes. Members that share their name with another party, as laptops often do, get the end of their id.

@@ -27,7 +27,7 @@ pub fn domain(managers: &Managers, now: Time) -> WholeDomain {
         DomainNode { node, name, role: role.into(), is_self: false, connected, last_heard_at, offered, free }
     };
     let me = own.as_ref().map(|own| {
-        let name = managers.federation.name(&own.node).map(str::to_owned);
+        let name = managers.federation.own_domain().name(&own.node).map(str::to_owned);
         DomainNode { is_self: true, ..row(own.node, name, own.role.name(), true, Some(now)) }
     });
     let others = managers.federation.members().filter(|member| !member.revoked);

@@ -10,8 +10,9 @@ use rear_proto::{Code, Refusal, membership::Role};
 /// Returns a warning for each of them.
 pub fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = Warning> {
     let federation = &managers.federation;
-    let partners =
-        federation.partners(now).filter(|it| federation.role() == Role::Supernode && it.ban_reason.is_none());
+    let partners = federation
+        .partners(now)
+        .filter(|it| federation.own_domain().role() == Role::Supernode && it.ban_reason.is_none());
     let of_partners = partners.filter_map(move |partner| {
         let name = partner.name;
         let link = federation.interconnect().link(&partner.domain.key);

@@ -49,7 +49,7 @@ impl<'a> Names<'a> {
     /// Returns the name of a node of this domain, or that of the partner to which a supernode belongs.
     pub fn of(&self, node: &NodeId) -> Option<String> {
         let partner = || self.partners().by_key.get(self.partners().supernodes.get(node)?).cloned();
-        self.managers.federation.name(node).map(str::to_owned).or_else(partner)
+        self.managers.federation.own_domain().name(node).map(str::to_owned).or_else(partner)
     }
 
     /// Returns the local name of a partner.
@@ -72,7 +72,7 @@ impl<'a> Names<'a> {
         Providers {
             offers: offers.and_then(|offers| offers.try_into().ok()),
             names: names.collect(),
-            node_user: self.managers.federation.node_user(),
+            node_user: self.managers.federation.rosters().node_user(),
         }
     }
 }

@@ -25,7 +25,7 @@ const OTHER_DOMAIN: &str = "other-domain";
 /// Returns all workloads: first those of other owners, then this node's own.
 pub fn all(managers: &Managers, now: Time) -> Vec<RunningWorkload> {
     let names = Names::new(managers, now);
-    let me = managers.federation.display_name();
+    let me = managers.federation.own_domain().display_name();
     let mut rows = here(managers, now);
     let forgotten = forgotten(managers, &names, &rows);
     rows.extend(forgotten);
@@ -115,7 +115,7 @@ fn elsewhere(managers: &Managers, names: &Names<'_>, me: &str, id: IntentId) -> 
     let user = orchestrator
         .definition(&id)
         .and_then(|intent| intent.user)
-        .or(managers.federation.node_user())
+        .or(managers.federation.rosters().node_user())
         .map(|user| user.to_string());
     let rows = orchestrator.workloads(&id).into_iter().filter_map(|replica| {
         let (workload, request) = *deployed.get(replica.name.as_str())?;
@@ -172,7 +172,7 @@ pub fn name(application: Option<&str>, workload: &str) -> String {
 /// Returns the name of the partner or node whose workloads run in an allocation of this machine.
 pub fn owner(managers: &Managers, names: &Names<'_>, allocation: AllocationId) -> Option<String> {
     let allocation = managers.rear.allocation(&allocation)?;
-    let Some(buyer) = allocation.role.buyer() else { return Some(managers.federation.display_name()) };
+    let Some(buyer) = allocation.role.buyer() else { return Some(managers.federation.own_domain().display_name()) };
     let is_abroad = allocation.contract.is_some_and(|contract| managers.contract.is_abroad(&contract));
     let partner = match allocation.share() {
         Some(share) => {
@@ -180,7 +180,7 @@ pub fn owner(managers: &Managers, names: &Names<'_>, allocation: AllocationId) -
             names.of_partner(&share.partner).or_else(replaced)
         }
         // The buyer may be a supernode of this domain that only relays.
-        None if is_abroad => names.of(&buyer).filter(|_| managers.federation.name(&buyer).is_none()),
+        None if is_abroad => names.of(&buyer).filter(|_| managers.federation.own_domain().name(&buyer).is_none()),
         None => return Some(node_name(names, &buyer)),
     };
     Some(partner.unwrap_or_else(|| OTHER_DOMAIN.to_owned()))
@@ -190,9 +190,11 @@ pub fn owner(managers: &Managers, names: &Names<'_>, allocation: AllocationId) -
 pub fn user(managers: &Managers, instance: &Instance) -> Option<String> {
     let user = match managers.rear.allocation(&instance.allocation)?.contract {
         Some(contract) => managers.contract.named_user(&contract),
-        None => {
-            managers.orchestrator.definition(&intent(managers, instance)?)?.user.or(managers.federation.node_user())
-        }
+        None => managers
+            .orchestrator
+            .definition(&intent(managers, instance)?)?
+            .user
+            .or(managers.federation.rosters().node_user()),
     };
     user.map(|user| user.to_string())
 }

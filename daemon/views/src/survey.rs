@@ -77,7 +77,7 @@ fn this_node(managers: &Managers) -> Option<Provider> {
 
 fn partner(managers: &Managers, view: PartnerView) -> Provider {
     let limits: Vec<_> = limits(managers, view.domain.key).into_values().collect();
-    let access = if managers.federation.role() != Role::Supernode {
+    let access = if managers.federation.own_domain().role() != Role::Supernode {
         // Only supernodes talk to partners.
         Access::Unknown
     } else if view.ban_reason.is_some() || view.grants_access == Some(false) {

@@ -46,7 +46,7 @@ pub struct Host {
 pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::Status; 1]> {
     let own = managers.federation.status(now);
     let members = managers.federation.members().filter(|member| !member.revoked).count() + 1;
-    let duplicate = managers.federation.duplicate(now).map(|duplicate| schema::DuplicateNode {
+    let duplicate = managers.federation.peers().duplicate(now).map(|duplicate| schema::DuplicateNode {
         address: duplicate.address.clone(),
         refused: duplicate.refused,
         reported_by: duplicate.by,
@@ -67,7 +67,7 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
     };
     small([schema::Status {
         id: host.id,
-        name: managers.federation.name(&host.id).map(str::to_owned),
+        name: managers.federation.own_domain().name(&host.id).map(str::to_owned),
         role: own.as_ref().map(|own| own.role.name().into()),
         domain: schema::Domain { name: own.as_ref().map(|own| own.domain.name.clone()), key: host.domain },
         issuer: own.as_ref().is_some_and(|own| own.issuer),
@@ -128,20 +128,20 @@ pub fn members(managers: &Managers, now: Time) -> Render<Vec<schema::Member>> {
     let federation = &managers.federation;
     let own = federation.status(now).map(|own| schema::Member {
         node: own.node,
-        name: federation.name(&own.node).map(str::to_owned),
-        user: federation.node_user(),
+        name: federation.own_domain().name(&own.node).map(str::to_owned),
+        user: federation.rosters().node_user(),
         role: own.role.name().into(),
-        addresses: federation.own_addresses().to_vec(),
+        addresses: federation.own_domain().addresses().to_vec(),
         connected: true,
         last_heard_s: Some(0),
         last_heard_at: Some(now),
         expires_in_s: now.until(own.expires).as_secs(),
         expires_at: Some(own.expires),
-        revoked: federation.is_revoked(&own.node),
+        revoked: federation.own_domain().is_revoked(&own.node),
         is_self: true,
     });
     let others: Vec<_> = federation.members().collect();
-    let users = federation.member_users();
+    let users = federation.rosters().member_users();
     deferred(move || {
         let others = others.into_iter().map(|member| schema::Member {
             node: member.node,
@@ -163,7 +163,7 @@ pub fn members(managers: &Managers, now: Time) -> Render<Vec<schema::Member>> {
 
 /// Returns the names of this domain's nodes by their ids.
 pub fn names(managers: &Managers, _now: Time) -> Render<BTreeMap<NodeId, String>> {
-    small(managers.federation.names())
+    small(managers.federation.own_domain().names())
 }
 
 /// Returns the nodes to which this one is or was connected: those of its own domain, supernodes of partners, and

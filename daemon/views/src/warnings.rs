@@ -88,7 +88,7 @@ fn data_at_risk(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
 fn supernode(managers: &Managers, now: Time) -> Option<Warning> {
     let members = managers.federation.members().filter(|member| !member.revoked && member.role == Role::Supernode);
     let supernodes: Vec<_> = members.collect();
-    let is_lost = managers.federation.role() == Role::Node
+    let is_lost = managers.federation.own_domain().role() == Role::Node
         && !supernodes.is_empty()
         && supernodes.iter().all(|it| !it.connected && it.last_heard.is_some_and(|at| now.since(at) >= PATIENCE));
     let text = "this node is not connected to any of its domain's supernodes";
@@ -99,7 +99,8 @@ fn supernode(managers: &Managers, now: Time) -> Option<Warning> {
 
 fn partners(managers: &Managers, now: Time) -> Option<Warning> {
     // Only supernodes connect to partners.
-    let partners = managers.federation.partners(now).filter(|_| managers.federation.role() == Role::Supernode);
+    let partners =
+        managers.federation.partners(now).filter(|_| managers.federation.own_domain().role() == Role::Supernode);
     let is_silent = |at: Option<Time>| at.is_some_and(|at| now.since(at) >= PATIENCE);
     let lost = partners.filter(|it| it.state == PartnerState::On && is_silent(it.last_heard));
     let lost = lost.filter(|it| it.supernodes.iter().all(|(_, is_connected)| !is_connected));

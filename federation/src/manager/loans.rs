@@ -6,22 +6,26 @@
 //! ```
 //! After that, a loan is an ordinary share.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use kernel::{DomainKey, FederationId, Quantity, Resource, Resources, Span, Time};
+use kernel::{DomainKey, Quantity, Resource, Resources, Span, Time};
 use rear_proto::{
     Code, Flavour, Refusal,
     flavour::Domain,
-    operator::{Quota, Zone, ZoneId},
+    operator::{Quota, ZoneId},
     partner::PartnerToken,
 };
 
-use super::{Manager, PoolView};
+use super::{Manager, views::PoolView};
 use crate::{
     genesis::DEFAULT_DOMAIN,
-    interconnect::{Obstacle, Phase, Role, Side, local_name},
+    interconnect::{Obstacle, Phase, Role, local_name},
     messages::Context,
     record::{Grant, LoanTerms},
+    view::view,
 };
 
 /// The name of a borrower until it joins, unless the lender chooses one.
@@ -54,7 +58,7 @@ impl Manager {
             is_partner: true,
             has_joined: link.is_followed() || link.registration(Role::Provider, zone) == Phase::Registered,
             invited_until: None,
-            pool: self.pool_behind(partner, zone),
+            pool: self.zones.pool_behind(&self.federations, partner, zone),
         });
         let mut loans: Vec<Loan> = shares.collect();
         for (invitation, terms) in self.invitations.loans().filter(|(_, terms)| terms.zone == *zone) {
@@ -76,20 +80,14 @@ impl Manager {
 
     /// Returns the buyer of each contract that members of pools have in a zone.
     pub fn pool_buyers(&self, zone: &ZoneId) -> Vec<DomainKey> {
-        let members = self.interconnect().links().map(|(key, _)| *key).filter(|key| self.is_of_pool(key));
-        let uses = members.flat_map(|key| self.links.quota_uses.of(key, zone));
+        let members = self.interconnect().links().map(|(key, _)| *key).filter(|key| self.federations.is_of_pool(key));
+        let uses = members.flat_map(|key| self.zones.quota_uses().of(key, zone));
         uses.filter(|(_, it)| it.contract.is_some()).map(|(_, it)| it.partner).collect()
-    }
-
-    /// Counts the entries of `buyers` with whom a zone is no longer shared.
-    pub fn count_unshared(&self, buyers: &[DomainKey], zone: &ZoneId) -> usize {
-        let links = buyers.iter().filter_map(|buyer| self.interconnect().link(buyer));
-        links.filter(|link| link.shared().all(|it| it != zone)).count()
     }
 
     /// Returns the number of contracts that members of pools still have in a zone that they have lost.
     pub fn unshared_contracts(&self, zone: &ZoneId) -> usize {
-        self.count_unshared(&self.pool_buyers(zone), zone)
+        self.zones.count_unshared(&self.pool_buyers(zone), zone)
     }
 
     /// Returns the pool that a command about a zone's loan is for: the one that it names, or else, if it names no borrower
@@ -114,47 +112,15 @@ impl Manager {
         Err(Refusal::new(Code::Malformed, text))
     }
 
-    /// Returns the limit of each member of a pool. The limit of an ended loan applies again.
-    pub fn pool_limit(&self, zone: &ZoneId, pool: FederationId) -> Resources {
-        let key = (zone.clone(), pool);
-        let known = self.links.federation_shares.get(&key).or(self.links.former_shares.get(&key));
-        known.copied().unwrap_or(Quota::whole().limit)
-    }
-
     /// Returns the limit of a borrower, or of the zone's only one. The limit of an ended loan applies again.
     ///
     /// # Errors
     /// If there are several borrowers, and none is named.
     pub fn loan_limit(&self, zone: &ZoneId, to: Option<&str>) -> Result<Resources, Refusal> {
         let link = to.and_then(|name| self.interconnect().link(&self.interconnect().named(name)?));
-        let inherited = || self.awaited_heir(to?)?.limits.get(zone).copied();
+        let inherited = || self.successions.awaited_heir(to?)?.limits.get(zone).copied();
         let earlier = link.map(|link| link.quota(zone).limit).or_else(inherited).unwrap_or(Quota::whole().limit);
         Ok(self.find_loan(zone, to)?.map_or(earlier, |loan| loan.limit))
-    }
-
-    /// Creates the zone of a loan unless it exists. Partners that get all zones don't get this one.
-    pub(super) fn provide_loan_zone(&mut self, cx: &mut Context<'_>, zone: &Zone) -> Result<ZoneId, Refusal> {
-        if self.interconnect().zones().all(|(_, known)| known != zone) {
-            self.create_zone(cx, zone)?;
-        }
-        Ok(zone.info.id.clone())
-    }
-
-    /// Lends a zone to the members of a pool, or changes their limit.
-    pub(super) fn lend_to_pool(
-        &mut self,
-        cx: &mut Context<'_>,
-        zone: &Zone,
-        pool: FederationId,
-        changes: Vec<(Resource, Quantity)>,
-    ) -> Result<(), Refusal> {
-        self.check_pool_home(&pool)?;
-        let zone = self.provide_loan_zone(cx, zone)?;
-        let mut limit = self.pool_limit(&zone, pool);
-        for (resource, amount) in changes {
-            *limit.of_mut(resource) = amount;
-        }
-        self.share_with_federation(cx, zone, pool, Some(limit))
     }
 
     /// Lends a zone, or changes the limit of a loan. Returns an invitation, unless the borrower has joined.
@@ -175,7 +141,7 @@ impl Manager {
         let chosen = to.clone().or(known.map(|loan| loan.borrower));
         let name = chosen.unwrap_or_else(|| self.free_guest_name());
         let is_known = self.interconnect().named(&name).is_some() || self.partners.is_taken(&name, None);
-        let partner = is_known.then(|| self.managed_partner(&name)).transpose()?;
+        let partner = is_known.then(|| self.zones.managed_partner(view!(self), &name)).transpose()?;
         if !is_known && self.invitations.lent_zone(&name).is_some_and(|other| other != zone) {
             let text = format!(
                 "{name} has an unused invitation to borrow another machine: repeat this command after the borrower \
@@ -185,14 +151,14 @@ impl Manager {
         }
         let terms = LoanTerms { zone: zone.clone(), limit, is_named: to.is_some() || was_named || is_known };
         if let Some(partner) = partner {
-            self.share_loan(cx, partner, &terms, offers)?;
+            self.zones.share_loan(cx, &mut self.env, view!(self), partner, &terms, offers)?;
             if self.find_loan(zone, Some(&name))?.is_some_and(|loan| loan.has_joined) {
-                self.withdraw_invitations(cx, &name, &Grant::Nothing);
+                self.invitations.withdraw(cx, &mut self.env, &name, &Grant::Nothing);
                 return Ok(None);
             }
         }
-        self.check_name(&name, partner.as_ref())?;
-        self.issue_invitation(cx, name, ttl, Grant::Loan(terms)).map(Some)
+        self.partners.check_name(&self.own_domain, self.zones.interconnect(), &name, partner.as_ref())?;
+        self.invitations.issue(cx, &mut self.env, &self.own_domain, name, ttl, Grant::Loan(terms)).map(Some)
     }
 
     /// Ends a loan, and withdraws its invitation. Returns the borrower's contracts in the zone, which outlast the share. While
@@ -211,50 +177,29 @@ impl Manager {
             return Err(Refusal::new(Code::Closed, text));
         }
         let is_user = |partner: &DomainKey| {
-            self.links.quota_uses.of(*partner, zone).next().is_some() && self.pool_behind(partner, zone).is_none()
+            self.zones.quota_uses().of(*partner, zone).next().is_some()
+                && self.zones.pool_behind(&self.federations, partner, zone).is_none()
         };
         let users = self.interconnect().links().filter(|(partner, _)| is_user(partner));
         let borrowers = self.loans(zone).into_iter().filter(|loan| loan.pool.is_none()).map(|loan| loan.borrower);
         let chosen = choose(borrowers.chain(users.map(|(_, link)| link.name().to_owned())), to)?;
-        let awaited = chosen.as_deref().or(to).filter(|name| self.disinherit(cx, name, zone)).map(str::to_owned);
+        let awaited =
+            chosen.as_deref().or(to).filter(|name| self.successions.disinherit(cx, name, zone)).map(str::to_owned);
         let Some(borrower) = chosen.or(awaited) else {
             let text = format!("this machine is not lent to {}", to.unwrap_or("anybody"));
             return Err(Refusal::new(Code::NotFound, text));
         };
-        self.withdraw_invitations(cx, &borrower, &Grant::Nothing);
-        let Some(partner) = self.interconnect().named(&borrower) else { return Ok(Vec::new()) };
-        self.links.interconnect.withdraw(zone, &partner)?;
-        self.link_changed(cx, partner);
-        let contracts = self.links.quota_uses.of(partner, zone).map(|(contract, _)| Obstacle::Contract {
-            by: Side::Theirs,
-            partner: borrower.clone(),
-            zone: zone.clone(),
-            contract,
-        });
-        Ok(contracts.collect())
-    }
-
-    /// Shares the zone of a loan with a partner. A guarantee stays.
-    pub(super) fn share_loan(
-        &mut self,
-        cx: &mut Context<'_>,
-        partner: DomainKey,
-        LoanTerms { zone, limit, .. }: &LoanTerms,
-        offers: &[Arc<Flavour>],
-    ) -> Result<(), Refusal> {
-        let known = self.interconnect().link(&partner).map_or_else(Quota::whole, |link| link.quota(zone));
-        self.share_zones(&[(zone.clone(), Some(Quota { limit: *limit, ..known }))], &partner, offers)?;
-        self.link_changed(cx, partner);
-        Ok(())
+        self.invitations.withdraw(cx, &mut self.env, &borrower, &Grant::Nothing);
+        self.zones.withdraw_loan(cx, &mut self.env, view!(self), zone, borrower)
     }
 
     /// Returns the name for a borrower that the lender has not named: its name as a partner, or else its own, if that is free.
     pub(super) fn name_of_borrower(&self, domain: &Domain) -> Option<String> {
         let known = self.partners.get_live(&domain.key).map(|partner| partner.name.clone());
         let is_free = |name: &String| {
-            self.check_name(name, Some(&domain.key)).is_ok()
+            self.partners.check_name(&self.own_domain, self.zones.interconnect(), name, Some(&domain.key)).is_ok()
                 && !self.invitations.has_name(name)
-                && self.awaited_heir(name).is_none()
+                && self.successions.awaited_heir(name).is_none()
         };
         known.or_else(|| Some(local_name(&domain.name)).filter(|name| name != DEFAULT_DOMAIN).filter(is_free))
     }
@@ -270,8 +215,52 @@ impl Manager {
     fn free_guest_name(&self) -> String {
         let most = self.config.partners.saturating_add(self.config.invitations);
         let mut names = std::iter::once(GUEST.to_owned()).chain((2..most).map(|number| format!("{GUEST}-{number}")));
-        let is_free = |name: &String| self.check_name(name, None).is_ok() && !self.invitations.has_name(name);
+        let is_free = |name: &String| {
+            self.partners.check_name(&self.own_domain, self.zones.interconnect(), name, None).is_ok()
+                && !self.invitations.has_name(name)
+        };
         names.find(is_free).unwrap_or_else(|| GUEST.to_owned())
+    }
+
+    /// Removes a borrower as a partner, and keeps its loans for a new key. Repeating this changes nothing.
+    pub(super) fn replace_borrower(&mut self, cx: &mut Context<'_>, name: &str, zone: &ZoneId) -> Result<(), Refusal> {
+        if self.successions.awaited_heir(name).is_some() && self.interconnect().named(name).is_none() {
+            return Ok(());
+        }
+        let old = self.zones.managed_partner(view!(self), name)?;
+        let link = self.interconnect().link(&old).filter(|_| self.partners.get_live(&old).is_some());
+        let Some(link) = link.filter(|it| it.quotas().contains_key(zone)) else {
+            let text = format!(
+                "this machine was never lent to {name}, so there is no loan to move: if `tombolo loans` shows the \
+                 loan on another machine, add --node with that machine's name"
+            );
+            return Err(Refusal::new(Code::NotFound, text));
+        };
+        let zones = link.shared().filter(|zone| !link.has_only_as_member(zone)).chain([zone]);
+        let limits: BTreeMap<_, _> = zones.map(|zone| (zone.clone(), link.quota(zone).limit)).collect();
+        let name = link.name().to_owned();
+        self.remove_partner(cx, &name, true, &[])?;
+        // The old key may have seen an invitation that is still unused.
+        self.invitations.withdraw(cx, &mut self.env, &name, &Grant::Nothing);
+        self.successions.await_heir(cx, old, name, limits);
+        Ok(())
+    }
+
+    /// Gives a new borrower the loans that wait under the name in its invitation. As a partner, it may have another name already.
+    pub(super) fn succeed(&mut self, cx: &mut Context<'_>, heir: DomainKey, invited: &str, name: String) {
+        let Some(succession) = self.successions.awaited_heir(invited) else { return };
+        for (zone, limit) in succession.inherited() {
+            // The operator may have deleted the zone meanwhile.
+            let _ = self.zones.share_loan(
+                cx,
+                &mut self.env,
+                view!(self),
+                heir,
+                &LoanTerms { zone, limit, is_named: true },
+                &[],
+            );
+        }
+        self.successions.name_heir(cx, heir, invited, name);
     }
 }
 

@@ -7,11 +7,11 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{DomainKey, NodeId, Time};
+use kernel::{NodeId, Time};
 use rear_proto::{Code, Refusal, local::Caller, membership::Role};
 
 use super::Manager;
-use crate::authorise::not_a_member;
+use crate::{messages::not_a_member, view::view};
 
 /// The parts of a network that a node may use through this supernode.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,8 +42,8 @@ impl Manager {
         if self.role_in_domain(now, from).is_some() {
             return Some(NetworkCaller::OwnNode);
         }
-        let is_partner = matches!(self.caller(now, from).0, Caller::Partner { on: true, .. });
-        (is_partner && !self.is_blocked(from)).then_some(NetworkCaller::Partner)
+        let is_partner = matches!(view!(self).caller(now, from).0, Caller::Partner { on: true, .. });
+        (is_partner && !self.own_domain.is_blocked(from)).then_some(NetworkCaller::Partner)
     }
 
     /// Returns the access of a node, authenticated by its connection, to a network. The node may be this one.
@@ -51,9 +51,11 @@ impl Manager {
     /// # Errors
     /// For a node of this domain: `NotFound` if the domain is no member. For all others `NotAMember`, for every reason.
     pub fn network_access(&self, now: Time, from: &NodeId, name: &str) -> Result<NetworkAccess, Refusal> {
-        let governance = self.governance().filter(|_| !self.is_blocked(from)).ok_or_else(not_a_member)?;
-        let me = self.own_domain().ok_or_else(not_a_member)?;
-        let caller = if *from == self.me { Caller::Member(self.role) } else { self.caller(now, from).0 };
+        let governance =
+            self.federations.governance().filter(|_| !self.own_domain.is_blocked(from)).ok_or_else(not_a_member)?;
+        let me = self.own_domain.key().ok_or_else(not_a_member)?;
+        let caller =
+            if *from == self.me { Caller::Member(self.own_domain.role()) } else { view!(self).caller(now, from).0 };
         let used = governance.own_network(name);
         match caller {
             Caller::Member(_) => {
@@ -61,7 +63,10 @@ impl Manager {
                 let own_suffix = federation.host_suffix(&me).ok_or_else(|| no_network(name))?;
                 let partners = network.members.iter().filter(|it| self.partners.get_live(it).is_some());
                 let others = partners.filter_map(|member| {
-                    Some((federation.host_suffix(member)?, self.connected_supernodes_of(member).collect()))
+                    Some((
+                        federation.host_suffix(member)?,
+                        self.partners.connected_supernodes_of(&self.peers, member).collect(),
+                    ))
                 });
                 Ok(NetworkAccess::OwnNode { own_suffix, others: others.collect() })
             }
@@ -77,39 +82,18 @@ impl Manager {
     /// domain announce its names, and only its supernodes bring connections to them.
     pub fn role_in_domain(&self, now: Time, node: &NodeId) -> Option<Role> {
         if *node == self.me {
-            return Some(self.role);
+            return Some(self.own_domain.role());
         }
-        match self.caller(now, node).0 {
-            Caller::Member(role) => Some(role).filter(|_| !self.is_blocked(node)),
+        match view!(self).caller(now, node).0 {
+            Caller::Member(role) => Some(role).filter(|_| !self.own_domain.is_blocked(node)),
             Caller::Partner { .. } | Caller::Visitor { .. } | Caller::Stranger => None,
         }
     }
 
     /// Returns the domain's supernodes that this node can use now: itself first, if it is one.
     pub fn usable_supernodes(&self, now: Time) -> Vec<NodeId> {
-        let nodes = std::iter::once(self.me).chain(self.peers.keys().copied());
+        let nodes = std::iter::once(self.me).chain(self.peers.nodes());
         nodes.filter(|node| self.role_in_domain(now, node) == Some(Role::Supernode)).collect()
-    }
-
-    /// Refuses a network with a member whose connected supernodes could never receive the proposal.
-    pub(super) fn check_versions(&self, members: &[DomainKey]) -> Result<(), Refusal> {
-        for member in members {
-            let Some(partner) = self.partners.get_live(member) else { continue };
-            let supernodes = self.connected_supernodes_of(member);
-            if supernodes.filter_map(|node| self.peers.get(&node)?.knows_networks).max() == Some(false) {
-                let text = format!(
-                    "partner {} runs an earlier version, which doesn't support networks: leave the partner out of the network, or \
-                     ask its operator to update Tombolo on the partner's supernodes",
-                    partner.name
-                );
-                return Err(Refusal::new(Code::UnsupportedVersion, text));
-            }
-        }
-        Ok(())
-    }
-
-    fn connected_supernodes_of(&self, domain: &DomainKey) -> impl Iterator<Item = NodeId> {
-        self.connected_nodes_of(domain).filter(|(_, it)| it.role == Role::Supernode).map(|(node, _)| *node)
     }
 }
 

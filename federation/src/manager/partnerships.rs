@@ -1,26 +1,26 @@
 //! ACCEPT, on both sides: a domain presents the secret of an invitation, and each stores the other as a partner.
 
-use kernel::{Digest, DomainKey, NodeId, OutgoingRequestId, Reach, Ticket, Time};
+use kernel::{NodeId, OutgoingRequestId, Reach, Ticket, Time};
 use rear_proto::{
-    Code, Extensions, Refusal, Request, Response, Signed,
+    Code, Refusal, Request, Response,
     extensions::{Extended as _, accept, accepted},
     flavour::{Domain, Party},
     limits::MAX_LABEL,
-    membership::{Credentials, Descriptor, Role},
     message::{Accept, Accepted},
     partner::PartnerToken,
 };
 
-use super::{Manager, peer::limit_addresses, requests::PendingRequest, waiting::AwaitedEvent};
+use super::Manager;
 use crate::{
-    authorise::not_a_member,
     commands::CommandResult,
-    domain_trust::DomainTrust,
-    invitations::reconnection_secret,
-    messages::{CommandResponse, Context, Effect},
-    partners,
+    env::PendingRequest,
+    messages::{CommandResponse, Context, Effect, not_a_member},
+    partners::{Partners, reconnection_secret},
+    peers::limit_addresses,
     record::{Grant, InvitationRecord},
-    tokens::NO_SECRET,
+    secrets::NO_SECRET,
+    view::view,
+    zones::AwaitedEvent,
 };
 
 /// Maximum number of pending acceptances of invitations.
@@ -39,8 +39,6 @@ pub(super) struct PendingAcceptance {
 }
 
 impl Manager {
-    // -- operator commands ------------------------------------------------------------------------------
-
     /// Accepts another domain's invitation. The operator gets the result when that domain has responded.
     pub(super) fn partner_accept(
         &mut self,
@@ -60,8 +58,8 @@ impl Manager {
         message: Option<String>,
     ) -> Result<(), Refusal> {
         let PendingAcceptance { token, name, .. } = &accepting;
-        let own = self.acting_domain()?;
-        let mut accept = self.accept_request(token.secret)?;
+        let own = self.own_domain.acting_domain()?;
+        let mut accept = self.own_domain.accept_request(token.secret)?;
         if token.expires <= cx.now {
             let text = format!(
                 "the token of domain {} has expired according to this node's clock: ask for a new one, or correct \
@@ -74,14 +72,14 @@ impl Manager {
             let text = format!("the token was created by this domain, {}, which cannot be its own partner", own.name);
             return Err(Refusal::new(Code::Malformed, text));
         }
-        if let Some((_, replied)) = self.replied(cx.now, token)? {
+        if let Some((_, replied)) = self.invitations.replied(&self.own_domain, cx.now, token)? {
             self.check_redeemable(&replied, &token.domain)?;
-            if let Some(pool) = self.pool_of(&replied) {
+            if let Some(pool) = self.federations.pool_of(&replied) {
                 accept.set(accept::POOL, &pool);
             }
         } else {
-            self.check_name(name, Some(&token.domain.key))?;
-            self.check_known(&token.domain.key, name)?;
+            self.partners.check_name(&self.own_domain, self.zones.interconnect(), name, Some(&token.domain.key))?;
+            self.partners.check_known(&token.domain.key, name)?;
         }
         if self.accepting.len() >= MAX_ACCEPTANCES {
             let text = format!("{MAX_ACCEPTANCES} invitations are already being accepted: wait for the responses");
@@ -93,22 +91,11 @@ impl Manager {
         let Party { node, addresses } = token.inviter.clone();
         let to = Party { node, addresses: limit_addresses(addresses) };
         let deadline = self.config.accept_deadline;
-        let request_id = self.send_request_within(cx, PendingRequest::Accept, to, Request::Accept(accept), deadline);
+        let request_id =
+            self.env.send_request_within(cx, PendingRequest::Accept, to, Request::Accept(accept), deadline);
         self.accepting.insert(request_id, accepting);
         Ok(())
     }
-
-    pub(super) fn accept_request(&self, secret: [u8; 16]) -> Result<Accept, Refusal> {
-        Ok(Accept {
-            secret,
-            credentials: self.credentials().ok_or_else(not_a_member)?,
-            descriptor: self.trust.as_ref().and_then(|trust| trust.descriptor().cloned()),
-            addresses: self.addresses_for_others(),
-            extensions: Extensions::new(),
-        })
-    }
-
-    // -- requests from other domains --------------------------------------------------------------------
 
     /// Handles ACCEPT: another domain's supernode accepts an invitation of this node, or asks to become a partner.
     /// Nodes without a valid secret and credentials get no reason for a refusal.
@@ -119,81 +106,56 @@ impl Manager {
         accept: Accept,
     ) -> Result<Accepted, Refusal> {
         let now = cx.now;
-        if self.is_blocked(&from) {
+        if self.own_domain.is_blocked(&from) {
             return Err(not_a_member());
         }
         let most = self.config.accepts;
         self.accepts.check(now, &from, 1, most).map_err(|after| self.config.too_many(most, "ACCEPT", after))?;
-        let own = self.acting_domain().map_err(|_| not_a_member())?;
+        let own = self.own_domain.acting_domain().map_err(|_| not_a_member())?;
         let Accept { secret, credentials, descriptor, addresses, .. } = accept.clone();
         let domain = credentials.list.claimed().ok_or_else(not_a_member)?.domain.key;
-        let verify = |manager: &Self| {
-            manager.verify_supernode(now, &from, &domain, &credentials, descriptor.as_ref()).ok_or_else(not_a_member)
+        let verify = |partners: &Partners| {
+            partners.verify_supernode(now, &from, &domain, &credentials, descriptor.as_ref()).ok_or_else(not_a_member)
         };
         let used =
             || InvitationRecord { name: String::new(), expires: Time::MAX, used: Some(domain), grant: Grant::Nothing };
         let (digest, invitation) = match self.invitations.find(&secret, now) {
             Some((digest, invitation)) => (Some(digest), invitation),
             None if secret == NO_SECRET => {
-                self.admit_pool_member(cx, verify(self)?)?;
-                self.handle_partner_request(now, from, domain, verify(self)?, &accept)?;
+                self.admit_pool_member(cx, verify(&self.partners)?)?;
+                self.partner_requests.handle_request(
+                    &self.partners,
+                    now,
+                    from,
+                    domain,
+                    verify(&self.partners)?,
+                    &accept,
+                )?;
                 (None, used())
             }
             None if secret == reconnection_secret(&domain) => (None, used()),
-            None => (None, self.planned(&secret, &domain).ok_or_else(not_a_member)?),
+            None => (None, self.zones.planned(&self.partners, &secret, &domain).ok_or_else(not_a_member)?),
         };
         if domain == own.key {
             return Err(Refusal::new(Code::Malformed, "a domain cannot accept its own invitation"));
         }
-        self.redeem(cx, digest, &invitation, verify(self)?)?;
+        self.redeem(cx, digest, &invitation, verify(&self.partners)?)?;
         self.admit_partner_node(cx, from, &domain, &credentials, addresses);
         match (&invitation.grant, accept.get(accept::POOL)) {
             (Grant::Reply(_), Some(pool)) => self.join_pool(cx, pool, domain),
             // Another supernode may manage the partner.
-            (Grant::Reply(_), None) if invitation.used.is_none() => drop(self.borrow_from(cx, domain)),
+            (Grant::Reply(_), None) if invitation.used.is_none() => {
+                drop(self.zones.borrow_from(cx, &mut self.env, view!(self), domain))
+            }
             (Grant::Nothing | Grant::Loan(_) | Grant::Pool(_) | Grant::Reply(_), _) => {}
         }
-        let Accept { credentials, descriptor, addresses, extensions, .. } = self.accept_request(NO_SECRET)?;
+        let Accept { credentials, descriptor, addresses, extensions, .. } =
+            self.own_domain.accept_request(NO_SECRET)?;
         let mut accepted = Accepted { credentials, descriptor, addresses, extensions };
-        if let Some(pool) = self.pool_of(&invitation) {
+        if let Some(pool) = self.federations.pool_of(&invitation) {
             accepted.set(accepted::POOL, &pool);
         }
         Ok(accepted)
-    }
-
-    /// Returns the permanent invitation for a domain that was planned here, if it presents this domain's secret.
-    fn planned(&self, secret: &[u8; 16], domain: &DomainKey) -> Option<InvitationRecord> {
-        let link = self.interconnect().link(domain)?;
-        let is_known = self.links.secret == Some(Digest::of(secret));
-        let used = self.partners.get_live(domain).map(|_| *domain);
-        let (name, grant) = (link.name().to_owned(), Grant::Nothing);
-        is_known.then_some(InvitationRecord { name, expires: Time::MAX, used, grant })
-    }
-
-    /// Verifies that a node is a supernode of another domain, by the newest known issuer list and description. Returns
-    /// the domain trust, or `None` if it is not.
-    pub(super) fn verify_supernode(
-        &self,
-        now: Time,
-        node: &NodeId,
-        domain: &DomainKey,
-        credentials: &Credentials,
-        descriptor: Option<&Signed<Descriptor>>,
-    ) -> Option<DomainTrust> {
-        if !partners::is_short(&credentials.list) {
-            return None;
-        }
-        let mut trust = match self.partners.get(domain) {
-            Some(partner) => partner.trust.clone(),
-            None => DomainTrust::new(&credentials.list)?,
-        };
-        trust.learn_list(&credentials.list, now);
-        let proven = trust.verify(&credentials.certificate, node, now).ok()?;
-        if let Some(descriptor) = descriptor {
-            partners::learn_descriptor(&mut trust, descriptor, now);
-        }
-        let is_good = trust.domain().key == *domain && proven.role == Role::Supernode && !trust.is_revoked(node);
-        is_good.then_some(trust)
     }
 
     /// Handles the inviter's response, or the failure to get one.
@@ -212,7 +174,7 @@ impl Manager {
             // The operator has given this up meanwhile, or the other domain has connected first.
             let Some(ticket) = ticket else { return };
             if self.partners.get_live(&domain).is_some() {
-                return self.wait_for(cx, ticket, domain, AwaitedEvent::Registered);
+                return self.zones.wait_for(cx, &mut self.env, view!(self), ticket, domain, AwaitedEvent::Registered);
             }
             let refusal =
                 Refusal::new(Code::Closed, "the partnership was cancelled while waiting for the other domain");
@@ -220,18 +182,25 @@ impl Manager {
         }
         let mut result = self.accepted(cx, &token, is_planned, name, answer);
         if token.secret == NO_SECRET {
-            result = self.handle_request_response(cx.now, token.domain.key, result);
+            result = self.partner_requests.handle_response(&mut self.env, cx.now, token.domain.key, result);
         } else if is_planned {
             match result {
                 Ok(_) => {
                     if let Some(ticket) = ticket {
-                        self.wait_for(cx, ticket, token.domain.key, AwaitedEvent::Registered);
+                        self.zones.wait_for(
+                            cx,
+                            &mut self.env,
+                            view!(self),
+                            ticket,
+                            token.domain.key,
+                            AwaitedEvent::Registered,
+                        );
                     }
                     return;
                 }
                 // The planned domain is contacted again when its timer is due.
                 Err(refusal) => {
-                    self.links.record_failure(cx.now, domain, refusal.text());
+                    self.zones.record_failure(cx.now, domain, refusal.text());
                     result = Ok(CommandResponse::Operated(CommandResult::SendFailed(refusal.text())));
                 }
             }
@@ -262,34 +231,35 @@ impl Manager {
         let pool = accepted.get(accepted::POOL).filter(|_| !is_planned && token.secret != NO_SECRET);
         let Accepted { credentials, descriptor, addresses, extensions: _ } = accepted;
         let domain = token.domain.key;
-        let Some(trust) = self.verify_supernode(cx.now, &node, &domain, &credentials, descriptor.as_ref()) else {
+        let Some(trust) = self.partners.verify_supernode(cx.now, &node, &domain, &credentials, descriptor.as_ref())
+        else {
             let text = format!("node {node} has not proved that it is a supernode of domain {domain_name}");
             return Err(Refusal::new(Code::NotAMember, text));
         };
         // The operator may have changed partners while the request was pending.
-        self.acting_domain()?;
-        if let Some((digest, replied)) = self.replied(cx.now, token)? {
+        self.own_domain.acting_domain()?;
+        if let Some((digest, replied)) = self.invitations.replied(&self.own_domain, cx.now, token)? {
             self.redeem(cx, Some(digest), &replied, trust)?;
         } else {
-            self.check_name(&name, Some(&domain))?;
-            self.check_known(&domain, &name)?;
+            self.partners.check_name(&self.own_domain, self.zones.interconnect(), &name, Some(&domain))?;
+            self.partners.check_known(&domain, &name)?;
             self.add_partner(cx, domain, name.clone(), trust)?;
-            self.create_link(cx, domain, &name, true);
-            self.withdraw_invitations(cx, &name, &Grant::Reply(domain));
+            self.zones.create_link(cx, &mut self.env, view!(self), domain, &name, true);
+            self.invitations.withdraw(cx, &mut self.env, &name, &Grant::Reply(domain));
             if let Some(pool) = pool {
-                self.pools.invitations.insert(Digest::of(&token.secret), pool.0);
+                self.pools.note_token(token, pool.0);
                 self.join_pool(cx, pool, domain);
             }
         }
         let reported = limit_addresses(addresses);
         let addresses = if reported.is_empty() { limit_addresses(token.inviter.addresses.clone()) } else { reported };
         self.admit_partner_node(cx, node, &domain, &credentials, addresses);
-        self.changed(&domain)
+        self.partner_response(&domain)
     }
 }
 
 /// Returns the name of another domain for messages. That domain has chosen it.
-fn display_name(domain: &Domain) -> String {
+pub(crate) fn display_name(domain: &Domain) -> String {
     domain.name.chars().filter(|c| !c.is_control()).take(MAX_LABEL).collect()
 }
 
@@ -303,7 +273,7 @@ fn best_address(addresses: &[String]) -> Option<String> {
 }
 
 /// Explains why an invitation could not be accepted, or a planned domain has not become a partner.
-fn refused(refusal: &Refusal, token: &PartnerToken, is_planned: bool) -> Refusal {
+pub(crate) fn refused(refusal: &Refusal, token: &PartnerToken, is_planned: bool) -> Refusal {
     let (code, reason, domain) = (refusal.code(), refusal.text(), display_name(&token.domain));
     let text = match code {
         Code::NotAMember if is_planned => {

@@ -128,7 +128,7 @@ impl Net {
     pub fn hello_of(&self, n: u8) -> Hello {
         let manager = &self.nodes[&n].manager;
         Hello {
-            credentials: manager.credentials(),
+            credentials: manager.own_domain().credentials(),
             descriptor: None,
             addresses: addresses(n),
             now: self.now,
@@ -147,7 +147,7 @@ impl Net {
     pub fn accept_with(&mut self, n: u8, inviter: u8, secret: [u8; 16]) -> Response {
         let accept = Accept {
             secret,
-            credentials: self.nodes[&n].manager.credentials().unwrap(),
+            credentials: self.nodes[&n].manager.own_domain().credentials().unwrap(),
             descriptor: self.descriptor_of(n),
             addresses: addresses(n),
             extensions: Extensions::new(),
@@ -391,7 +391,7 @@ impl Net {
         let manager = &self.nodes[&n].manager;
         let mut live: Vec<u8> = manager
             .members()
-            .filter(|view| manager.is_live(self.now, &view.node))
+            .filter(|view| manager.own_domain().is_live(self.now, &view.node))
             .map(|view| self.number(view.node))
             .collect();
         live.sort_unstable();

@@ -17,7 +17,7 @@ pub(super) async fn print(global: &Global, daemon: &Daemon) -> anyhow::Result<()
         .agent_handle
         .read(move |managers, now| {
             let offers: Vec<Flavour> = managers.rear.flavours().map(|flavour| Flavour::from(&flavour)).collect();
-            (managers.federation.name(&id).map(str::to_owned), managers.federation.status(now), offers)
+            (managers.federation.own_domain().name(&id).map(str::to_owned), managers.federation.status(now), offers)
         })
         .await?;
     let mut facts = vec![("node", name.map_or_else(|| id.to_string(), |name| format!("{name} ({id})")))];

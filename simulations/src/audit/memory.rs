@@ -71,7 +71,8 @@ fn durable_state(managers: &Managers, now: Time, silent: &BTreeSet<IntentId>) ->
     });
     let members = managers.federation.members().map(|it| format!("member {}", it.node));
     let lending = [format!("{:?}", managers.rear.lending())];
-    let receipts = managers.federation.receipts().map(|it| format!("receipt {:?} {:?}", it.own(), it.agreed()));
+    let receipts =
+        managers.federation.receipts().latest().map(|it| format!("receipt {:?} {:?}", it.own(), it.agreed()));
     let members = members.chain(receipts);
     contracts.chain(holds).chain(allocations).chain(books).chain(intents).chain(members).chain(lending).collect()
 }

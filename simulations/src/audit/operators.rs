@@ -79,7 +79,7 @@ fn check_received(world: &World, receiver: NodeNo, sender: NodeNo) -> Checked {
         return failed("borders", receiver, detail);
     }
     for (zone, _) in managers.federation.interconnect().zones() {
-        let used = managers.federation.taken(&world.domain_key(sender), zone);
+        let used = managers.federation.zones().taken(&world.domain_key(sender), zone);
         if !used.is_zero() {
             let detail = format!(
                 "partner {} is still using {used} of zone {zone} after all workloads have ended",

@@ -63,7 +63,7 @@ impl Removals {
         let all_removed = self.removed.get(&world.domain(node)).into_iter().flatten();
         all_removed
             .copied()
-            .filter(move |removed| *removed != node && managers.federation.is_revoked(&world.id(*removed)))
+            .filter(move |removed| *removed != node && managers.federation.own_domain().is_revoked(&world.id(*removed)))
     }
 
     /// Checks that members learn of removals from connected members.
@@ -124,7 +124,7 @@ fn members(world: &World, domain: DomainNo, removed: &BTreeSet<NodeNo>) -> impl 
 }
 
 fn is_informed(world: &World, node: NodeNo, removed: NodeNo) -> bool {
-    world.managers(node).is_some_and(|managers| managers.federation.is_revoked(&world.id(removed)))
+    world.managers(node).is_some_and(|managers| managers.federation.own_domain().is_revoked(&world.id(removed)))
 }
 
 /// Returns the kind of dealing with a node in an output, if there is any.

@@ -174,7 +174,7 @@ fn removed_member_leaves_nothing() {
     // The removed node's contract does not return after a restart of the issuer either.
     world.crash(0, CrashKind::Seen);
     world.run(Span::secs(10));
-    assert!(!world.managers_of(0).federation.is_live(world.now(), &node));
+    assert!(!world.managers_of(0).federation.own_domain().is_live(world.now(), &node));
     assert!(is_unused(&world));
 }
 

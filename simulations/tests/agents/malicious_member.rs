@@ -36,7 +36,7 @@ struct MaliciousMember {
 impl MaliciousMember {
     fn new(world: &World, seed: u64) -> Self {
         let mut rng = Rng::from_number(seed ^ 0xbad);
-        let credentials = world.managers_of(MALICIOUS).federation.credentials().unwrap();
+        let credentials = world.managers_of(MALICIOUS).federation.own_domain().credentials().unwrap();
         // It also knows the keys of other nodes' contracts.
         let contracts = world.managers_of(0).contract.contracts().map(|contract| contract.key);
         let keys = contracts.chain((0..6).map(|_| Key(rng.bytes()))).collect();

@@ -73,7 +73,7 @@ fn both_sides_count_contracts_of_an_hour_within_a_thousandth() {
     plan.arrivals.iter_mut().for_each(|it| it.at = it.at.plus(Span::secs(16 * 86_400 + 75 * 60)));
     let world = audited_plan(&scenario, plan);
     let receipts: Vec<_> =
-        (0..world.count()).flat_map(|it| world.managers(it).unwrap().federation.receipts()).collect();
+        (0..world.count()).flat_map(|it| world.managers(it).unwrap().federation.receipts().latest()).collect();
     assert_eq!(receipts.len(), 4, "each supernode must have one for each month");
     let figures = |it: &Hours| [it.cores, it.gib, it.cost.values().next().unwrap().0];
     let mut largest = 0.0_f64;

@@ -74,7 +74,7 @@ fn a_workload_runs_in_a_shared_zone_up_to_its_quota() {
     assert_eq!(run(&mut world, 5), Phase::Running);
     world.check_exposed();
     world.check_quiet();
-    assert!(world.managers_of(SP).federation.taken(&world.domain_key(SC), &zone()).is_zero());
+    assert!(world.managers_of(SP).federation.zones().taken(&world.domain_key(SC), &zone()).is_zero());
     assert_eq!(world.operate(SC, OperatorCommand::DeregisterZone { zone: zone(), partner }), Ok(CommandResult::Done));
     assert_eq!(run(&mut world, 6), Phase::Failed);
 }
@@ -266,7 +266,7 @@ fn quota_is_freed_only_when_the_workload_has_ended() {
     assert_eq!(run(&mut world, 1), Phase::Running);
     let taken = |world: &World| {
         let partner = world.domain_key(SC);
-        world.managers_of(SP).federation.taken(&partner, &ZONE.parse().unwrap())
+        world.managers_of(SP).federation.zones().taken(&partner, &ZONE.parse().unwrap())
     };
     world.cut(SP, P, Span::secs(60));
     world.command(C, Command::Delete(id(1)));

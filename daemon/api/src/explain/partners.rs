@@ -7,8 +7,14 @@ use rear_proto::{membership::Role, partner::PartnerState};
 
 /// Returns a remedy for each of them. Only supernodes know the reasons.
 pub(super) fn remedies(managers: &Managers, now: Time) -> Vec<String> {
-    let partners = managers.federation.partners(now).filter(|_| managers.federation.role() == Role::Supernode);
-    let lost = managers.federation.removal().into_iter().chain(daemon_views::lost_access::warnings(managers, now));
+    let partners =
+        managers.federation.partners(now).filter(|_| managers.federation.own_domain().role() == Role::Supernode);
+    let lost = managers
+        .federation
+        .own_domain()
+        .removal()
+        .into_iter()
+        .chain(daemon_views::lost_access::warnings(managers, now));
     lost.map(|warning| warning.to_string()).chain(partners.filter_map(|partner| remedy(&partner))).collect()
 }
 

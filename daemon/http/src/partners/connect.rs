@@ -45,7 +45,7 @@ pub async fn connect(
 ) -> anyhow::Result<TlsStream<TcpStream>> {
     let partners = &identity.partners;
     let had_failed =
-        partners.agent.read(move |managers, _| managers.federation.has_failed_to_connect(&partner)).await?;
+        partners.agent.read(move |managers, _| managers.federation.zones().has_failed_to_connect(&partner)).await?;
     let connecting = async {
         let stream = handshake(address, identity).await?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();

@@ -112,7 +112,7 @@ fn namesakes(
     names: [u8; 32],
     expected: Option<DomainKey>,
 ) -> Result<(Vec<Namesake>, Vec<Vec<u8>>), NoRenewal> {
-    if !managers.federation.accepts_renewals() {
+    if !managers.federation.zones().accepts_renewals() {
         return Err(NoRenewal::Off);
     }
     let interconnect = managers.federation.interconnect();

@@ -60,7 +60,7 @@ pub(super) fn check(world: &World, counted: &BTreeMap<NodeNo, Counted>) -> Check
         let Some(managers) = world.managers(node) else { continue };
         // The latest receipt of a month comes last.
         let mut signed = BTreeMap::new();
-        for receipt in managers.federation.receipts() {
+        for receipt in managers.federation.receipts().latest() {
             let statement = match receipt.verify() {
                 Ok([side, _]) => side.statement,
                 Err(error) => return failed("usage", node, format!("a stored receipt is invalid: {error}")),

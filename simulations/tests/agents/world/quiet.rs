@@ -179,7 +179,7 @@ impl World {
             });
             let Some(waiting) = waiting else { continue };
             for (other, seller) in self.up() {
-                let is_live_peer = |a: &Managers, b: &NodeId| a.federation.is_live(self.now(), b);
+                let is_live_peer = |a: &Managers, b: &NodeId| a.federation.own_domain().is_live(self.now(), b);
                 let deals = other == node || (is_live_peer(seller, &me) && is_live_peer(managers, &self.id(other)));
                 let fits =
                     |book: &rear::Account| Resource::ALL.into_iter().all(|it| book.available.of(it) >= one.of(it));

@@ -1,0 +1,88 @@
+//! Who belongs to which pool, counting the admissions that are still undecided.
+
+use kernel::{Digest, DomainKey, FederationId};
+
+use super::Federations;
+use crate::{
+    governance::{FederationStatus, Membership, absent_member},
+    record::{Grant, InvitationRecord},
+};
+
+/// The most members of a pool. Each has a connection and a partner link to every other one.
+pub const MAX_POOL_MEMBERS: usize = 32;
+
+impl Federations {
+    /// Returns the pools that this node knows, including dissolved ones.
+    pub(crate) fn all_pools(&self) -> impl Iterator<Item = (FederationId, &Membership)> {
+        let logs =
+            self.governance().into_iter().flat_map(|it| it.federations().filter_map(|(id, _)| it.chronicle(&id).ok()));
+        logs.map(|log| (log.id(), log.membership())).filter(|(_, it)| it.is_pool)
+    }
+
+    /// Returns the active pools of which this domain is a member.
+    pub(crate) fn own_pools(&self) -> impl Iterator<Item = (FederationId, &Membership)> {
+        self.all_pools().filter(|(id, _)| self.domain.is_some_and(|me| self.belongs_to(id, &me)))
+    }
+
+    /// Returns the members and rules of an active pool.
+    pub(crate) fn pool(&self, id: &FederationId) -> Option<&Membership> {
+        let membership = self.governance()?.chronicle(id).ok()?.membership();
+        (membership.is_pool && membership.standing == FederationStatus::Activated).then_some(membership)
+    }
+
+    /// Returns whether a domain is a member of a pool, or this founder is admitting it.
+    pub(crate) fn is_in_pool(&self, pool: &FederationId, domain: &DomainKey) -> bool {
+        self.belongs_to(pool, domain) || self.undecided.newcomers(*pool).any(|newcomer| newcomer == domain)
+    }
+
+    /// Returns whether a domain is or was in a pool with this one, or has tried to join it.
+    pub(crate) fn is_of_pool(&self, domain: &DomainKey) -> bool {
+        let knows =
+            |it: &Membership, key: &DomainKey| it.members.contains_key(key) || it.former_members.contains_key(key);
+        self.undecided.mentions(domain)
+            || self.all_pools().any(|(_, it)| knows(it, domain) && self.domain.is_some_and(|me| knows(it, &me)))
+    }
+
+    /// Returns the pool that an invitation admits to, with its name.
+    pub(crate) fn pool_of(&self, invitation: &InvitationRecord) -> Option<(FederationId, String)> {
+        let Grant::Pool(id) = invitation.grant else { return None };
+        Some((id, self.pool(&id)?.name.clone()))
+    }
+
+    /// Returns whether this domain is a member of a federation, or is joining it as a pool.
+    pub(crate) fn takes_part(&self, federation: &FederationId) -> bool {
+        self.domain.is_some_and(|me| self.belongs_to(federation, &me))
+            || self.undecided.joining.contains_key(federation)
+    }
+
+    /// Returns whether a partner gets the zones that are shared with a federation. Until a newcomer is admitted to a pool, it
+    /// trades with the founder.
+    pub(crate) fn shares_with(&self, federation: &FederationId, partner: &DomainKey) -> bool {
+        let are_members = self.domain.iter().chain([partner]).all(|domain| self.belongs_to(federation, domain));
+        are_members || self.undecided.with(partner).any(|pool| pool == *federation)
+    }
+
+    /// Returns whether a domain is a member of one of this domain's pools.
+    pub(crate) fn is_pool_member(&self, key: &DomainKey) -> bool {
+        self.own_pools().any(|(_, pool)| pool.members.contains_key(key))
+    }
+
+    /// Returns the proposals that would remove this domain for being absent, unless it has objected.
+    pub(crate) fn claims_of_absence(&self) -> Vec<Digest> {
+        let (Some(me), Some(governance)) = (self.domain, self.governance()) else { return Vec::new() };
+        let mut proposals = Vec::new();
+        for (pool, _) in self.own_pools() {
+            for (digest, proposal, _, votes) in governance.open(&pool) {
+                if absent_member(proposal) == Some(me) && !votes.contains_key(&me) {
+                    proposals.push(digest);
+                }
+            }
+        }
+        proposals
+    }
+
+    pub(crate) fn is_said_to_be_absent(&self, pool: &FederationId, member: DomainKey) -> bool {
+        let Some(governance) = self.governance() else { return false };
+        governance.open(pool).any(|(_, proposal, ..)| absent_member(proposal) == Some(member))
+    }
+}

@@ -1,0 +1,280 @@
+//! Governance sync with partners and with the domain's other supernodes.
+//!
+//! ```text
+//!  new messages ──► MINUTES{summary, new messages} ──► peer ──► same summary: done
+//!                                                       └── other summary ──► its ids ──► the messages that it lacks
+//! ```
+//! An exchange ends when both sides have the same messages, or neither has any for the other: one side may be allowed
+//! to see fewer messages than the other.
+
+use std::collections::BTreeSet;
+
+use kernel::{
+    Digest, DomainKey, FederationId, NodeId, Time,
+    planted::{self, Bug},
+};
+use rear_proto::{
+    Extensions, Refusal, Request, Response,
+    extensions::{
+        Extended as _,
+        minutes::{DELETED, KNOWS_NETWORKS},
+    },
+    governance::GovernanceMessage,
+    limits::MAX_GOVERNANCE_IDS,
+    membership::Role,
+    message::GovernanceSync,
+};
+
+use super::{Deletion, Federations};
+use crate::{
+    env::{Env, PendingRequest},
+    governance::GovernanceState,
+    membership::OwnDomain,
+    messages::{Context, not_a_member},
+    partners::Partners,
+    peers::Peers,
+    timers::Timer,
+};
+
+/// Maximum size of the governance messages in one request, in bytes: a quarter of the limit for requests. Their ids may
+/// take up as much.
+const MAX_BYTES: usize = rear_proto::wire::frame::MAX_REQUEST as usize / 4;
+
+/// An exchange of governance messages with a peer.
+#[derive(Debug, Default)]
+pub(crate) struct SyncExchange {
+    /// The peer's summary in its previous response.
+    pub(crate) theirs: Option<Digest>,
+    /// Whether there are new messages to send after this exchange.
+    pub(crate) is_outdated: bool,
+}
+
+/// What a request carries besides the summary.
+enum SyncContent {
+    Summary,
+    New(Vec<GovernanceMessage>),
+    /// The messages that the peer lacks, with the ids of all known ones.
+    Missing(Vec<GovernanceMessage>),
+}
+
+impl Federations {
+    /// Tells the connected parties of a federation that this domain has deleted it.
+    pub(crate) fn report_deletion(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        peers: &Peers,
+        own_domain: &OwnDomain,
+        partners: &Partners,
+        (federation, parties): Deletion,
+    ) {
+        // Disconnected members learn of it when they sync the federation again.
+        for (node, domain) in self.sync_peers(peers, own_domain, partners, cx.now) {
+            if parties.contains(&domain) {
+                self.send_sync(cx, env, peers, (node, domain), federation, SyncContent::Summary);
+            }
+        }
+    }
+
+    /// Returns the connected nodes to sync with, each with its domain: partners' supernodes, and this domain's own.
+    pub(super) fn sync_peers(
+        &self,
+        peers: &Peers,
+        own_domain: &OwnDomain,
+        partners: &Partners,
+        now: Time,
+    ) -> Vec<(NodeId, DomainKey)> {
+        peers.announced().filter_map(|node| Some((node, self.sync_domain(own_domain, partners, now, &node)?))).collect()
+    }
+
+    pub(crate) fn sync_domain(
+        &self,
+        own_domain: &OwnDomain,
+        partners: &Partners,
+        now: Time,
+        node: &NodeId,
+    ) -> Option<DomainKey> {
+        if own_domain.is_live(now, node) {
+            return self.domain.filter(|_| own_domain.is_own_supernode(now, node));
+        }
+        let domain = partners.foreign().get(node).filter(|it| it.role == Role::Supernode)?.domain;
+        partners.get_live(&domain).map(|_| domain)
+    }
+
+    /// Returns the ids of a federation's messages that a peer gets, and of those that it may be unable to read.
+    fn ids_for(
+        &self,
+        peers: &Peers,
+        governance: &GovernanceState,
+        node: &NodeId,
+        domain: &DomainKey,
+        federation: &FederationId,
+    ) -> (BTreeSet<Digest>, BTreeSet<Digest>) {
+        let knows_networks = peers.get(node).is_some_and(|peer| peer.knows_networks == Some(true));
+        let withheld = if knows_networks { BTreeSet::new() } else { governance.network_message_ids(federation) };
+        (&governance.message_ids(federation, domain) - &withheld, withheld)
+    }
+
+    /// Sends new messages to all peers that may see them; at most one round per `spread_every`.
+    pub(crate) fn send_new_messages(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        peers: &Peers,
+        own_domain: &OwnDomain,
+        partners: &Partners,
+    ) {
+        let rounds = &mut self.sync_rounds;
+        if !rounds.begin(cx.now, self.config.spread_every, Timer::GovernanceSync, &mut env.timers) {
+            return;
+        }
+        let unsent = std::mem::take(&mut self.unsent);
+        for (node, domain) in self.sync_peers(peers, own_domain, partners, cx.now) {
+            for (federation, ids) in &unsent {
+                let Some(governance) = &self.governance else { return };
+                let (known, mut old) = self.ids_for(peers, governance, &node, &domain, federation);
+                if ids.is_disjoint(&known) {
+                    continue;
+                }
+                old.extend(known.difference(ids));
+                let messages = governance.missing_messages(federation, &domain, &old, MAX_BYTES);
+                self.send_sync(cx, env, peers, (node, domain), *federation, SyncContent::New(messages));
+            }
+        }
+        for node in std::mem::take(&mut self.retry) {
+            self.sync_with(cx, env, peers, own_domain, partners, node);
+        }
+    }
+
+    /// Syncs all federations that concern a peer's domain.
+    pub(crate) fn sync_with(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        peers: &Peers,
+        own_domain: &OwnDomain,
+        partners: &Partners,
+        node: NodeId,
+    ) {
+        let Some(domain) =
+            self.sync_domain(own_domain, partners, cx.now, &node).filter(|_| !planted::is(Bug::MissMinutes))
+        else {
+            return;
+        };
+        let Some(governance) = &self.governance else { return };
+        let federations: Vec<FederationId> = governance.visible_federations(&domain).collect();
+        for federation in federations {
+            self.send_sync(cx, env, peers, (node, domain), federation, SyncContent::Summary);
+        }
+    }
+
+    fn send_sync(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        peers: &Peers,
+        (node, domain): (NodeId, DomainKey),
+        federation: FederationId,
+        content: SyncContent,
+    ) {
+        let Some(governance) = &self.governance else { return };
+        if let Some(exchange) = self.exchanges.get_mut(&(node, federation)) {
+            exchange.is_outdated = true;
+            return;
+        }
+        let (known, _) = self.ids_for(peers, governance, &node, &domain, &federation);
+        let sync = match content {
+            SyncContent::Summary => sync_message(governance, federation, &known, false, Vec::new()),
+            SyncContent::New(messages) => sync_message(governance, federation, &known, false, messages),
+            SyncContent::Missing(messages) => sync_message(governance, federation, &known, true, messages),
+        };
+        let to = peers.party(node);
+        self.exchanges.insert((node, federation), SyncExchange::default());
+        env.send_request(cx, PendingRequest::Minutes(federation), to, Request::Minutes(sync));
+    }
+
+    pub(crate) fn take_exchange(&mut self, node: NodeId, federation: FederationId) -> Option<SyncExchange> {
+        self.exchanges.remove(&(node, federation))
+    }
+
+    pub(crate) fn retry_sync(&mut self, cx: &Context<'_>, env: &mut Env, node: NodeId) {
+        self.retry.insert(node);
+        env.timers.set_later(Timer::GovernanceSync, cx.now, cx.now + self.config.hello_retry.times(8));
+    }
+
+    /// Sends a peer the messages that it lacks by its response, unless the exchange is over.
+    pub(crate) fn continue_exchange(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        peers: &Peers,
+        (node, domain): (NodeId, DomainKey),
+        exchange: SyncExchange,
+        answer: GovernanceSync,
+    ) {
+        let SyncExchange { theirs, is_outdated } = exchange;
+        let federation = answer.federation;
+        if planted::is(Bug::MissMinutes) {
+            return;
+        }
+        let Some(governance) = &self.governance else { return };
+        let (known, withheld) = self.ids_for(peers, governance, &node, &domain, &federation);
+        if summary(&known) == answer.summary && !is_outdated {
+            return;
+        }
+        let names = answer.have.into_iter().chain(withheld).collect();
+        let missing = governance.missing_messages(&federation, &domain, &names, MAX_BYTES);
+        // Stops if the peer has accepted nothing and sent nothing new: one side may be allowed to see fewer messages
+        // than the other, and some messages may be invalid here.
+        let is_stuck = theirs == Some(answer.summary);
+        if is_stuck && !is_outdated {
+            return;
+        }
+        self.send_sync(cx, env, peers, (node, domain), federation, SyncContent::Missing(missing));
+        if let Some(exchange) = self.exchanges.get_mut(&(node, federation)) {
+            exchange.theirs = Some(answer.summary);
+        }
+    }
+
+    /// Returns the response to MINUTES, with the messages that the peer lacks.
+    pub(crate) fn sync_response(
+        &self,
+        peers: &Peers,
+        from: NodeId,
+        domain: DomainKey,
+        sync: GovernanceSync,
+    ) -> Result<Response, Refusal> {
+        let GovernanceSync { federation, summary: theirs, have, .. } = sync;
+        let governance = self.governance().ok_or_else(not_a_member)?;
+        let (known, withheld) = self.ids_for(peers, governance, &from, &domain, &federation);
+        let is_alike = summary(&known) == theirs;
+        let names: BTreeSet<Digest> = have.into_iter().collect();
+        let missing = match is_alike || names.is_empty() || planted::is(Bug::MissMinutes) {
+            true => Vec::new(),
+            false => governance.missing_messages(&federation, &domain, &(&names | &withheld), MAX_BYTES),
+        };
+        Ok(Response::Minutes(sync_message(governance, federation, &known, !is_alike, missing)))
+    }
+}
+
+fn summary(known: &BTreeSet<Digest>) -> Digest {
+    let parts: Vec<&[u8]> = known.iter().map(Digest::as_bytes).collect();
+    Digest::derive("tombolo minutes 1", &parts)
+}
+
+fn sync_message(
+    governance: &GovernanceState,
+    federation: FederationId,
+    known: &BTreeSet<Digest>,
+    names_all: bool,
+    messages: Vec<GovernanceMessage>,
+) -> GovernanceSync {
+    let have = known.iter().take(if names_all { MAX_GOVERNANCE_IDS } else { 0 }).copied().collect();
+    let extensions = Extensions::new();
+    let mut sync = GovernanceSync { federation, summary: summary(known), have, minutes: messages, extensions };
+    sync.mark(KNOWS_NETWORKS);
+    if governance.is_deleted(&federation) {
+        sync.mark(DELETED);
+    }
+    sync
+}

@@ -1,0 +1,120 @@
+//! This node's own domain: its credentials, the other members, and the admission of new ones.
+
+mod addresses;
+mod credentials;
+mod description;
+mod issuer;
+mod issuing;
+mod member_table;
+mod members;
+mod names;
+mod peer_exchange;
+mod rejoining;
+mod renewal;
+mod restore;
+mod rosters;
+mod tokens;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use kernel::{DomainKey, NodeId, Time};
+use rear_proto::{
+    Signed, Signer,
+    flavour::Party,
+    local::DomainSecret,
+    membership::{Certificate, Role},
+};
+
+use crate::{config::Config, domain_trust::DomainTrust};
+
+pub(crate) use issuer::Issuer;
+pub(crate) use member_table::Member;
+use member_table::MemberTable;
+pub(crate) use members::Proof;
+pub use names::is_node_name;
+pub(crate) use peer_exchange::MAX_MEMBERS;
+pub(crate) use renewal::half_life;
+use restore::Restored;
+pub use rosters::Rosters;
+pub(crate) use tokens::Admission;
+
+/// The domain that this node belongs to: the node's own place in it, and the other members.
+#[derive(Debug)]
+pub struct OwnDomain {
+    config: Arc<Config>,
+    signer: Signer,
+    me: NodeId,
+    /// The domain, its issuers and removals; `None` for a node without a domain.
+    trust: Option<DomainTrust>,
+    /// This node's own certificate.
+    own: Option<Signed<Certificate>>,
+    /// This node's role, by its own certificate.
+    role: Role,
+    /// The secret that the domain's supernodes share. Supernodes have it, and issuers, which hand it out.
+    secret: Option<DomainSecret>,
+    /// This node's own addresses.
+    addresses: Vec<String>,
+    /// The outer addresses of the domain's other supernodes, as they have told them in this run; empty for those without any.
+    outer: BTreeMap<NodeId, Vec<String>>,
+    /// Members to connect to first, as the issuer named them.
+    bootstrap: Vec<Party>,
+    members: MemberTable,
+    /// This node's name for people; may be empty.
+    name: String,
+    /// The names of members.
+    names: BTreeMap<NodeId, String>,
+    last_described: Option<Time>,
+    renewals_tried: u64,
+    restored: Restored,
+}
+
+kernel::rebase!(OwnDomain: members, last_described);
+
+impl OwnDomain {
+    pub(crate) fn new(config: Arc<Config>, signer: Signer) -> Self {
+        Self {
+            config,
+            me: signer.id(),
+            signer,
+            trust: None,
+            own: None,
+            role: Role::Node,
+            secret: None,
+            addresses: Vec::new(),
+            outer: BTreeMap::new(),
+            bootstrap: Vec::new(),
+            members: MemberTable::default(),
+            name: String::new(),
+            names: BTreeMap::new(),
+            last_described: None,
+            renewals_tried: 0,
+            restored: Restored::default(),
+        }
+    }
+
+    /// Returns the domain's key.
+    pub(crate) fn key(&self) -> Option<DomainKey> {
+        self.trust.as_ref().map(|trust| trust.domain().key)
+    }
+
+    /// Returns this node's role in its domain.
+    pub const fn role(&self) -> Role {
+        self.role
+    }
+
+    pub(crate) const fn trust(&self) -> Option<&DomainTrust> {
+        self.trust.as_ref()
+    }
+
+    pub(crate) const fn signer(&self) -> &Signer {
+        &self.signer
+    }
+
+    pub(crate) const fn members(&self) -> &MemberTable {
+        &self.members
+    }
+
+    pub(crate) const fn me(&self) -> NodeId {
+        self.me
+    }
+}

@@ -1,0 +1,149 @@
+//! The tokens with which an issuer admits new nodes.
+
+use std::sync::Arc;
+
+use kernel::{Digest, NodeId, RateLimit, Span, Time};
+use rear_proto::{
+    Code, RecordError, Refusal, Signed, Table,
+    flavour::Party,
+    membership::{Certificate, Role, Token},
+    message::Join,
+    record::decode,
+    user::UserName,
+};
+
+use super::{OwnDomain, rosters::Rosters, tokens::Tokens};
+use crate::{
+    config::Config,
+    env::Env,
+    messages::{Context, Effect, not_a_member},
+    record::{self, TokenRecord},
+    secrets::NO_SECRET,
+    timers::Timer,
+};
+
+/// A roster of this size fits into a HELLO, even with the longest names and limits.
+const MAX_NAMED_MEMBERS: usize = 128;
+
+/// The tokens that this node has issued for new members.
+#[derive(Debug)]
+pub(crate) struct Issuer {
+    config: Arc<Config>,
+    me: NodeId,
+    tokens: Tokens,
+    joins: RateLimit<NodeId>,
+}
+
+kernel::rebase!(Issuer: joins);
+
+impl Issuer {
+    pub(crate) fn new(config: Arc<Config>, me: NodeId) -> Self {
+        Self { joins: RateLimit::new(config.rate_window), config, me, tokens: Tokens::new() }
+    }
+
+    pub(crate) const fn tokens(&self) -> &Tokens {
+        &self.tokens
+    }
+
+    /// Refuses a JOIN that no token could make valid.
+    pub(crate) fn check_join(
+        &mut self,
+        own_domain: &OwnDomain,
+        now: Time,
+        from: NodeId,
+        join: &Join,
+    ) -> Result<(), Refusal> {
+        if own_domain.is_blocked(&from) {
+            return Err(not_a_member());
+        }
+        let most = self.config.joins;
+        self.joins.check(now, &from, 1, most).map_err(|after| self.config.too_many(most, "JOIN", after))?;
+        if join.node != from || from == self.me || own_domain.is_revoked(&from) {
+            return Err(not_a_member());
+        }
+        let is_member = own_domain.is_live(now, &from);
+        if !own_domain.is_issuer() {
+            if is_member {
+                return Err(Refusal::new(Code::Unavailable, format!("node {} is not an issuer", self.me)));
+            }
+            return Err(not_a_member());
+        }
+        Ok(())
+    }
+
+    /// Marks a token as used. Returns its new record.
+    pub(crate) fn use_token(
+        &mut self,
+        cx: &mut Context<'_>,
+        token: &Digest,
+        node: NodeId,
+        certificate: &Signed<Certificate>,
+    ) -> Option<&TokenRecord> {
+        let used = self.tokens.use_up(token, node, certificate)?;
+        cx.emit(Effect::Keep(record::token(token, used)));
+        Some(used)
+    }
+
+    pub(crate) fn forget_token(&mut self, cx: &mut Context<'_>, digest: Digest) {
+        if self.tokens.remove(&digest) {
+            cx.emit(Effect::Keep(rear_proto::Row::drop(Table::Tokens, digest.as_bytes())));
+        }
+    }
+
+    /// Creates a token for one new node.
+    pub(crate) fn invite(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        own_domain: &OwnDomain,
+        rosters: &Rosters,
+        (role, user): (Role, Option<UserName>),
+        ttl: Span,
+    ) -> Result<Token, Refusal> {
+        let domain = own_domain.authority("invite nodes")?;
+        own_domain.check_invitation("a new node", ttl)?;
+        if user.is_some() {
+            self.check_roster(own_domain, rosters, cx.now)?;
+        }
+        if self.tokens.count() >= self.config.tokens {
+            let text = format!(
+                "there are {} unexpired tokens, including used ones, and the limit is {}: wait until some \
+                 expire, or raise `federation.tokens`",
+                self.tokens.count(),
+                self.config.tokens
+            );
+            return Err(Refusal::new(Code::Overloaded, text));
+        }
+        let secret = std::iter::repeat_with(|| env.rng.bytes()).find(|secret| *secret != NO_SECRET);
+        let secret = secret.unwrap_or([1; 16]);
+        let (digest, expires) = (Digest::of(&secret), cx.now + ttl);
+        let token = TokenRecord { role, expires, used: None, user };
+        cx.emit(Effect::Keep(record::token(&digest, &token)));
+        env.timers.set(Timer::TokenEnds(digest), expires);
+        self.tokens.put(digest, token);
+        let issuer = Party { node: self.me, addresses: own_domain.addresses().to_vec() };
+        Ok(Token { domain, issuer, secret, role, expires })
+    }
+
+    pub(crate) fn restore(&mut self, env: &mut Env, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
+        let table = Table::Tokens;
+        let digest = Digest(record::key32(table, key)?);
+        let token: TokenRecord = decode(table, value)?;
+        env.timers.set(Timer::TokenEnds(digest), token.expires);
+        self.tokens.put(digest, token);
+        Ok(())
+    }
+
+    /// Checks that the roster has room for another member, even if all open invitations are used.
+    fn check_roster(&self, own_domain: &OwnDomain, rosters: &Rosters, now: Time) -> Result<(), Refusal> {
+        let invited = self.tokens.0.values().filter(|it| it.user.is_some() && it.used.is_none() && it.expires > now);
+        if rosters.invited_members(own_domain).len() + invited.count() < MAX_NAMED_MEMBERS {
+            return Ok(());
+        }
+        let text = format!(
+            "at most {MAX_NAMED_MEMBERS} member nodes can be assigned to users, counting open invitations: remove \
+             unused members with `tombolo domain remove`"
+        );
+        Err(Refusal::new(Code::Overloaded, text))
+    }
+}

@@ -1,0 +1,188 @@
+//! The users of members. Each issuer keeps a roster of the nodes that it invited for a user, and sends it to the members.
+//!
+//! A certificate would be the obvious place for the name, but nodes show their certificates to strangers.
+
+use std::collections::BTreeMap;
+
+use kernel::{NodeId, Resources};
+use manager_messages::{Roster, ToContract, ToOrchestrator};
+use rear_proto::{
+    Code, RecordError, Refusal, Table,
+    extensions::{Extended as _, hello::USERS},
+    message::Hello,
+    operator::Quota,
+    record::decode,
+    user::UserName,
+    wire::codec,
+};
+
+use super::OwnDomain;
+use crate::{
+    messages::{Context, Effect},
+    record::{self, RosterRecord, UserLimitRecord},
+};
+
+/// Far more than a lab has people, but few enough to pass on all limits after each change.
+const MAX_LIMITED_USERS: usize = 4096;
+
+/// The users of members, and their limits.
+#[derive(Debug)]
+pub struct Rosters {
+    me: NodeId,
+    /// The limits that were set at this node.
+    user_limits: BTreeMap<UserName, Resources>,
+    /// The roster of each issuer.
+    rosters: BTreeMap<NodeId, Roster>,
+    /// At an issuer: the users of members that have left its roster because their certificates have expired.
+    lapsed: BTreeMap<NodeId, UserName>,
+}
+
+impl Rosters {
+    pub(crate) const fn new(me: NodeId) -> Self {
+        Self { me, user_limits: BTreeMap::new(), rosters: BTreeMap::new(), lapsed: BTreeMap::new() }
+    }
+
+    /// Returns whether a key of the table `membership` belongs to this part.
+    pub(crate) fn has_key(key: &[u8]) -> bool {
+        [record::USER_LIMIT, record::ROSTER, record::LAPSED].iter().any(|prefix| key.starts_with(prefix))
+    }
+
+    /// Returns the user of each member that was invited for one, including this node.
+    pub fn member_users(&self) -> BTreeMap<NodeId, UserName> {
+        self.rosters.values().flat_map(|it| it.users.clone()).collect()
+    }
+
+    /// Returns the user for whom this node was invited.
+    pub fn node_user(&self) -> Option<UserName> {
+        self.rosters.values().rev().find_map(|it| it.users.get(&self.me).copied())
+    }
+
+    /// Records the user of a node that has just joined. One that returns without a user keeps the one that it had. Returns
+    /// whether the roster has changed.
+    pub(crate) fn enrol(
+        &mut self,
+        cx: &mut Context<'_>,
+        own_domain: &OwnDomain,
+        node: NodeId,
+        user: Option<UserName>,
+    ) -> bool {
+        let mut users = self.invited_members(own_domain);
+        let earlier = self.lapsed.remove(&node).inspect(|_| cx.emit(Effect::Keep(record::lapsed(&node, None))));
+        users.extend(user.or(earlier).map(|user| (node, user)));
+        self.publish_roster(cx, own_domain, users)
+    }
+
+    /// Returns the members in this node's own roster that haven't left.
+    pub(super) fn invited_members(&self, own_domain: &OwnDomain) -> BTreeMap<NodeId, UserName> {
+        let mut users = self.rosters.get(&self.me).map(|it| it.users.clone()).unwrap_or_default();
+        users.retain(|node, _| own_domain.members().contains(node) && !own_domain.is_revoked(node));
+        users
+    }
+
+    /// Replaces this node's roster. Returns whether it has changed, so that the members must hear of it.
+    fn publish_roster(
+        &mut self,
+        cx: &mut Context<'_>,
+        own_domain: &OwnDomain,
+        users: BTreeMap<NodeId, UserName>,
+    ) -> bool {
+        for (node, user) in self.rosters.get(&self.me).map(|it| it.users.clone()).unwrap_or_default() {
+            if !users.contains_key(&node) && !own_domain.is_revoked(&node) {
+                cx.emit(Effect::Keep(record::lapsed(&node, Some(user))));
+                self.lapsed.insert(node, user);
+            }
+        }
+        let limits = users.values().filter_map(|user| Some((*user, *self.user_limits.get(user)?))).collect();
+        self.store_roster(cx, self.me, Roster { users, limits })
+    }
+
+    /// Adds this node's roster to a HELLO for a member.
+    pub(crate) fn add_roster(&self, hello: &mut Hello) {
+        if let Some(roster) = self.rosters.get(&self.me) {
+            hello.set(USERS, &codec::encode(roster));
+        }
+    }
+
+    /// Learns the roster in a member's HELLO, if that member is an issuer.
+    pub(crate) fn learn_roster(&mut self, cx: &mut Context<'_>, own_domain: &OwnDomain, from: NodeId, hello: &Hello) {
+        let bytes = hello.get(USERS).filter(|_| own_domain.trust().is_some_and(|trust| trust.is_issuer(&from)));
+        if let Some(roster) = bytes.and_then(|bytes| codec::decode(&bytes).ok()) {
+            self.store_roster(cx, from, roster);
+        }
+    }
+
+    /// Returns whether the roster has changed.
+    fn store_roster(&mut self, cx: &mut Context<'_>, issuer: NodeId, roster: Roster) -> bool {
+        if *self.rosters.get(&issuer).unwrap_or(&Roster::default()) == roster {
+            return false;
+        }
+        cx.emit(Effect::Keep(record::roster(&issuer, roster.clone())));
+        self.rosters.insert(issuer, roster);
+        self.announce(cx);
+        true
+    }
+
+    pub(crate) fn restore(&mut self, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
+        let table = Table::Membership;
+        if key.starts_with(record::USER_LIMIT) {
+            let UserLimitRecord { user, limit } = decode(table, value)?;
+            self.user_limits.insert(user, limit);
+        } else if let Some(issuer) = key.strip_prefix(record::ROSTER) {
+            let RosterRecord { roster } = decode(table, value)?;
+            self.rosters.insert(NodeId(record::key32(table, issuer)?), roster);
+        } else if let Some(node) = key.strip_prefix(record::LAPSED) {
+            let record::LapsedRecord { user } = decode(table, value)?;
+            self.lapsed.insert(NodeId(record::key32(table, node)?), user);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn resume(&self, cx: &mut Context<'_>) {
+        if !self.user_limits.is_empty() || !self.rosters.is_empty() {
+            self.announce(cx);
+        }
+    }
+
+    /// Returns the limits of all users who have one. A resource without a limit is [`Quota::UNLIMITED`].
+    pub const fn user_limits(&self) -> &BTreeMap<UserName, Resources> {
+        &self.user_limits
+    }
+
+    /// Returns the lowest of the limits that this node and the issuers have set for each user.
+    pub fn effective_limits(&self) -> BTreeMap<UserName, Resources> {
+        let mut limits = self.user_limits.clone();
+        for (user, limit) in self.rosters.values().flat_map(|it| &it.limits) {
+            limits.entry(*user).and_modify(|lowest| *lowest = limit.min(lowest)).or_insert(*limit);
+        }
+        limits
+    }
+
+    pub(crate) fn announce(&self, cx: &mut Context<'_>) {
+        let limits = self.effective_limits();
+        cx.emit(Effect::Contract(ToContract::Roster(Roster { users: self.member_users(), limits: limits.clone() })));
+        cx.emit(Effect::Orchestrator(ToOrchestrator::NodeUser(self.node_user())));
+        cx.emit(Effect::Orchestrator(ToOrchestrator::UserLimits(limits)));
+    }
+
+    /// Stores a user's limit. Returns whether this node's roster has changed.
+    pub(crate) fn set_limit(
+        &mut self,
+        cx: &mut Context<'_>,
+        own_domain: &OwnDomain,
+        user: UserName,
+        limit: Resources,
+    ) -> Result<bool, Refusal> {
+        if limit == Quota::whole().limit {
+            self.user_limits.remove(&user);
+        } else if self.user_limits.len() < MAX_LIMITED_USERS || self.user_limits.contains_key(&user) {
+            self.user_limits.insert(user, limit);
+        } else {
+            let text = format!(
+                "{MAX_LIMITED_USERS} users already have limits, which is the maximum: remove the limits of users who have left"
+            );
+            return Err(Refusal::new(Code::Overloaded, text));
+        }
+        cx.emit(Effect::Keep(record::user_limit(user, self.user_limits.get(&user).copied())));
+        Ok(self.publish_roster(cx, own_domain, self.invited_members(own_domain)))
+    }
+}

@@ -1,0 +1,45 @@
+//! Join tokens: secrets that each admit one new node.
+
+use kernel::{Digest, NodeId, Time};
+use rear_proto::{Signed, membership::Certificate};
+
+use crate::{record::TokenRecord, secrets::Secrets};
+
+/// The tokens that were issued.
+pub(crate) type Tokens = Secrets<TokenRecord>;
+
+/// The certificate that a secret entitles a node to.
+pub(crate) enum Admission {
+    /// A new certificate with this role.
+    Fresh(Digest, rear_proto::membership::Role),
+    /// The certificate that this node received for the secret before.
+    Repeat(Signed<Certificate>),
+}
+
+impl Tokens {
+    /// Returns the certificate that a secret entitles a node to; `None` if the secret is wrong, expired, or was used by
+    /// another node.
+    pub(crate) fn admission(&self, secret: &[u8; 16], node: &NodeId, now: Time) -> Option<Admission> {
+        let (digest, record) = self.find_by_secret(secret)?;
+        if record.expires <= now {
+            return None;
+        }
+        match &record.used {
+            None => Some(Admission::Fresh(*digest, record.role)),
+            Some((by, certificate)) if by == node => Some(Admission::Repeat(certificate.clone())),
+            Some(_) => None,
+        }
+    }
+
+    /// Marks a token as used, and returns its new record.
+    pub(crate) fn use_up(
+        &mut self,
+        digest: &Digest,
+        node: NodeId,
+        certificate: &Signed<Certificate>,
+    ) -> Option<&TokenRecord> {
+        let record = self.0.get_mut(digest)?;
+        record.used = Some((node, certificate.clone()));
+        Some(record)
+    }
+}

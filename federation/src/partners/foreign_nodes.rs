@@ -1,0 +1,413 @@
+//! Nodes of other domains: partners' supernodes and catalogues, which this supernode deals with, and visitors at a
+//! catalogue. The partner's newest known issuer list and description determine its valid nodes.
+
+use std::sync::Arc;
+
+use kernel::{DomainKey, NodeId, Time};
+use rear_proto::{
+    Code, Refusal, Signed,
+    extensions::{Extended as _, hello::GRANTS_ACCESS},
+    flavour::Party,
+    limits::{MAX_ADDRESSES, MAX_SUPERNODES},
+    local::Realm,
+    membership::{self, Certificate, Credentials, Descriptor, Role},
+    message::Hello,
+    signed::alike,
+};
+
+use super::{Partner, Partners, is_short, learn_descriptor};
+use crate::{
+    domain_trust::DomainTrust,
+    env::Env,
+    membership::OwnDomain,
+    messages::{Context, Effect},
+    peers::{Addresses, Peers, limit_addresses},
+    record::{self, ForeignRecord},
+    timers::Timer,
+};
+
+/// Value of [`GRANTS_ACCESS`] for a domain that is no longer a partner.
+pub(crate) const HAS_ENDED: u8 = 2;
+
+/// Maximum number of changes to a partner's issuer list or description within `rate_window`. A domain that signs a new
+/// description each second needs as many. Each takes up to 200 KiB in the ledger and in a message to every member.
+const MAX_PARTNER_CHANGES: u32 = 20;
+
+/// A node of another domain with verified credentials.
+#[derive(Debug, Clone)]
+pub(crate) struct ForeignNode {
+    pub(crate) domain: DomainKey,
+    certificate: Signed<Certificate>,
+    pub(crate) role: Role,
+    pub(crate) expires: Time,
+    pub(crate) addresses: Addresses,
+}
+
+impl ForeignNode {
+    pub(crate) fn new(certificate: &Signed<Certificate>, proven: &membership::Member, addresses: Vec<String>) -> Self {
+        let addresses = if addresses.is_empty() { Addresses::default() } else { alike::list(addresses) };
+        Self {
+            domain: proven.domain.key,
+            certificate: certificate.clone(),
+            role: proven.role,
+            expires: proven.expires,
+            addresses,
+        }
+    }
+
+    fn record(&self) -> ForeignRecord {
+        ForeignRecord { certificate: self.certificate.clone(), addresses: self.addresses.to_vec() }
+    }
+}
+
+/// What the credentials of another domain's node have changed.
+pub(crate) enum NodeChange {
+    Refused,
+    /// The node was known, but no longer has a role that this one deals with.
+    Forgotten,
+    Unchanged,
+    /// A partner's supernode is new, or has a new certificate or addresses.
+    Supernode,
+    /// The same for a catalogue.
+    Catalogue(Party),
+}
+
+impl Partners {
+    /// Returns the realm of another domain's node; `None` if this node does not deal with it.
+    pub(crate) fn realm(
+        &self,
+        own_domain: &OwnDomain,
+        now: Time,
+        node: &NodeId,
+        foreign: &ForeignNode,
+    ) -> Option<Realm> {
+        if own_domain.role() != Role::Supernode || foreign.expires <= now {
+            return None;
+        }
+        match foreign.role {
+            Role::Supernode => self.get_live(&foreign.domain).map(|_| Realm::Partner(foreign.domain)),
+            Role::Catalogue => self.is_configured(node).then_some(Realm::Catalogue),
+            Role::Node => None,
+        }
+    }
+
+    pub(crate) fn is_configured(&self, node: &NodeId) -> bool {
+        self.config.catalogues.iter().any(|catalogue| catalogue.node == *node)
+    }
+
+    /// Returns the partner that a node is a supernode of, by the node's credentials or the partner's description.
+    pub(crate) fn partner_of(&self, own_domain: &OwnDomain, node: &NodeId) -> Option<&Partner> {
+        if own_domain.role() != Role::Supernode {
+            return None;
+        }
+        match self.foreign.get(node) {
+            Some(foreign) => self.get_live(&foreign.domain).filter(|_| foreign.role == Role::Supernode),
+            None => self.live().map(|(_, partner)| partner).find(|partner| partner.lists(node)),
+        }
+    }
+
+    /// Returns whether another domain's node may know this node's addresses.
+    pub(crate) fn may_know_addresses(&self, own_domain: &OwnDomain, node: &NodeId) -> bool {
+        own_domain.role() == Role::Supernode
+            && (self.is_configured(node) || self.partner_of(own_domain, node).is_some())
+    }
+
+    pub(crate) fn update_visitor(
+        &mut self,
+        now: Time,
+        from: NodeId,
+        credentials: &Credentials,
+        descriptor: Option<&Signed<Descriptor>>,
+    ) {
+        self.visitors.update(now, from, credentials, descriptor, self.config.visitors);
+    }
+
+    pub(crate) fn forget_visitor(&mut self, node: &NodeId) {
+        self.visitors.forget(node);
+    }
+
+    /// Applies a partner's issuer list and description from a HELLO. Returns the sender's verified identity, and whether
+    /// the partner has changed.
+    pub(crate) fn learn_partner(
+        &mut self,
+        env: &mut Env,
+        now: Time,
+        from: &NodeId,
+        domain: &DomainKey,
+        hello: &Hello,
+    ) -> (Option<membership::Member>, bool) {
+        let (Some(credentials), Some(partner)) = (&hello.credentials, self.by_domain.get_mut(domain)) else {
+            return (None, false);
+        };
+        let trust = &mut partner.trust;
+        let is_known = credentials.list == *trust.list()
+            && hello.descriptor.as_ref().is_none_or(|descriptor| trust.descriptor() == Some(descriptor));
+        // Each change is stored and sent to the whole domain. A partner with too many is asked again later.
+        if !is_known && let Err(after) = self.news.check(now, domain, 1, MAX_PARTNER_CHANGES) {
+            env.timers.set_later(Timer::Hello(*from), now, now + after);
+            return (trust.verify(&credentials.certificate, from, now).ok(), false);
+        }
+        let mut is_news = is_short(&credentials.list) && trust.learn_list(&credentials.list, now);
+        let proven = trust.verify(&credentials.certificate, from, now).ok();
+        if let (Some(_), Some(descriptor)) = (&proven, &hello.descriptor) {
+            is_news |= learn_descriptor(trust, descriptor, now);
+        }
+        (proven, is_news)
+    }
+
+    /// Notes whether a partner grants this domain access, by the HELLO of one of its supernodes. Returns that partner.
+    pub(crate) fn note_access(&mut self, now: Time, from: &NodeId, hello: &Hello) -> Option<DomainKey> {
+        let domain = self.foreign.get(from).filter(|foreign| foreign.role == Role::Supernode)?.domain;
+        let partner = self.get_mut(&domain)?;
+        partner.last_heard = Some(now);
+        match hello.get(GRANTS_ACCESS) {
+            Some(1) => partner.grants_access = Some(true),
+            Some(0 | HAS_ENDED) => partner.grants_access = Some(false),
+            Some(_) | None => {}
+        }
+        Some(domain)
+    }
+
+    /// Records the time of a message from a partner; the agent calls this for each of them.
+    pub(crate) fn record_contact(&mut self, now: Time, node: &NodeId) {
+        if let Some(foreign) = self.foreign.get(node)
+            && let Some(partner) = self.by_domain.get_mut(&foreign.domain)
+        {
+            partner.last_heard = Some(now);
+        }
+    }
+
+    /// Stores another domain's node, if this one deals with it.
+    pub(crate) fn add_node(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        peers: &mut Peers,
+        own_domain: &OwnDomain,
+        node: NodeId,
+        mut presented: ForeignNode,
+    ) -> NodeChange {
+        let domain = presented.domain;
+        let is_revoked = self.get(&domain).is_some_and(|partner| partner.trust.is_revoked(&node));
+        if is_revoked || own_domain.is_live(cx.now, &node) {
+            return NodeChange::Refused;
+        }
+        if self.realm(own_domain, cx.now, &node, &presented).is_none() {
+            // Its newer certificate may give it another role.
+            if self.foreign.get(&node).is_some_and(|known| known.expires < presented.expires) {
+                self.forget_foreign(cx, env, peers, &node);
+                return NodeChange::Forgotten;
+            }
+            return NodeChange::Refused;
+        }
+        if !self.foreign.contains_key(&node) && !self.make_room_for_foreign(cx, env, peers, &domain) {
+            return NodeChange::Refused;
+        }
+        if let Some(known) = self.foreign.get(&node) {
+            if presented.addresses.is_empty() {
+                presented.addresses = Arc::clone(&known.addresses);
+            }
+            // Of two certificates, the one that expires later is newer.
+            if known.domain == domain && known.expires >= presented.expires {
+                presented.certificate = known.certificate.clone();
+                (presented.role, presented.expires) = (known.role, known.expires);
+            }
+        }
+        let change = if self.foreign.get(&node).is_some_and(|known| known.record() == presented.record()) {
+            NodeChange::Unchanged
+        } else if presented.role == Role::Supernode {
+            cx.emit(Effect::Keep(record::foreign(&node, Some(&presented.record()))));
+            NodeChange::Supernode
+        } else {
+            NodeChange::Catalogue(Party { node, addresses: presented.addresses.to_vec() })
+        };
+        env.timers.set(Timer::ForeignEnds(node), presented.expires);
+        self.foreign.insert(node, presented);
+        change
+    }
+
+    /// Makes space for another supernode of a partner; `false` if all known ones are connected.
+    fn make_room_for_foreign(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        peers: &mut Peers,
+        domain: &DomainKey,
+    ) -> bool {
+        let known = || self.nodes_of(domain);
+        if known().count() < MAX_SUPERNODES {
+            return true;
+        }
+        let disconnected = known().filter(|(node, _)| !peers.is_connected(node));
+        let Some(node) = disconnected.min_by_key(|(node, foreign)| (foreign.expires, **node)).map(|(node, _)| *node)
+        else {
+            return false;
+        };
+        self.foreign.remove(&node);
+        peers.release(&node);
+        env.timers.cancel(&Timer::ForeignEnds(node));
+        cx.emit(Effect::Keep(record::foreign(&node, None)));
+        true
+    }
+
+    /// Verifies the known nodes of another domain again, after its issuer list, description or state has changed.
+    pub(crate) fn reverify_foreign(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        peers: &mut Peers,
+        own_domain: &OwnDomain,
+        domain: &DomainKey,
+    ) {
+        let nodes: Vec<NodeId> = self.nodes_of(domain).map(|(node, _)| *node).collect();
+        for node in nodes {
+            if !self.is_valid_foreign(own_domain, cx.now, &node) {
+                self.forget_foreign(cx, env, peers, &node);
+            }
+        }
+    }
+
+    pub(crate) fn is_valid_foreign(&self, own_domain: &OwnDomain, now: Time, node: &NodeId) -> bool {
+        let Some(foreign) = self.foreign.get(node) else { return false };
+        let is_certified = match self.get_live(&foreign.domain) {
+            Some(partner) => {
+                let trust = &partner.trust;
+                !trust.is_revoked(node) && trust.verify(&foreign.certificate, node, now).is_ok()
+            }
+            None => true,
+        };
+        is_certified && !own_domain.is_blocked(node) && self.realm(own_domain, now, node, foreign).is_some()
+    }
+
+    pub(crate) fn forget_foreign(&mut self, cx: &mut Context<'_>, env: &mut Env, peers: &mut Peers, node: &NodeId) {
+        let Some(foreign) = self.foreign.remove(node) else { return };
+        if foreign.role == Role::Supernode {
+            cx.emit(Effect::Keep(record::foreign(node, None)));
+        }
+        peers.release(node);
+        env.timers.cancel(&Timer::ForeignEnds(*node));
+
+        // Only its own domain can remove a node permanently; here it may present new credentials.
+        peers.announce_gone(cx, *node, false);
+    }
+
+    /// Verifies the stored nodes of other domains at the start.
+    pub(super) fn resume_foreign(&mut self, cx: &mut Context<'_>, env: &mut Env, own_domain: &OwnDomain) {
+        let nodes: Vec<NodeId> = self.foreign.keys().copied().collect();
+        for node in nodes {
+            if self.is_valid_foreign(own_domain, cx.now, &node) {
+                if let Some(foreign) = self.foreign.get(&node) {
+                    env.timers.set(Timer::ForeignEnds(node), foreign.expires);
+                }
+            } else {
+                self.foreign.remove(&node);
+                cx.emit(Effect::Keep(record::foreign(&node, None)));
+            }
+        }
+    }
+
+    pub(super) fn restore_foreign(
+        &mut self,
+        node: NodeId,
+        stored: ForeignRecord,
+    ) -> Result<(), rear_proto::RecordError> {
+        let ForeignRecord { certificate, addresses } = stored;
+        let table = rear_proto::Table::Partners;
+        let claimed = certificate.claimed().ok_or_else(|| record::damaged(table, "its certificate cannot be read"))?;
+        let Certificate { domain, role, expires, .. } = *claimed;
+        let addresses = alike::list(addresses);
+        self.foreign.insert(node, ForeignNode { domain, certificate, role, expires, addresses });
+        Ok(())
+    }
+
+    /// Returns the known nodes of another domain.
+    pub(crate) fn nodes_of(&self, domain: &DomainKey) -> impl Iterator<Item = (&NodeId, &ForeignNode)> {
+        self.foreign.iter().filter(move |(_, foreign)| foreign.domain == *domain)
+    }
+
+    /// Returns the connected nodes of another domain.
+    pub(crate) fn connected_nodes_of(
+        &self,
+        peers: &Peers,
+        domain: &DomainKey,
+    ) -> impl Iterator<Item = (&NodeId, &ForeignNode)> {
+        self.nodes_of(domain).filter(|(node, _)| peers.is_connected(node))
+    }
+
+    /// Returns a partner's supernodes, with the addresses that they report and those in the partner's description.
+    pub(crate) fn supernodes_of(&self, own_domain: &OwnDomain, domain: &DomainKey, partner: &Partner) -> Vec<Party> {
+        let mut supernodes = std::collections::BTreeMap::new();
+        for party in partner.trust.described().into_iter().flat_map(|descriptor| &descriptor.supernodes) {
+            let is_out = partner.trust.is_revoked(&party.node) || own_domain.is_blocked(&party.node);
+            if !is_out && !self.belongs_elsewhere(own_domain, domain, &party.node) {
+                supernodes.insert(party.node, limit_addresses(party.addresses.clone()));
+            }
+        }
+        for (node, foreign) in self.nodes_of(domain) {
+            if foreign.role == Role::Supernode {
+                let addresses = supernodes.entry(*node).or_default();
+                // Addresses that it reports itself come first: usually they are newer.
+                let described = std::mem::replace(addresses, foreign.addresses.to_vec());
+                addresses.extend(described.into_iter().filter(|one| !foreign.addresses.contains(one)));
+                addresses.truncate(MAX_ADDRESSES);
+            }
+        }
+        supernodes.into_iter().map(|(node, addresses)| Party { node, addresses }).collect()
+    }
+
+    /// Returns whether a node does not belong to the given domain. A domain may list any node as its supernode, but
+    /// must not change the known addresses of other domains' nodes.
+    fn belongs_elsewhere(&self, own_domain: &OwnDomain, domain: &DomainKey, node: &NodeId) -> bool {
+        *node == self.me
+            || own_domain.members().contains(node)
+            || self.foreign.get(node).is_some_and(|foreign| foreign.domain != *domain)
+            || own_domain.trust().is_some_and(|trust| trust.lists_supernode(node))
+    }
+
+    /// Refuses a network with a member whose connected supernodes could never receive the proposal.
+    pub(crate) fn check_versions(&self, peers: &Peers, members: &[DomainKey]) -> Result<(), Refusal> {
+        for member in members {
+            let Some(partner) = self.get_live(member) else { continue };
+            let supernodes = self.connected_supernodes_of(peers, member);
+            if supernodes.filter_map(|node| peers.get(&node)?.knows_networks).max() == Some(false) {
+                let text = format!(
+                    "partner {} runs an earlier version, which doesn't support networks: leave the partner out of the network, or \
+                     ask its operator to update Tombolo on the partner's supernodes",
+                    partner.name
+                );
+                return Err(Refusal::new(Code::UnsupportedVersion, text));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn connected_supernodes_of(&self, peers: &Peers, domain: &DomainKey) -> impl Iterator<Item = NodeId> {
+        self.connected_nodes_of(peers, domain).filter(|(_, it)| it.role == Role::Supernode).map(|(node, _)| *node)
+    }
+
+    /// Verifies that a node is a supernode of another domain, by the newest known issuer list and description. Returns
+    /// the domain trust, or `None` if it is not.
+    pub(crate) fn verify_supernode(
+        &self,
+        now: Time,
+        node: &NodeId,
+        domain: &DomainKey,
+        credentials: &Credentials,
+        descriptor: Option<&Signed<Descriptor>>,
+    ) -> Option<DomainTrust> {
+        if !is_short(&credentials.list) {
+            return None;
+        }
+        let mut trust = match self.get(domain) {
+            Some(partner) => partner.trust.clone(),
+            None => DomainTrust::new(&credentials.list)?,
+        };
+        trust.learn_list(&credentials.list, now);
+        let proven = trust.verify(&credentials.certificate, node, now).ok()?;
+        if let Some(descriptor) = descriptor {
+            learn_descriptor(&mut trust, descriptor, now);
+        }
+        let is_good = trust.domain().key == *domain && proven.role == Role::Supernode && !trust.is_revoked(node);
+        is_good.then_some(trust)
+    }
+}

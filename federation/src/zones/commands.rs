@@ -1,0 +1,455 @@
+//! Operator commands at a supernode, for zones and partner links.
+
+use kernel::{ContractId, Digest, DomainKey};
+use rear_proto::{
+    Code, Refusal,
+    flavour::Domain,
+    limits::MAX_ZONES,
+    operator::{Description, Federator, Zone, ZoneId, ZoneRequestNumber},
+    partner::PartnerToken,
+};
+
+use super::{Zones, links::run_number, waiting::AwaitedEvent};
+use crate::{
+    commands::CommandResult,
+    env::Env,
+    interconnect::{CommandError, ContractLookup, HttpPartner, PartnerContact, Phase, Role, Side, local_name},
+    messages::{CommandResponse, Context, Effect},
+    partners::Partners,
+    quota_use::QuotaTable,
+    record::{self, FederatorRecord},
+    secrets::NO_SECRET,
+    view::DomainView,
+};
+
+/// Contracts in zones. Contract and Discovery report those in partners' zones; the use of quotas shows those in this
+/// domain's.
+struct RunningContracts<'a> {
+    ours: OwnContracts,
+    quota_uses: &'a QuotaTable,
+}
+
+impl ContractLookup for RunningContracts<'_> {
+    fn contracts(&self, partner: &DomainKey, by: Side, zone: &ZoneId) -> Vec<ContractId> {
+        match by {
+            // A contract whose zone is unknown may be in this one.
+            Side::Ours => {
+                let here = |used: &&(DomainKey, Option<ZoneId>, ContractId)| {
+                    used.0 == *partner && used.1.as_ref().is_none_or(|context| context == zone)
+                };
+                self.ours.iter().filter(here).map(|(.., contract)| *contract).collect()
+            }
+            Side::Theirs => self.quota_uses.of(*partner, zone).map(|(contract, _)| contract).collect(),
+        }
+    }
+}
+
+/// How a command continues.
+pub(crate) enum NextStep {
+    /// It is finished.
+    Done(CommandResult),
+    /// The operator waits for the partner.
+    Wait(DomainKey, AwaitedEvent),
+    /// The operator gets the result when the other nodes have responded.
+    Meet,
+    /// It is finished, and has created an invitation.
+    Invited(Box<PartnerToken>),
+    /// It is finished, with this response.
+    Respond(Box<CommandResponse>),
+}
+
+/// The command is finished, and has no result.
+pub(crate) const DONE: NextStep = NextStep::Done(CommandResult::Done);
+
+/// This node's contracts as a buyer, each with its partner, and its zone if that is known.
+pub(crate) type OwnContracts = Vec<(DomainKey, Option<ZoneId>, ContractId)>;
+
+impl Zones {
+    /// Deletes this domain's description, and its secret.
+    pub(crate) fn delete_description(&mut self, cx: &mut Context<'_>) -> Result<NextStep, Refusal> {
+        self.interconnect.undescribe()?;
+        self.secret = None;
+        self.keep_federator(cx);
+        Ok(DONE)
+    }
+
+    /// Stores the operator's own description of a planned partner.
+    pub(crate) fn set_planned_description(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        partner: String,
+        description: Box<Description>,
+    ) -> Result<NextStep, Refusal> {
+        let partner = self.managed_partner(view, &partner)?;
+        self.interconnect.link_mut(&partner)?.planned_description = Some(description);
+        self.link_changed(cx, env, view, partner);
+        Ok(DONE)
+    }
+
+    /// Gives up access to a partner's zones.
+    pub(crate) fn deregister(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        name: String,
+        ours: OwnContracts,
+    ) -> Result<NextStep, Refusal> {
+        let partner = self.managed_partner(view, &name)?;
+        if self.edge_phase(&partner, None) != Phase::Deregistering {
+            let Self { interconnect, quota_uses, .. } = self;
+            interconnect.deregister(&partner, &RunningContracts { ours, quota_uses })?;
+            self.link_changed(cx, env, view, partner);
+        }
+        Ok(NextStep::Wait(partner, AwaitedEvent::Deregistered))
+    }
+
+    /// Lists everything that blocks the removal of a partner.
+    pub(crate) fn list_blockers(
+        &self,
+        view: DomainView<'_>,
+        name: String,
+        ours: OwnContracts,
+    ) -> Result<NextStep, Refusal> {
+        let partner = self.managed_partner(view, &name)?;
+        let Self { interconnect, quota_uses, .. } = self;
+        let plan = interconnect.removal_blockers(&partner, &RunningContracts { ours, quota_uses })?;
+        Ok(NextStep::Done(CommandResult::Plan(plan)))
+    }
+
+    /// Stops sharing all zones with a partner.
+    pub(crate) fn unshare_all(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        partner: String,
+        ours: OwnContracts,
+    ) -> Result<NextStep, Refusal> {
+        let partner = self.managed_partner(view, &partner)?;
+        let Self { interconnect, quota_uses, .. } = self;
+        let result = interconnect.unshare_all(&partner, &RunningContracts { ours, quota_uses });
+        self.link_changed(cx, env, view, partner);
+        result?;
+        self.send_zone_change(cx, env, view, partner)
+    }
+
+    /// Stops sharing a zone with a partner.
+    pub(crate) fn unshare(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        zone: ZoneId,
+        partner: String,
+        ours: OwnContracts,
+    ) -> Result<NextStep, Refusal> {
+        let partner = self.managed_partner(view, &partner)?;
+        let Self { interconnect, quota_uses, .. } = self;
+        interconnect.unshare(&zone, &partner, &RunningContracts { ours, quota_uses })?;
+        self.send_zone_change(cx, env, view, partner)
+    }
+
+    /// Requests the use of a partner's zone.
+    pub(crate) fn register_zone(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        zone: ZoneId,
+        partner: String,
+        request: ZoneRequestNumber,
+    ) -> Result<NextStep, Refusal> {
+        let partner = self.managed_partner(view, &partner)?;
+        if self.edge_phase(&partner, Some(&zone)) != Phase::Registering {
+            self.interconnect.register_zone(&zone, &partner, request)?;
+            self.link_changed(cx, env, view, partner);
+        }
+        Ok(NextStep::Wait(partner, AwaitedEvent::Zone(zone)))
+    }
+
+    /// Gives up the use of a partner's zone.
+    pub(crate) fn deregister_zone(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        zone: ZoneId,
+        partner: String,
+        ours: OwnContracts,
+    ) -> Result<NextStep, Refusal> {
+        let partner = self.managed_partner(view, &partner)?;
+        if self.edge_phase(&partner, Some(&zone)) != Phase::Deregistering {
+            let Self { interconnect, quota_uses, .. } = self;
+            interconnect.deregister_zone(&zone, &partner, &RunningContracts { ours, quota_uses })?;
+            self.link_changed(cx, env, view, partner);
+        }
+        Ok(NextStep::Wait(partner, AwaitedEvent::NoZone(zone)))
+    }
+
+    /// Deletes the link to a partner, if nothing is left between the two domains.
+    pub(crate) fn delete_link(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        partner: DomainKey,
+        ours: OwnContracts,
+    ) -> Result<(), Refusal> {
+        self.interconnect.delete(&partner, &RunningContracts { ours, quota_uses: &self.quota_uses })?;
+        self.link_removed(cx, env, view, &partner);
+        Ok(())
+    }
+
+    /// Creates the secret with which planned domains connect to this one.
+    pub(crate) fn make_secret(&mut self, cx: &mut Context<'_>, env: &mut Env) -> Result<NextStep, Refusal> {
+        if self.interconnect.federator().is_none() {
+            return Err(Refusal::new(
+                Code::NotFound,
+                "this domain has no description for partners to see yet: set one first with `tombolo federator set`",
+            ));
+        }
+        let secret: [u8; 16] = env.rng.bytes();
+        self.secret = Some(Digest::of(&secret));
+        self.keep_federator(cx);
+        Ok(NextStep::Done(CommandResult::Secret(secret)))
+    }
+
+    /// Creates a zone that no partner has.
+    pub(crate) fn create_zone(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        zone: &Zone,
+    ) -> Result<(), Refusal> {
+        zone.info.validate()?;
+        if let Some(supernode) = view.replicas.supernode_of_zone(view.own_domain, &zone.info.id) {
+            let text = format!("zone {} already exists at supernode {supernode}", zone.info.id);
+            return Err(Refusal::new(Code::Malformed, text));
+        }
+        if self.interconnect.zones().count() >= MAX_ZONES {
+            return Err(Refusal::new(Code::TooLarge, format!("too many zones: the limit is {MAX_ZONES}")));
+        }
+        self.interconnect.create_zone(zone.clone())?;
+        cx.emit(Effect::Keep(record::zone(&zone.info.id, Some(zone))));
+        self.schedule_update(env, view, cx.now, None);
+        Ok(())
+    }
+
+    /// Deletes a zone that nobody uses.
+    pub(crate) fn delete_zone(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        zone: &ZoneId,
+    ) -> Result<NextStep, Refusal> {
+        self.interconnect.delete_zone(zone)?;
+        let mut shares = self.federation_shares.clone();
+        shares.retain(|(shared, _), _| shared != zone);
+        self.set_federation_shares(cx, env, view, shares);
+        cx.emit(Effect::Keep(record::zone(zone, None)));
+        self.schedule_update(env, view, cx.now, None);
+        Ok(DONE)
+    }
+
+    /// Plans a partnership, without contacting the domain.
+    pub(crate) fn plan_partner(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        name: &str,
+        domain: DomainKey,
+        dial: PartnerContact,
+    ) -> Result<NextStep, Refusal> {
+        if domain == view.own_domain.acting_domain()?.key {
+            return Err(Refusal::new(Code::Malformed, "a domain cannot be its own partner"));
+        }
+        view.partners.check_name(view.own_domain, &self.interconnect, &local_name(name), Some(&domain))?;
+        view.replicas.check_home(view.own_domain, &self.interconnect, &domain)?;
+        self.interconnect.plan(domain, name, run_number(cx.now))?;
+        self.interconnect.dial(&domain, Some(dial))?;
+        self.link_changed(cx, env, view, domain);
+        Ok(DONE)
+    }
+
+    /// Plans a partnership with a domain that uses HTTP.
+    pub(crate) fn plan_http_partner(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        name: &str,
+        domain: DomainKey,
+        web: HttpPartner,
+    ) -> Result<(), Refusal> {
+        view.partners.check_name(view.own_domain, &self.interconnect, &local_name(name), Some(&domain))?;
+        self.interconnect.plan(domain, name, run_number(cx.now))?;
+        if let Err(error) = self.interconnect.web(&domain, web) {
+            self.interconnect.drop_link(&domain);
+            return Err(error.into());
+        }
+        self.link_changed(cx, env, view, domain);
+        Ok(())
+    }
+
+    /// Changes how to reach a planned domain. The caller must report the changed link.
+    pub(crate) fn set_contact(&mut self, domain: DomainKey, contact: PartnerContact) -> Result<(), CommandError> {
+        self.interconnect.dial(&domain, Some(contact))
+    }
+
+    /// The same for a domain that uses HTTP.
+    pub(crate) fn set_http_contact(&mut self, domain: DomainKey, web: HttpPartner) -> Result<(), CommandError> {
+        self.interconnect.web(&domain, web)
+    }
+
+    /// Requests access to a partner's zones. Returns whether the two domains have yet to become partners.
+    pub(crate) fn request_access(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        partner: DomainKey,
+        name: &str,
+        request: ZoneRequestNumber,
+    ) -> Result<bool, Refusal> {
+        let is_met = view.partners.get_live(&partner).is_some();
+        let dial = self.interconnect.link(&partner).and_then(|link| link.dial().cloned());
+        if dial.as_ref().is_some_and(|dial| dial.secret == NO_SECRET) {
+            let text = format!("{name} has not approved the partnership request yet");
+            return Err(Refusal::new(Code::Unavailable, text));
+        }
+        let uses_http = self.interconnect.uses_http(&partner);
+        if dial.is_none() && !is_met && !uses_http {
+            // Addresses and secrets of planned domains are not replicated between supernodes.
+            let text = format!(
+                "this supernode has taken over partner {name} but doesn't know the partner's address: remove the partner with \
+                 'tombolo partner remove {name} --force-local', and add it again with 'tombolo partner plan'"
+            );
+            return Err(Refusal::new(Code::Unavailable, text));
+        }
+        // If the partner has not confirmed an earlier request yet, the operator waits for that one.
+        if self.edge_phase(&partner, None) != Phase::Registering {
+            self.interconnect.register(&partner, request)?;
+            self.link_changed(cx, env, view, partner);
+        }
+        Ok(dial.is_some() && !is_met)
+    }
+
+    /// Changes how to reach an HTTP partner. `what` names the changed part, for the refusal if it uses no HTTP.
+    pub(crate) fn change_http_partner(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        name: &str,
+        what: &str,
+        change: impl FnOnce(HttpPartner) -> HttpPartner,
+    ) -> Result<NextStep, Refusal> {
+        let partner = self.managed_partner(view, name)?;
+        let Some(web) = self.interconnect.link(&partner).and_then(|link| link.web().cloned()) else {
+            let text = format!("partner {name} does not use HTTP and has no {what}");
+            return Err(Refusal::new(Code::Malformed, text));
+        };
+        self.interconnect.web(&partner, change(web))?;
+        self.reset_failures(&partner);
+        self.forget_connection_trouble(&partner);
+        self.link_changed(cx, env, view, partner);
+        Ok(DONE)
+    }
+
+    pub(crate) fn describe_self(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        own: &Domain,
+        federator: Federator,
+    ) -> Result<NextStep, Refusal> {
+        federator.validate()?;
+        if federator.id.as_str() != own.key.to_string() {
+            return Err(Refusal::new(
+                Code::Malformed,
+                format!("the description has the wrong id: the federation id of this domain is {}", own.key),
+            ));
+        }
+        self.interconnect.describe(federator);
+        self.keep_federator(cx);
+        let partners: Vec<DomainKey> = self.interconnect.links().map(|(partner, _)| *partner).collect();
+        for partner in partners {
+            self.link_changed(cx, env, view, partner);
+        }
+        Ok(DONE)
+    }
+
+    pub(super) fn keep_federator(&self, cx: &mut Context<'_>) {
+        let secret = self.secret;
+        let federator = self.interconnect.federator().cloned();
+        let record = federator.map(|federator| FederatorRecord { federator, secret });
+        cx.emit(Effect::Keep(record::interconnect(record::FEDERATOR, b"", record.as_ref())));
+    }
+
+    /// Sends the change after a zone was shared or unshared. A planned domain receives it once the two are partners.
+    pub(crate) fn send_zone_change(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        partner: DomainKey,
+    ) -> Result<NextStep, Refusal> {
+        self.link_changed(cx, env, view, partner);
+        let uses_http = self.interconnect.uses_http(&partner);
+        let is_met = view.partners.get_live(&partner).is_some() || uses_http;
+        Ok(if is_met { NextStep::Wait(partner, AwaitedEvent::Acknowledged) } else { DONE })
+    }
+
+    /// Returns the phase of this domain's access to a partner, or to one of its zones.
+    fn edge_phase(&self, partner: &DomainKey, zone: Option<&ZoneId>) -> Phase {
+        self.interconnect.link(partner).map_or(Phase::Planned, |link| match zone {
+            Some(zone) => link.registration(Role::Consumer, zone),
+            None => link.federation(Role::Consumer),
+        })
+    }
+
+    /// Returns the partner with this name, if the two domains have connected over the protocol between nodes.
+    pub(crate) fn connected_partner(&self, partners: &Partners, name: &str) -> Result<DomainKey, Refusal> {
+        let planned = self.interconnect.named(name).filter(|domain| partners.get_live(domain).is_none());
+        let Some(link) = planned.and_then(|domain| self.interconnect.link(&domain)) else {
+            return partners.find(name);
+        };
+        let why = if link.web().is_some() { "uses HTTP and has no nodes" } else { "has not connected yet" };
+        Err(Refusal::new(Code::Unavailable, format!("partner {name} {why}")))
+    }
+
+    /// Returns the partner with this local name or key, if this supernode manages it.
+    pub(crate) fn managed_partner(&self, view: DomainView<'_>, name: &str) -> Result<DomainKey, Refusal> {
+        if let Some(partner) = self.interconnect.named(name) {
+            return Ok(partner);
+        }
+        let domain = view.partners.find(name)?;
+        view.replicas.check_home(view.own_domain, &self.interconnect, &domain)?;
+        if self.interconnect.link(&domain).is_none() {
+            let text = format!("partner {name} is managed by another supernode, which this one has not heard from yet");
+            return Err(Refusal::new(Code::Unavailable, text));
+        }
+        Ok(domain)
+    }
+
+    /// Deletes the link to a partner, unless either side has registered or uses a zone.
+    pub(crate) fn end_link(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        partner: DomainKey,
+        ours: OwnContracts,
+    ) -> Result<(), Refusal> {
+        self.interconnect.end_partnership_link(&partner, &RunningContracts { ours, quota_uses: &self.quota_uses })?;
+        self.link_removed(cx, env, view, &partner);
+        Ok(())
+    }
+}

@@ -1,0 +1,407 @@
+//! Partner links in operation: creates them, and exchanges statements with partners.
+
+use kernel::{
+    AllocationId, Digest, DomainKey, NodeId, OutgoingRequestId, Time,
+    planted::{self, Bug},
+};
+use rear_proto::{
+    Code, Epoch, Refusal, Request, Response, Table,
+    operator::{Quota, Statement, ZoneGrant, ZoneId, ZoneRequestNumber},
+    record::decode,
+};
+
+use super::{Zones, http_partners::Attempt, introductions::may_be_named};
+use crate::{
+    env::{Env, PendingRequest},
+    interconnect::PartnerLink,
+    messages::{Context, Effect},
+    partners::Partners,
+    quota_use::QuotaTable,
+    record::{self, FederationSharesRecord, FederatorRecord, Grant, InvitationRecord, PartnerLinkRecord, ZoneRecord},
+    timers::Timer,
+    view::DomainView,
+};
+
+/// Maximum number of messages about zones and federations that a partner domain may send within `rate_window`: enough
+/// for more than a hundred domains that vote at once.
+const MAX_PARTNER_MESSAGES: u32 = 400;
+
+/// Progress of sending a statement to a partner.
+#[derive(Debug, Default)]
+pub(super) struct StatementDelivery {
+    pending: Option<OutgoingRequestId>,
+    /// For an HTTP partner: the latest notification.
+    pub(super) notification: Option<Attempt>,
+    pub(super) failures: u32,
+    /// Why the last attempt failed.
+    pub(super) failure: Option<String>,
+    /// The error in an invalid message from the partner.
+    pub(super) invalid_message: Option<String>,
+    /// For an HTTP partner: why the last connection to it has failed.
+    pub(super) connection_failure: Option<String>,
+    /// For an HTTP partner: when and why the gateway has last refused a caller with its names.
+    pub(super) refused_caller: Option<(Time, String)>,
+}
+
+kernel::rebase!(StatementDelivery: refused_caller);
+
+impl Zones {
+    pub(super) fn delivery(&mut self, partner: DomainKey) -> &mut StatementDelivery {
+        self.deliveries.entry(partner).or_default()
+    }
+
+    /// Resets the failures when a partner has received the current statement.
+    pub(super) fn reset_failures(&mut self, partner: &DomainKey) {
+        if let Some(delivery) = self.deliveries.get_mut(partner) {
+            (delivery.failures, delivery.failure) = (0, None);
+        }
+    }
+
+    /// Records a failed delivery to a partner, which is reported to waiting operators at once.
+    pub(crate) fn record_failure(&mut self, now: Time, partner: DomainKey, why: String) {
+        let delivery = self.delivery(partner);
+        (delivery.failures, delivery.failure) = (delivery.failures.saturating_add(1), Some(why));
+        for waiting in self.waiting.iter_mut().filter(|waiting| waiting.partner == partner) {
+            waiting.until = waiting.until.min(now);
+        }
+    }
+
+    /// Forgets the failed connections to and from an HTTP partner.
+    pub(super) fn forget_connection_trouble(&mut self, partner: &DomainKey) {
+        if let Some(delivery) = self.deliveries.get_mut(partner) {
+            (delivery.connection_failure, delivery.refused_caller) = (None, None);
+        }
+    }
+
+    /// Returns how often sending the current statement to a partner has failed; `None` if the partner has received it.
+    pub fn failed_notifications(&self, partner: &DomainKey) -> Option<u32> {
+        self.interconnect.link(partner)?.pending_statement()?;
+        Some(self.deliveries.get(partner).map_or(0, |delivery| delivery.failures))
+    }
+
+    /// Returns why a partner has not received the current statement, or the error in its last message.
+    pub fn trouble(&self, partner: &DomainKey) -> Option<&str> {
+        let delivery = self.deliveries.get(partner)?;
+        let StatementDelivery { failure, connection_failure, invalid_message, .. } = delivery;
+        [failure, connection_failure, invalid_message].into_iter().find_map(Option::as_deref)
+    }
+
+    /// Creates the link to a new partner, unless there is one here or at another supernode. `registers`: whether to
+    /// request access to its zones.
+    pub(crate) fn create_link(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        partner: DomainKey,
+        name: &str,
+        registers: bool,
+    ) {
+        if view.replicas.check_home(view.own_domain, &self.interconnect, &partner).is_err() {
+            return;
+        }
+        let request = env.new_request_number();
+        let interconnect = &mut self.interconnect;
+        if interconnect.link(&partner).is_none() && interconnect.plan(partner, name, run_number(cx.now)).is_err() {
+            return;
+        }
+        let _ = interconnect.dial(&partner, None);
+        if registers {
+            // It is no error if access was requested before.
+            let _ = interconnect.register(&partner, request);
+        }
+        self.link_changed(cx, env, view, partner);
+    }
+
+    /// Handles a changed partner link: stores it, sends the partner a statement, and updates Discovery, waiting
+    /// operators and the domain's other supernodes.
+    pub(crate) fn link_changed(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        partner: DomainKey,
+    ) {
+        self.apply_federation_shares(cx, env, view, &partner);
+        if let Ok(link) = self.interconnect.link_mut(&partner) {
+            link.follow_zones(|| ZoneRequestNumber(env.rng.bytes()));
+        }
+        let introductions = self.introductions(view, &partner);
+        let Self { interconnect, quota_uses, .. } = self;
+        if let Ok(link) = interconnect.link_mut(&partner) {
+            let (decide, is_used) = request_rules(self.me, cx.now, link, &partner, quota_uses);
+            link.set_introductions(introductions);
+            link.answer_requests(decide, is_used);
+            cx.emit(Effect::Keep(record::partner_link(&partner, Some(link))));
+        }
+        self.announce_loan(cx, view, &partner);
+        self.update_visible_zones(cx, view);
+        self.send_statement(cx, env, view, partner);
+        self.plan_notification(env, cx.now, partner);
+        self.answer_waiting(cx, env);
+        self.schedule_update(env, view, cx.now, Some(partner));
+    }
+
+    /// Cleans up after the link to a former partner was deleted.
+    pub(super) fn link_removed(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        partner: &DomainKey,
+    ) {
+        self.deliveries.remove(partner);
+        self.replication.oversized.remove(partner);
+        env.timers.cancel(&Timer::Statement(*partner));
+        env.timers.cancel(&Timer::Notify(*partner));
+        cx.emit(Effect::Keep(record::partner_link(partner, None)));
+        self.update_visible_zones(cx, view);
+        self.answer_waiting(cx, env);
+        self.schedule_update(env, view, cx.now, None);
+        self.update_introductions(cx, env, view, partner);
+    }
+
+    /// Sends a partner the current statement, if it has not received it. Retries rotate through the partner's connected
+    /// supernodes, since only one of them manages the link to this domain.
+    pub(crate) fn send_statement(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        partner: DomainKey,
+    ) {
+        let Some(statement) = self.interconnect.link(&partner).and_then(PartnerLink::pending_statement).cloned() else {
+            return;
+        };
+        if view.partners.get_live(&partner).is_none() {
+            return;
+        }
+        let delivery = self.delivery(partner);
+        if delivery.pending.is_some() {
+            return;
+        }
+        let failures = delivery.failures as usize;
+        let connected: Vec<NodeId> =
+            view.partners.connected_nodes_of(view.peers, &partner).map(|(node, _)| *node).collect();
+        let Some(node) = connected.get(failures % connected.len().max(1)).copied() else { return };
+        env.timers.cancel(&Timer::Statement(partner));
+        let to = view.peers.party(node);
+        let pending = PendingRequest::Statement(partner, statement.number);
+        let request_id = env.send_request(cx, pending, to, Request::Statement(Box::new(statement)));
+        self.delivery(partner).pending = Some(request_id);
+    }
+
+    /// Handles the response to a statement, or the failure to get one.
+    pub(crate) fn handle_statement_response(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        partner: DomainKey,
+        number: Epoch,
+        answer: &Result<Response, Refusal>,
+    ) {
+        let Some(delivery) = self.deliveries.get_mut(&partner) else { return };
+        delivery.pending = None;
+        if matches!(answer, Ok(Response::Noted)) || planted::is(Bug::BelieveHeard) {
+            (delivery.failures, delivery.failure) = (0, None);
+            if let Ok(link) = self.interconnect.link_mut(&partner) {
+                link.acknowledged(number);
+            }
+            self.send_statement(cx, env, view, partner);
+            self.answer_waiting(cx, env);
+            return;
+        }
+        let wait = self.config.backoff().wait(delivery.failures);
+        delivery.failures = delivery.failures.saturating_add(1);
+        delivery.failure = answer.as_ref().err().map(Refusal::text);
+        env.timers.set_later(Timer::Statement(partner), cx.now, cx.now + wait);
+    }
+
+    /// Handles a partner's report of the last statement that it has received from this domain.
+    pub(crate) fn statement_received(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        partner: DomainKey,
+        number: Option<Epoch>,
+    ) {
+        if planted::is(Bug::BelieveHeard) {
+            return;
+        }
+        let Ok(link) = self.interconnect.link_mut(&partner) else { return };
+        let before = link.statement().number;
+        link.handle_receipt(number, run_number(cx.now));
+        if link.statement().number == before {
+            self.send_statement(cx, env, view, partner);
+        } else {
+            self.link_changed(cx, env, view, partner);
+        }
+    }
+
+    /// Handles a partner's report that it has ended the partnership.
+    pub(crate) fn partner_left(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        partner: DomainKey,
+    ) {
+        if self.interconnect.link_mut(&partner).is_ok_and(PartnerLink::handle_leave) {
+            // It has ended all contracts, and no longer sends RELEASE to this domain.
+            let nodes = view.partners.foreign().iter().filter(|(_, foreign)| foreign.domain == partner);
+            cx.emit_all(
+                nodes.map(|(node, _)| Effect::Contract(manager_messages::ToContract::MemberGone { node: *node })),
+            );
+            self.link_changed(cx, env, view, partner);
+        }
+    }
+
+    /// Refuses a message of a partner that sends too many: each message is stored and passed on.
+    pub(crate) fn check_message_rate(&mut self, now: Time, partner: &DomainKey) -> Result<(), Refusal> {
+        let Err(after) = self.partner_messages.check(now, partner, 1, MAX_PARTNER_MESSAGES) else { return Ok(()) };
+        let window = self.config.rate_window;
+        let text = format!("your domain has sent more than {MAX_PARTNER_MESSAGES} messages in {window}");
+        Err(Refusal::new(Code::Overloaded, text).retry_after(after))
+    }
+
+    /// Handles STATEMENT: the partner's shared zones, requests and grants. Returns whether the link has changed.
+    pub(crate) fn handle_statement(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        from: NodeId,
+        statement: Statement,
+    ) -> Result<bool, Refusal> {
+        let now = cx.now;
+        let text = "another supernode of this domain manages the partnership with your domain";
+        let elsewhere = || Refusal::new(Code::Unavailable, text);
+        let partner = view.partners.foreign().get(&from).ok_or_else(elsewhere)?.domain;
+        self.check_message_rate(now, &partner)?;
+        let Self { interconnect, quota_uses, .. } = self;
+        let link = interconnect.link_mut(&partner).map_err(|_| elsewhere())?;
+        let (decide, is_used) = request_rules(self.me, now, link, &partner, quota_uses);
+        let before = link.clone();
+        link.apply_statement(statement, decide, is_used);
+        let is_named_anew = may_be_named(link) != may_be_named(&before);
+        let has_changed = *link != before;
+        if has_changed {
+            self.link_changed(cx, env, view, partner);
+        }
+        if is_named_anew {
+            self.update_introductions(cx, env, view, &partner);
+        }
+        Ok(has_changed)
+    }
+
+    pub(crate) fn restore(&mut self, key: &[u8], value: &[u8]) -> Result<(), rear_proto::RecordError> {
+        let table = Table::Interconnect;
+
+        if key == record::FEDERATOR {
+            let FederatorRecord { federator, secret } = decode(table, value)?;
+            self.interconnect.restore_federator(federator);
+            self.secret = secret;
+        } else if key == record::FEDERATION_SHARES {
+            let FederationSharesRecord { shares } = decode(table, value)?;
+            self.federation_shares = shares;
+        } else if key == record::FORMER_SHARES {
+            let FederationSharesRecord { shares } = decode(table, value)?;
+            self.former_shares = shares;
+        } else if key.starts_with(record::ZONE) {
+            let ZoneRecord { zone } = decode(table, value)?;
+            self.interconnect.restore_zone(zone);
+        } else if let Some(partner) = key.strip_prefix(record::PARTNER_LINK) {
+            let link: PartnerLinkRecord = decode(table, value)?;
+            self.interconnect.restore_edge(DomainKey(record::key32(table, partner)?), link.into_link());
+        } else if let Some(order) = key.strip_prefix(record::QUOTA_USE) {
+            let order =
+                order.try_into().map_err(|_| record::damaged(table, "the record's key is not an allocation id"))?;
+            self.quota_uses.put(AllocationId(order), decode(table, value)?);
+        } else {
+            return Err(record::unknown_key(table, key));
+        }
+        Ok(())
+    }
+
+    /// Resumes the partner links at the start. If a partner has no link, the supernode that last decided about the
+    /// partner creates one.
+    pub(crate) fn resume(&mut self, cx: &mut Context<'_>, env: &mut Env, view: DomainView<'_>) {
+        if view.own_domain.role() != rear_proto::membership::Role::Supernode {
+            return;
+        }
+        let me = self.me;
+        let unknown = view
+            .partners
+            .live()
+            .filter(|(domain, partner)| partner.decided.1 == me && self.interconnect.link(domain).is_none())
+            .filter(|(domain, _)| view.replicas.supernode_of(view.own_domain, domain).is_none());
+        let unknown: Vec<(DomainKey, String)> =
+            unknown.map(|(domain, partner)| (*domain, partner.name.clone())).collect();
+        for (domain, name) in unknown {
+            self.create_link(cx, env, view, domain, &name, true);
+        }
+        self.plan_notifications(env, cx.now);
+        self.update_visible_zones(cx, view);
+    }
+
+    /// Deletes the link to a former partner, whatever is left in it.
+    pub(crate) fn drop_link(&mut self, cx: &mut Context<'_>, env: &mut Env, view: DomainView<'_>, domain: DomainKey) {
+        if self.interconnect.link(&domain).is_some() {
+            self.interconnect.drop_link(&domain);
+            self.link_removed(cx, env, view, &domain);
+        }
+    }
+
+    /// Returns the permanent invitation for a domain that was planned here, if it presents this domain's secret.
+    pub(crate) fn planned(
+        &self,
+        partners: &Partners,
+        secret: &[u8; 16],
+        domain: &DomainKey,
+    ) -> Option<InvitationRecord> {
+        let link = self.interconnect.link(domain)?;
+        let is_known = self.secret == Some(Digest::of(secret));
+        let used = partners.get_live(domain).map(|_| *domain);
+        let (name, grant) = (link.name().to_owned(), Grant::Nothing);
+        is_known.then_some(InvitationRecord { name, expires: Time::MAX, used, grant })
+    }
+
+    pub(crate) fn rename_link(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        key: DomainKey,
+        name: String,
+    ) {
+        if let Ok(link) = self.interconnect.link_mut(&key) {
+            link.rename(name);
+            self.link_changed(cx, env, view, key);
+        }
+    }
+}
+
+/// Returns the run number for a partner link that is created now: the time in seconds, so it is higher than those of
+/// earlier links.
+pub(super) fn run_number(now: Time) -> u32 {
+    u32::try_from(now.0 / 1000).unwrap_or(u32::MAX)
+}
+
+/// Returns the two functions that `PartnerLink::answer_requests` needs: the grant for a zone that the partner wants, and
+/// whether the partner still uses a zone.
+fn request_rules<'a>(
+    supernode: NodeId,
+    now: Time,
+    link: &PartnerLink,
+    partner: &'a DomainKey,
+    quota_uses: &'a QuotaTable,
+) -> (impl Fn(&ZoneId) -> Result<ZoneGrant, String> + use<>, impl Fn(&ZoneId) -> bool + use<'a>) {
+    let (quotas, epoch) = (link.quotas().clone(), u64::from(run_number(now)));
+    let decide = move |zone: &ZoneId| {
+        let quota = quotas.get(zone).cloned().unwrap_or_else(Quota::whole);
+        Ok(ZoneGrant { zone: zone.clone(), quota, supernode, epoch })
+    };
+    (decide, move |zone: &ZoneId| quota_uses.of(*partner, zone).next().is_some())
+}
