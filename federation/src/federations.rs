@@ -93,12 +93,12 @@ impl Federations {
         // If the operator has decided about the partner after one of the two left, that decision takes precedence.
         let since = partners.get_live(partner).filter(|partner| partner.is_on()).map(|partner| partner.decided.0);
         let is_valid =
-            |former: Option<&FormerMember>| former.is_some_and(|it| since.is_none_or(|since| since <= it.at));
+            |former: Option<&FormerMember>| former.is_some_and(|former| since.is_none_or(|since| since <= former.at));
         let me = self.domain?;
         self.memberships().find_map(|(membership, is_member)| {
             // A former member of a pool only loses the shared zones and can still fetch its data, unless it was removed at once.
             let is_valid =
-                |former: Option<&FormerMember>| is_valid(former.filter(|it| it.at_once || !membership.is_pool));
+                |former: Option<&FormerMember>| is_valid(former.filter(|former| former.at_once || !membership.is_pool));
             if is_member && is_valid(membership.former_members.get(partner)) {
                 Some("the partner is no longer a member of this domain's federation")
             } else if !is_member
@@ -116,13 +116,14 @@ impl Federations {
 
     /// Returns the minimum term of contracts with a partner, by the federations that both domains belong to.
     pub(crate) fn least_term(&self, partner: &DomainKey) -> Span {
-        let common = self.memberships().filter(|(it, is_member)| *is_member && it.members.contains_key(partner));
+        let common =
+            self.memberships().filter(|(joined, is_member)| *is_member && joined.members.contains_key(partner));
         common.map(|(membership, _)| membership.statute.least_term).max().unwrap_or_default()
     }
 
     /// Returns a warning for each proposal of this domain that waits for the votes of former members.
     pub(crate) fn proposal_warnings(&self, now: Time) -> impl Iterator<Item = Warning> {
-        let stalled = self.governance().into_iter().flat_map(move |it| it.proposals_to_repeat(now));
+        let stalled = self.governance().into_iter().flat_map(move |governance| governance.proposals_to_repeat(now));
         stalled.map(|(proposal, Membership { name, .. })| {
             let id = proposal.to_string();
             let text = format!("proposal {id:.12} can no longer pass, because too many of its voters have left {name}");
@@ -157,7 +158,7 @@ impl Federations {
             return;
         }
         let mut governance = GovernanceState::new(domain);
-        forgotten.into_iter().for_each(|(federation, it)| governance.restore_ended(federation, it));
+        forgotten.into_iter().for_each(|(federation, ended)| governance.restore_ended(federation, ended));
         let ids: Vec<(FederationId, Digest)> = restored.iter().map(|(federation, id, _)| (*federation, *id)).collect();
         let messages = restored.into_iter().map(|(.., message)| message).collect();
         governance.add_messages(cx.now, messages, &mut GovernanceChanges::default());
@@ -169,6 +170,8 @@ impl Federations {
     }
 
     pub(crate) fn belongs_to(&self, federation: &FederationId, domain: &DomainKey) -> bool {
-        self.governance().and_then(|it| it.chronicle(federation).ok()).is_some_and(|log| log.is_member(domain))
+        self.governance()
+            .and_then(|governance| governance.chronicle(federation).ok())
+            .is_some_and(|log| log.is_member(domain))
     }
 }

@@ -70,9 +70,9 @@ impl Replicas {
         let mut links = known.map(|known| known.links.clone()).unwrap_or_default();
         let is_later = known.is_none_or(|known| known.state.number <= state.number);
         for link in &state.dealings {
-            let numbers = |it: &PartnerLinkState| {
-                let certificates = HttpPartner::replicated(&it.ours).map(|web| web.certificates.changes());
-                (it.ours.number, it.theirs.as_ref().map(|theirs| theirs.number), certificates)
+            let numbers = |state: &PartnerLinkState| {
+                let certificates = HttpPartner::replicated(&state.ours).map(|web| web.certificates.changes());
+                (state.ours.number, state.theirs.as_ref().map(|theirs| theirs.number), certificates)
             };
             if links.get(&link.partner).is_none_or(|known| numbers(known) <= numbers(link)) {
                 links.insert(link.partner, link.clone());
@@ -87,7 +87,9 @@ impl Replicas {
         for (partner, link) in replica.links.iter().filter(|(partner, link)| known_link(partner) != Some(*link)) {
             cx.emit(Effect::Keep(record::replicated_link(&from, partner, Some(link))));
         }
-        for partner in before.into_iter().flat_map(BTreeMap::keys).filter(|it| !replica.links.contains_key(*it)) {
+        for partner in
+            before.into_iter().flat_map(BTreeMap::keys).filter(|partner| !replica.links.contains_key(*partner))
+        {
             cx.emit(Effect::Keep(record::replicated_link(&from, partner, None)));
         }
         cx.emit(Effect::Keep(record::replica(&from, Some(&ReplicaRecord { state: replica.state.clone() }))));
@@ -107,7 +109,7 @@ impl Replicas {
             let supernode = Party { node: *supernode, addresses };
             for zone in &replica.state.zones {
                 let granted = replica.links.values().filter_map(|link| {
-                    let is_wanted = link.theirs.as_ref().is_some_and(|it| it.wants.contains_key(&zone.info.id));
+                    let is_wanted = link.theirs.as_ref().is_some_and(|theirs| theirs.wants.contains_key(&zone.info.id));
                     let Some(ZoneResponse::Granted { grant, .. }) = link.ours.grants.get(&zone.info.id) else {
                         return None;
                     };
@@ -133,13 +135,15 @@ impl Replicas {
 
     /// Returns the other supernode that manages a zone with this name, if there is one.
     pub(crate) fn supernode_of_zone(&self, own_domain: &OwnDomain, zone: &ZoneId) -> Option<NodeId> {
-        let has_zone = |replica: &Replica| replica.state.zones.iter().any(|it| it.info.id == *zone);
+        let has_zone = |replica: &Replica| replica.state.zones.iter().any(|known| known.info.id == *zone);
         self.valid(own_domain).find(|(_, replica)| has_zone(replica)).map(|(supernode, _)| *supernode)
     }
 
     /// Returns the other supernode that manages a partner, if there is one.
     pub(crate) fn supernode_of(&self, own_domain: &OwnDomain, partner: &DomainKey) -> Option<NodeId> {
-        self.valid(own_domain).find(|(_, it)| it.state.partners.contains(partner)).map(|(supernode, _)| *supernode)
+        self.valid(own_domain)
+            .find(|(_, replica)| replica.state.partners.contains(partner))
+            .map(|(supernode, _)| *supernode)
     }
 
     /// Refuses a command for a partner that another supernode manages.

@@ -49,8 +49,8 @@ impl Undecided {
 
     /// Returns each pool with the other party: a newcomer at the founder, and the founder at a newcomer.
     pub(crate) fn pairs(&self) -> impl Iterator<Item = (FederationId, DomainKey)> {
-        let newcomers = self.admissions.iter().filter(|(_, it)| !it.has_failed).map(|(key, _)| *key);
-        newcomers.chain(self.joining.iter().map(|(pool, it)| (*pool, it.founder)))
+        let newcomers = self.admissions.iter().filter(|(_, admission)| !admission.has_failed).map(|(key, _)| *key);
+        newcomers.chain(self.joining.iter().map(|(pool, joining)| (*pool, joining.founder)))
     }
 
     /// Returns the pools in which a partner is that other party.
@@ -59,7 +59,10 @@ impl Undecided {
     }
 
     pub(crate) fn newcomers(&self, pool: FederationId) -> impl Iterator<Item = &DomainKey> {
-        self.admissions.iter().filter(move |((id, _), it)| *id == pool && !it.has_failed).map(|((_, key), _)| key)
+        self.admissions
+            .iter()
+            .filter(move |((id, _), admission)| *id == pool && !admission.has_failed)
+            .map(|((_, key), _)| key)
     }
 
     pub(super) fn mentions(&self, domain: &DomainKey) -> bool {
@@ -123,7 +126,7 @@ impl Joining {
             (None, Some(former), Some((_, joined))) => joined < former.at,
             (None, ..) => false,
         };
-        let has_founder = pool.founder().is_some_and(|it| it.key == self.founder);
+        let has_founder = pool.founder().is_some_and(|founder| founder.key == self.founder);
         is_settled || !has_founder || pool.standing == FederationStatus::Dissolved
     }
 }
@@ -141,10 +144,12 @@ impl Federations {
     /// Returns the undecided admissions after this domain has used an invitation.
     pub(crate) fn with_joining(&self, now: Time, pool: FederationId, name: String, founder: DomainKey) -> Undecided {
         // The inviter must not gain the zones that are shared with a federation that is known to be somebody else's.
-        let known = self.governance().and_then(|it| it.chronicle(&pool).ok()).map(|log| log.membership());
-        let is_genuine = known.is_none_or(|it| it.is_pool && it.founder().is_some_and(|it| it.key == founder));
-        let member = known.zip(self.domain).and_then(|(it, me)| it.members.get(&me));
-        let earlier = member.map(|it| (it.joined_by, now));
+        let known =
+            self.governance().and_then(|governance| governance.chronicle(&pool).ok()).map(|log| log.membership());
+        let is_genuine =
+            known.is_none_or(|known| known.is_pool && known.founder().is_some_and(|domain| domain.key == founder));
+        let member = known.zip(self.domain).and_then(|(pool, me)| pool.members.get(&me));
+        let earlier = member.map(|member| (member.joined_by, now));
         let mut undecided = self.undecided.clone();
         if is_genuine && partner_name(&name).is_ok() {
             undecided.joining.insert(pool, Joining { name, founder, earlier });
@@ -157,7 +162,7 @@ impl Federations {
         if undecided == self.undecided {
             return false;
         }
-        let stored = Some(&undecided).filter(|it| !it.is_empty());
+        let stored = Some(&undecided).filter(|undecided| !undecided.is_empty());
         cx.emit(Effect::Keep(record::interconnect(record::ADMISSIONS, b"", stored)));
         self.undecided = undecided;
         true
@@ -171,9 +176,10 @@ impl Federations {
     pub(crate) fn still_undecided(&self, partners: &Partners, me: DomainKey) -> Undecided {
         let mut undecided = self.undecided.clone();
         let is_partner = |domain: &DomainKey| partners.get_live(domain).is_some();
-        undecided.joining.retain(|pool, it| {
-            let known = self.governance().and_then(|it| it.chronicle(pool).ok()).map(|log| log.membership());
-            is_partner(&it.founder) && known.is_none_or(|known| known.is_pool && !it.is_over(&me, known))
+        undecided.joining.retain(|pool, joining| {
+            let known =
+                self.governance().and_then(|governance| governance.chronicle(pool).ok()).map(|log| log.membership());
+            is_partner(&joining.founder) && known.is_none_or(|known| known.is_pool && !joining.is_over(&me, known))
         });
         undecided.admissions.retain(|(pool, domain), _| !self.belongs_to(pool, domain) && is_partner(domain));
         undecided
@@ -186,12 +192,12 @@ impl Federations {
             return Vec::new();
         };
         let mut due = Vec::new();
-        for (pool, membership) in self.all_pools().filter(|(_, it)| it.members.len() < MAX_POOL_MEMBERS) {
-            let founder = membership.founder().map(|it| it.key);
+        for (pool, membership) in self.all_pools().filter(|(_, pool)| pool.members.len() < MAX_POOL_MEMBERS) {
+            let founder = membership.founder().map(|founder| founder.key);
             for (digest, proposal, ballot, votes) in governance.open(&pool) {
                 let Change::AddMember { member } = &proposal.purpose else { continue };
                 let consents = match member.key == me {
-                    true => self.undecided.joining.get(&pool).map(|it| it.founder) == founder,
+                    true => self.undecided.joining.get(&pool).map(|joining| joining.founder) == founder,
                     false => self.belongs_to(&pool, &me),
                 };
                 let may_vote = ballot.electorate.contains(&me) && !votes.contains_key(&me) && now < proposal.ends;

@@ -67,7 +67,8 @@ impl Federations {
         let mut unmet = BTreeMap::<_, Vec<Party>>::new();
         let Some(me) = self.domain else { return unmet };
         for (by, link) in interconnect.links() {
-            for (key, party) in link.partner_statement().and_then(|it| it.get(POOL_MEMBERS)).unwrap_or_default() {
+            for (key, party) in link.partner_statement().and_then(|theirs| theirs.get(POOL_MEMBERS)).unwrap_or_default()
+            {
                 let is_unmet = partners.get(&key).is_none() && party.node != own_domain.me();
                 if is_unmet && self.own_pools().any(|(_, pool)| introduces(pool, by, [&me, &key])) {
                     let supernodes = unmet.entry(key).or_default();
@@ -88,7 +89,8 @@ impl Federations {
     ) -> Option<(FederationId, &Membership, &str)> {
         self.own_pools().find_map(|(id, pool)| {
             let is_mistaken = Mutation::ApproveFormer.is_active() && pool.former_members.contains_key(key);
-            let name = pool.members.get(key).map(|it| it.domain.name.as_str()).or(is_mistaken.then_some("former"))?;
+            let name =
+                pool.members.get(key).map(|member| member.domain.name.as_str()).or(is_mistaken.then_some("former"))?;
             pool.members.keys().any(|member| interconnect.link(member).is_some()).then_some((id, pool, name))
         })
     }

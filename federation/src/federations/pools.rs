@@ -14,9 +14,11 @@ pub const MAX_POOL_MEMBERS: usize = 32;
 impl Federations {
     /// Returns the pools that this node knows, including dissolved ones.
     pub(crate) fn all_pools(&self) -> impl Iterator<Item = (FederationId, &Membership)> {
-        let logs =
-            self.governance().into_iter().flat_map(|it| it.federations().filter_map(|(id, _)| it.chronicle(&id).ok()));
-        logs.map(|log| (log.id(), log.membership())).filter(|(_, it)| it.is_pool)
+        let logs = self
+            .governance()
+            .into_iter()
+            .flat_map(|governance| governance.federations().filter_map(|(id, _)| governance.chronicle(&id).ok()));
+        logs.map(|log| (log.id(), log.membership())).filter(|(_, pool)| pool.is_pool)
     }
 
     /// Returns the active pools of which this domain is a member.
@@ -37,10 +39,11 @@ impl Federations {
 
     /// Returns whether a domain is or was in a pool with this one, or has tried to join it.
     pub(crate) fn is_of_pool(&self, domain: &DomainKey) -> bool {
-        let knows =
-            |it: &Membership, key: &DomainKey| it.members.contains_key(key) || it.former_members.contains_key(key);
+        let knows = |pool: &Membership, key: &DomainKey| {
+            pool.members.contains_key(key) || pool.former_members.contains_key(key)
+        };
         self.undecided.mentions(domain)
-            || self.all_pools().any(|(_, it)| knows(it, domain) && self.domain.is_some_and(|me| knows(it, &me)))
+            || self.all_pools().any(|(_, pool)| knows(pool, domain) && self.domain.is_some_and(|me| knows(pool, &me)))
     }
 
     /// Returns the pool that an invitation admits to, with its name.

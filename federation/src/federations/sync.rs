@@ -97,7 +97,7 @@ impl Federations {
         if own_domain.is_live(now, node) {
             return self.domain.filter(|_| own_domain.is_own_supernode(now, node));
         }
-        let domain = partners.foreign().get(node).filter(|it| it.role == Role::Supernode)?.domain;
+        let domain = partners.foreign().get(node).filter(|foreign| foreign.role == Role::Supernode)?.domain;
         partners.get_live(&domain).map(|_| domain)
     }
 

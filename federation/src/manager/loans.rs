@@ -82,7 +82,7 @@ impl Manager {
     pub fn pool_buyers(&self, zone: &ZoneId) -> Vec<DomainKey> {
         let members = self.interconnect().links().map(|(key, _)| *key).filter(|key| self.federations.is_of_pool(key));
         let uses = members.flat_map(|key| self.zones.quota_uses().of(key, zone));
-        uses.filter(|(_, it)| it.contract.is_some()).map(|(_, it)| it.partner).collect()
+        uses.filter(|(_, used)| used.contract.is_some()).map(|(_, used)| used.partner).collect()
     }
 
     /// Returns the number of contracts that members of pools still have in a zone that they have lost.
@@ -229,7 +229,7 @@ impl Manager {
         }
         let old = self.zones.managed_partner(view!(self), name)?;
         let link = self.interconnect().link(&old).filter(|_| self.partners.get_live(&old).is_some());
-        let Some(link) = link.filter(|it| it.quotas().contains_key(zone)) else {
+        let Some(link) = link.filter(|link| link.quotas().contains_key(zone)) else {
             let text = format!(
                 "this machine was never lent to {name}, so there is no loan to move: if `tombolo loans` shows the \
                  loan on another machine, add --node with that machine's name"

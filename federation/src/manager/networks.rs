@@ -61,7 +61,7 @@ impl Manager {
             Caller::Member(_) => {
                 let (federation, network) = used.ok_or_else(|| no_network(name))?;
                 let own_suffix = federation.host_suffix(&me).ok_or_else(|| no_network(name))?;
-                let partners = network.members.iter().filter(|it| self.partners.get_live(it).is_some());
+                let partners = network.members.iter().filter(|member| self.partners.get_live(member).is_some());
                 let others = partners.filter_map(|member| {
                     Some((
                         federation.host_suffix(member)?,

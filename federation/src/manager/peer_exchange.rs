@@ -60,7 +60,7 @@ impl Manager {
             return elsewhere;
         }
         let Some(known_members) = hello.get(KNOWN_MEMBERS) else { return elsewhere };
-        let claimed = known_members.iter().map(|(certificate, _)| certificate.claimed().map(|it| it.node));
+        let claimed = known_members.iter().map(|(certificate, _)| certificate.claimed().map(|claimed| claimed.node));
         let nodes: Option<Vec<NodeId>> = claimed.collect();
         for (certificate, addresses) in known_members.into_iter().take(MAX_MEMBERS) {
             let Some(claimed) = certificate.claimed() else { continue };

@@ -31,11 +31,11 @@ impl Manager {
                  letter or digit";
             return Err(Refusal::new(Code::Malformed, text));
         }
-        let is_taken = |it: &crate::governance::Membership| {
-            it.name == name && it.standing == crate::governance::FederationStatus::Activated
+        let is_taken = |federation: &crate::governance::Membership| {
+            federation.name == name && federation.standing == crate::governance::FederationStatus::Activated
         };
-        if self.federations.governance().is_some_and(|it| it.memberships().any(is_taken))
-            || self.pools().iter().any(|it| it.name == name)
+        if self.federations.governance().is_some_and(|governance| governance.memberships().any(is_taken))
+            || self.pools().iter().any(|pool| pool.name == name)
         {
             let text = format!(
                 "there is already a pool or federation '{name}' (see `tombolo federation show`): ask its founder for an \
@@ -75,7 +75,8 @@ impl Manager {
         }
         self.check_founder(&pool)?;
         self.zones.check_pool_home(view!(self), &id)?;
-        let others = pool.members.len() + pool.joining.len() + pool.invited.iter().filter(|it| **it != name).count();
+        let others =
+            pool.members.len() + pool.joining.len() + pool.invited.iter().filter(|invited| **invited != name).count();
         if others + 1 >= MAX_POOL_MEMBERS {
             let text = format!(
                 "pool {} has reached the limit of {MAX_POOL_MEMBERS} members, including open invitations: withdraw an \

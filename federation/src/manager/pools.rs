@@ -90,13 +90,13 @@ impl Manager {
         from: NodeId,
         answer: Result<Response, Refusal>,
     ) {
-        if let Ok(Response::Accepted(it)) = answer
+        if let Ok(Response::Accepted(accepted)) = answer
             && let Some(trust) =
-                self.partners.verify_supernode(cx.now, &from, &key, &it.credentials, it.descriptor.as_ref())
+                self.partners.verify_supernode(cx.now, &from, &key, &accepted.credentials, accepted.descriptor.as_ref())
             && self.admit_pool_member(cx, trust).is_ok()
             && self.partners.get_live(&key).is_some()
         {
-            self.admit_partner_node(cx, from, &key, &it.credentials, it.addresses);
+            self.admit_partner_node(cx, from, &key, &accepted.credentials, accepted.addresses);
             self.pools.end_meeting(key);
         } else {
             self.pools.retry_meeting(cx, &mut self.env, key);

@@ -91,25 +91,25 @@ impl Manager {
         let (membership, joining) = (self.federations.pool(&id), undecided.joining.get(&id));
         let local_name = |key: &DomainKey| self.partners.get_live(key).map(|partner| partner.name.clone());
         let founder = membership.and_then(Membership::founder);
-        let others = membership.iter().flat_map(|it| &it.members).filter(|(key, _)| **key != me);
-        let named = |(key, it): (_, &crate::governance::Member)| {
-            local_name(key).map_or_else(|| (it.domain.name.clone(), false), |name| (name, true))
+        let others = membership.iter().flat_map(|pool| &pool.members).filter(|(key, _)| **key != me);
+        let named = |(key, member): (_, &crate::governance::Member)| {
+            local_name(key).map_or_else(|| (member.domain.name.clone(), false), |name| (name, true))
         };
         let mut members: Vec<_> = others.map(named).collect();
         members.sort();
         let shares = self.zones.federation_shares().iter().filter(|((_, pool), _)| *pool == id);
         Some(PoolView {
             id,
-            name: membership.map(|it| &it.name).or(joining.map(|it| &it.name))?.clone(),
+            name: membership.map(|known| &known.name).or(joining.map(|known| &known.name))?.clone(),
             founder: match founder {
                 Some(founder) => local_name(&founder.key).or_else(|| Some(founder.name.clone())),
-                None => joining.and_then(|it| local_name(&it.founder)),
+                None => joining.and_then(|joining| local_name(&joining.founder)),
             },
             is_founder: founder.is_some_and(|founder| founder.key == me),
             is_member: self.federations.belongs_to(&id, &me),
             members,
             joining: undecided.newcomers(id).filter_map(local_name).collect(),
-            invited: self.invitations.to_pool(id).map(|it| it.name.clone()).collect(),
+            invited: self.invitations.to_pool(id).map(|invitation| invitation.name.clone()).collect(),
             zones: shares.map(|((zone, _), limit)| (zone.clone(), *limit)).collect(),
         })
     }
@@ -120,8 +120,8 @@ impl Manager {
     /// If there is none, or several.
     pub fn find_pool(&self, name: &str) -> Result<PoolView, Refusal> {
         let all = self.pools();
-        let is_meant = |it: &&PoolView| it.name == name || name.len() >= 8 && it.id.to_string().starts_with(name);
-        let names = || all.iter().map(|it| it.name.as_str()).collect::<Vec<_>>().join(", ");
+        let is_meant = |pool: &&PoolView| pool.name == name || name.len() >= 8 && pool.id.to_string().starts_with(name);
+        let names = || all.iter().map(|pool| pool.name.as_str()).collect::<Vec<_>>().join(", ");
         match all.iter().filter(is_meant).collect::<Vec<_>>()[..] {
             [pool] => Ok(pool.clone()),
             [] if all.is_empty() => Err(Refusal::new(Code::NotFound, "this domain is not in any pool")),
@@ -149,10 +149,10 @@ impl Manager {
             let named = link.partner_statement().and_then(|theirs| theirs.get(NAMED)).unwrap_or_default();
             named.into_iter().map(|(domain, at)| IntroducedDomain { domain, at, via: link.name().to_owned() })
         });
-        let is_new = |it: &IntroducedDomain| {
-            Some(it.domain.key) != own
-                && self.partners.get_live(&it.domain.key).is_none()
-                && it.at.addresses.len() <= MAX_ADDRESSES
+        let is_new = |named: &IntroducedDomain| {
+            Some(named.domain.key) != own
+                && self.partners.get_live(&named.domain.key).is_none()
+                && named.at.addresses.len() <= MAX_ADDRESSES
         };
         named.filter(is_new).collect()
     }

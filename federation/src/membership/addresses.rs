@@ -59,7 +59,8 @@ impl OwnDomain {
     /// Returns the addresses of a supernode in the description of the domain.
     pub(crate) fn described_addresses(&self, supernode: &NodeId) -> Vec<String> {
         let described = self.trust.as_ref().and_then(|trust| trust.described());
-        let party = described.and_then(|it| it.supernodes.iter().find(|party| party.node == *supernode));
+        let party =
+            described.and_then(|descriptor| descriptor.supernodes.iter().find(|party| party.node == *supernode));
         party.map(|party| party.addresses.clone()).unwrap_or_default()
     }
 
@@ -67,8 +68,8 @@ impl OwnDomain {
     pub(crate) fn with_inner_addresses(&self, mut party: Party) -> Party {
         let outer = self.outer.get(&party.node);
         if outer.is_none_or(|outer| !outer.is_empty()) {
-            let known = self.members.get(&party.node).map(|member| &member.addresses[..]).filter(|it| !it.is_empty());
-            let named = || self.bootstrap.iter().find(|it| it.node == party.node).map(|it| &it.addresses[..]);
+            let known = self.members.get(&party.node).map(|member| &member.addresses[..]).filter(|all| !all.is_empty());
+            let named = || self.bootstrap.iter().find(|peer| peer.node == party.node).map(|peer| &peer.addresses[..]);
             let inner = known.or_else(named).unwrap_or_default().iter().filter(|one| !party.addresses.contains(one));
             let inner: Vec<String> = inner.cloned().collect();
             party.addresses.extend(inner);

@@ -136,7 +136,8 @@ impl Issuer {
 
     /// Checks that the roster has room for another member, even if all open invitations are used.
     fn check_roster(&self, own_domain: &OwnDomain, rosters: &Rosters, now: Time) -> Result<(), Refusal> {
-        let invited = self.tokens.0.values().filter(|it| it.user.is_some() && it.used.is_none() && it.expires > now);
+        let invited =
+            self.tokens.0.values().filter(|token| token.user.is_some() && token.used.is_none() && token.expires > now);
         if rosters.invited_members(own_domain).len() + invited.count() < MAX_NAMED_MEMBERS {
             return Ok(());
         }

@@ -127,7 +127,8 @@ impl OwnDomain {
         peers: &mut Peers,
         is_due: impl Fn(&Member) -> bool,
     ) {
-        let due: Vec<NodeId> = self.members.iter().filter(|(_, it)| is_due(it)).map(|(node, _)| *node).collect();
+        let due: Vec<NodeId> =
+            self.members.iter().filter(|(_, member)| is_due(member)).map(|(node, _)| *node).collect();
         for node in due {
             self.reverify(cx, env, peers, node);
         }

@@ -49,12 +49,12 @@ impl Rosters {
 
     /// Returns the user of each member that was invited for one, including this node.
     pub fn member_users(&self) -> BTreeMap<NodeId, UserName> {
-        self.rosters.values().flat_map(|it| it.users.clone()).collect()
+        self.rosters.values().flat_map(|roster| roster.users.clone()).collect()
     }
 
     /// Returns the user for whom this node was invited.
     pub fn node_user(&self) -> Option<UserName> {
-        self.rosters.values().rev().find_map(|it| it.users.get(&self.me).copied())
+        self.rosters.values().rev().find_map(|roster| roster.users.get(&self.me).copied())
     }
 
     /// Records the user of a node that has just joined. One that returns without a user keeps the one that it had. Returns
@@ -74,7 +74,7 @@ impl Rosters {
 
     /// Returns the members in this node's own roster that haven't left.
     pub(super) fn invited_members(&self, own_domain: &OwnDomain) -> BTreeMap<NodeId, UserName> {
-        let mut users = self.rosters.get(&self.me).map(|it| it.users.clone()).unwrap_or_default();
+        let mut users = self.rosters.get(&self.me).map(|roster| roster.users.clone()).unwrap_or_default();
         users.retain(|node, _| own_domain.members().contains(node) && !own_domain.is_revoked(node));
         users
     }
@@ -86,7 +86,7 @@ impl Rosters {
         own_domain: &OwnDomain,
         users: BTreeMap<NodeId, UserName>,
     ) -> bool {
-        for (node, user) in self.rosters.get(&self.me).map(|it| it.users.clone()).unwrap_or_default() {
+        for (node, user) in self.rosters.get(&self.me).map(|roster| roster.users.clone()).unwrap_or_default() {
             if !users.contains_key(&node) && !own_domain.is_revoked(&node) {
                 cx.emit(Effect::Keep(record::lapsed(&node, Some(user))));
                 self.lapsed.insert(node, user);
@@ -151,7 +151,7 @@ impl Rosters {
     /// Returns the lowest of the limits that this node and the issuers have set for each user.
     pub fn effective_limits(&self) -> BTreeMap<UserName, Resources> {
         let mut limits = self.user_limits.clone();
-        for (user, limit) in self.rosters.values().flat_map(|it| &it.limits) {
+        for (user, limit) in self.rosters.values().flat_map(|roster| &roster.limits) {
             limits.entry(*user).and_modify(|lowest| *lowest = limit.min(lowest)).or_insert(*limit);
         }
         limits

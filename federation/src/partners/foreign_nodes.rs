@@ -382,7 +382,9 @@ impl Partners {
     }
 
     pub(crate) fn connected_supernodes_of(&self, peers: &Peers, domain: &DomainKey) -> impl Iterator<Item = NodeId> {
-        self.connected_nodes_of(peers, domain).filter(|(_, it)| it.role == Role::Supernode).map(|(node, _)| *node)
+        self.connected_nodes_of(peers, domain)
+            .filter(|(_, foreign)| foreign.role == Role::Supernode)
+            .map(|(node, _)| *node)
     }
 
     /// Verifies that a node is a supernode of another domain, by the newest known issuer list and description. Returns

@@ -39,7 +39,10 @@ impl Invitations {
             (Grant::Reply(one), Grant::Reply(other)) => one == other,
             (Grant::Nothing | Grant::Loan(_) | Grant::Pool(_) | Grant::Reply(_), _) => false,
         };
-        self.open().filter(|(_, it)| it.name == name && is_alike(&it.grant)).map(|(digest, _)| *digest).collect()
+        self.open()
+            .filter(|(_, record)| record.name == name && is_alike(&record.grant))
+            .map(|(digest, _)| *digest)
+            .collect()
     }
 
     /// Returns whether an unused invitation has this name.
@@ -57,7 +60,9 @@ impl Invitations {
 
     /// Returns the unused invitations to a pool.
     pub(crate) fn to_pool(&self, pool: FederationId) -> impl Iterator<Item = &InvitationRecord> {
-        self.open().map(|(_, it)| it).filter(move |it| matches!(it.grant, Grant::Pool(id) if id == pool))
+        self.open()
+            .map(|(_, record)| record)
+            .filter(move |record| matches!(record.grant, Grant::Pool(id) if id == pool))
     }
 
     /// Returns the zone that the unused invitation for a name lends.

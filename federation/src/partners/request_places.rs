@@ -22,11 +22,13 @@ pub(super) struct Occupant {
 pub(crate) fn displaced(all: impl Iterator<Item = Occupant>, newcomer: Option<IpAddr>) -> Option<DomainKey> {
     let all: Vec<_> = all.collect();
     let mut counts = BTreeMap::<_, usize>::new();
-    all.iter().for_each(|it| *counts.entry(origin(it.from)).or_default() += 1);
+    all.iter().for_each(|request| *counts.entry(origin(request.from)).or_default() += 1);
     let count = |from| counts.get(&origin(from)).copied().unwrap_or(0);
-    let rejected = all.iter().filter(|it| it.is_rejected).min_by_key(|it| it.since);
-    let greedy = all.iter().filter(|it| count(it.from) > count(newcomer) + 1);
-    rejected.or_else(|| greedy.min_by_key(|it| Reverse((count(it.from), it.since)))).map(|it| it.key)
+    let rejected = all.iter().filter(|request| request.is_rejected).min_by_key(|request| request.since);
+    let greedy = all.iter().filter(|request| count(request.from) > count(newcomer) + 1);
+    rejected
+        .or_else(|| greedy.min_by_key(|request| Reverse((count(request.from), request.since))))
+        .map(|request| request.key)
 }
 
 /// A machine chooses the last 64 bits of its IPv6 address freely.

@@ -123,12 +123,12 @@ impl PartnerRequests {
 
     /// Returns the domains that ask to become partners.
     pub fn applications(&self) -> impl Iterator<Item = PartnerRequestView> {
-        let domains = self.waiting.values().map(|it| PartnerRequestView {
-            domain: it.trust.domain().clone(),
-            message: it.message.clone(),
-            from: it.from,
-            since: it.since,
-            is_rejected: it.is_rejected,
+        let domains = self.waiting.values().map(|request| PartnerRequestView {
+            domain: request.trust.domain().clone(),
+            message: request.message.clone(),
+            from: request.from,
+            since: request.since,
+            is_rejected: request.is_rejected,
         });
         domains.chain(self.platforms.values().map(PartnerRequestView::of_platform))
     }
@@ -215,11 +215,11 @@ impl PartnerRequests {
             return Err(Refusal::new(Code::Closed, "the operator has rejected the partnership request"));
         }
         if !waiting.contains_key(&domain) && waiting.len() >= MAX_REQUESTS {
-            let all = waiting.iter().map(|(key, it)| Occupant {
+            let all = waiting.iter().map(|(key, request)| Occupant {
                 key: *key,
-                from: it.source,
-                since: it.since,
-                is_rejected: it.is_rejected,
+                from: request.source,
+                since: request.since,
+                is_rejected: request.is_rejected,
             });
             let Some(loser) = displaced(all, source) else {
                 let text = "too many partnership requests are waiting for approval";
@@ -254,13 +254,14 @@ impl PartnerRequests {
     pub(crate) fn requesting_domain(&self, text: &str) -> Result<DomainKey, Refusal> {
         // A domain may choose a name that looks like another domain's key.
         if let Ok(key) = text.parse::<DomainKey>() {
-            let requests = self.applications().any(|it| it.domain.key == key);
+            let requests = self.applications().any(|request| request.domain.key == key);
             return requests
                 .then_some(key)
                 .ok_or_else(|| Refusal::new(Code::NotFound, "there is no partnership request from that domain"));
         }
-        let is_it = |it: &Domain| !text.is_empty() && (it.name == text || it.key.to_string().starts_with(text));
-        let mut found = self.applications().map(|it| it.domain).filter(is_it);
+        let is_meant =
+            |domain: &Domain| !text.is_empty() && (domain.name == text || domain.key.to_string().starts_with(text));
+        let mut found = self.applications().map(|request| request.domain).filter(is_meant);
         match (found.next(), found.next()) {
             (Some(domain), None) => Ok(domain.key),
             (None, _) => Err(Refusal::new(Code::NotFound, format!("there is no request from a domain '{text}'"))),
@@ -297,11 +298,11 @@ impl PartnerRequests {
             return Err(Refusal::new(Code::Closed, format!("Already registered as {state}")));
         }
         if waiting.len() >= MAX_REQUESTS {
-            let all = waiting.iter().map(|(key, it)| Occupant {
+            let all = waiting.iter().map(|(key, request)| Occupant {
                 key: *key,
-                from: it.request.source,
-                since: it.since,
-                is_rejected: it.is_rejected,
+                from: request.request.source,
+                since: request.since,
+                is_rejected: request.is_rejected,
             });
             let Some(loser) = displaced(all, request.source) else {
                 return Err(Refusal::new(Code::Overloaded, "too many partnership requests are waiting for approval"));

@@ -18,11 +18,12 @@ impl Pools {
 
     pub(crate) fn update_peers(&mut self, env: &mut Env, view: DomainView<'_>, interconnect: &Interconnect, now: Time) {
         let Some(me) = view.own_domain.key() else { return };
-        let grace_end = |it: &FormerMember| Some(it.at + RELAY_GRACE).filter(|end| !it.at_once && now < *end);
+        let grace_end =
+            |former: &FormerMember| Some(former.at + RELAY_GRACE).filter(|end| !former.at_once && now < *end);
         let mut domains: BTreeSet<DomainKey> = view.federations.undecided().pairs().map(|(_, other)| other).collect();
         let mut next_end = None;
         for (_, pool) in view.federations.all_pools().filter(|(id, _)| view.federations.pool(id).is_some()) {
-            let leaving = pool.former_members.iter().filter_map(|(key, it)| Some((key, grace_end(it)?)));
+            let leaving = pool.former_members.iter().filter_map(|(key, former)| Some((key, grace_end(former)?)));
             let all: Vec<&DomainKey> = pool.members.keys().chain(leaving.clone().map(|(key, _)| key)).collect();
             if all.contains(&&me) {
                 domains.extend(all);

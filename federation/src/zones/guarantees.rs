@@ -52,8 +52,8 @@ impl Zones {
         view: DomainView<'_>,
         offers: impl Iterator<Item = &'a Arc<Flavour>>,
     ) -> BTreeMap<ZoneId, Resources> {
-        let promised = self.all_guarantees(view).filter(|it| !it.quota.guaranteed.is_zero());
-        let promised: BTreeSet<&ZoneId> = promised.map(|it| it.zone).collect();
+        let promised = self.all_guarantees(view).filter(|promise| !promise.quota.guaranteed.is_zero());
+        let promised: BTreeSet<&ZoneId> = promised.map(|promise| promise.zone).collect();
         if promised.is_empty() {
             return BTreeMap::new();
         }
@@ -75,10 +75,12 @@ impl Zones {
         let Some((_, own)) = self.interconnect.zones().find(|(id, _)| *id == zone) else { return Ok(()) };
         let overlapping = self.overlapping_zones(view.replicas, zone);
         let others: Vec<Guarantee<'_>> =
-            self.all_guarantees(view).filter(|it| it.partner != *partner || it.zone != zone).collect();
-        let others = others.iter().filter(|it| overlapping.contains(it.zone) && !it.quota.guaranteed.is_zero());
-        let others: Vec<String> =
-            others.map(|it| format!("{} to {} in zone {}", it.quota.guaranteed, it.name, it.zone)).collect();
+            self.all_guarantees(view).filter(|promise| promise.partner != *partner || promise.zone != zone).collect();
+        let others =
+            others.iter().filter(|promise| overlapping.contains(promise.zone) && !promise.quota.guaranteed.is_zero());
+        let others: Vec<String> = others
+            .map(|promise| format!("{} to {} in zone {}", promise.quota.guaranteed, promise.name, promise.zone))
+            .collect();
         // While the zone's nodes have reported no offers, a single partner can get any guarantee.
         if others.is_empty() && !offers.iter().any(|offer| own.nodes.contain(offer)) {
             return Ok(());

@@ -172,7 +172,9 @@ impl Zones {
     ) -> Result<(), Refusal> {
         let delivery = self.delivery(partner);
         // The partner may have been removed and added again meanwhile.
-        let Some(attempt) = delivery.notification.as_mut().filter(|it| it.number == number) else { return Ok(()) };
+        let Some(attempt) = delivery.notification.as_mut().filter(|attempt| attempt.number == number) else {
+            return Ok(());
+        };
         attempt.is_running = false;
         match result {
             Ok(()) => {

@@ -22,7 +22,7 @@ impl Zones {
     /// Counts the entries of `buyers` with whom a zone is no longer shared.
     pub fn count_unshared(&self, buyers: &[DomainKey], zone: &ZoneId) -> usize {
         let links = buyers.iter().filter_map(|buyer| self.interconnect.link(buyer));
-        links.filter(|link| link.shared().all(|it| it != zone)).count()
+        links.filter(|link| link.shared().all(|shared| shared != zone)).count()
     }
 
     /// Returns the limit of each member of a pool. The limit of an ended loan applies again.
@@ -121,8 +121,8 @@ impl Zones {
         let mut common =
             self.federations_with(zone).map(|(id, _)| id).filter(|id| federations.shares_with(id, partner));
         common.find_map(|id| {
-            let joining = || federations.undecided().joining.get(&id).map(|it| it.name.clone());
-            federations.pool(&id).map(|it| it.name.clone()).or_else(joining)
+            let joining = || federations.undecided().joining.get(&id).map(|joining| joining.name.clone());
+            federations.pool(&id).map(|pool| pool.name.clone()).or_else(joining)
         })
     }
 
@@ -136,7 +136,7 @@ impl Zones {
         let home = if pool.founder().is_some_and(|founder| founder.key == me) {
             let creation = governance.chronicle(id)?.decision(&Digest(id.0));
             creation
-                .and_then(|it| Some(it.claimed()?.proposal.claimed()?.teller))
+                .and_then(|decision| Some(decision.claimed()?.proposal.claimed()?.teller))
                 .filter(|node| view.peers.is_announced(node))
         } else {
             None

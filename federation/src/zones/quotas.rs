@@ -85,7 +85,7 @@ impl Zones {
         order: AllocationId,
         sale: UnusedSale,
     ) {
-        let quota = self.quota_uses.get(&order).and_then(|it| self.quota(&it.partner, &it.zone));
+        let quota = self.quota_uses.get(&order).and_then(|used| self.quota(&used.partner, &used.zone));
         if quota.is_some_and(|quota| self.quota_uses.mark_unused(order, sale, &quota)) {
             self.update_visible_zones(cx, view);
         }
@@ -116,7 +116,7 @@ impl Zones {
         // A member may have lost the zone between its reservation and its purchase.
         let link = self.interconnect.link(&quota_use.partner);
         if federations.is_of_pool(&quota_use.partner)
-            && link.is_some_and(|it| it.shared().all(|zone| *zone != quota_use.zone))
+            && link.is_some_and(|link| link.shared().all(|zone| *zone != quota_use.zone))
         {
             cx.emit(Effect::Rear(manager_messages::ToRear::EndSale { contract }));
         }

@@ -113,8 +113,8 @@ impl Receipts {
     /// Returns the latest receipt of each month and supernode, after an earlier one if that has agreed on notably more.
     pub fn latest(&self) -> impl Iterator<Item = &Receipt> {
         self.stored.values().flat_map(|MonthRecord { latest, higher }| {
-            let is_notable = |it: &&Receipt| {
-                let (before, now) = (it.agreed(), latest.agreed());
+            let is_notable = |receipt: &&Receipt| {
+                let (before, now) = (receipt.agreed(), latest.agreed());
                 exceeds(&before.lent, &now.lent) || exceeds(&before.borrowed, &now.borrowed)
             };
             higher.iter().filter(is_notable).chain([latest])
@@ -150,7 +150,7 @@ impl Receipts {
         offer: Option<Offer>,
         answer: Response,
     ) {
-        match (offer.filter(|it| may_sign(view, cx.now, &it.from)), answer) {
+        match (offer.filter(|offer| may_sign(view, cx.now, &offer.from)), answer) {
             (Some(offer), Response::Hello(hello)) => {
                 self.await_sums(cx, Task::Respond(Box::new(HeldResponse { ticket, offer, response: hello })));
             }
@@ -179,10 +179,12 @@ impl Receipts {
         usage: &PartnerUsage,
     ) {
         let HeldResponse { ticket, offer, mut response } = held;
-        let months = offer.statements.iter().filter_map(|it| Some(it.claimed()?.month));
+        let months = offer.statements.iter().filter_map(|theirs| Some(theirs.claimed()?.month));
         let own = self.statements(view, cx.now, offer.from, months.collect(), usage);
         response.set(USAGE, &own);
-        response.credentials.iter().for_each(|it| _ = self.keep_receipts(cx, (&own, it), &offer));
+        if let Some(credentials) = &response.credentials {
+            self.keep_receipts(cx, (&own, credentials), &offer);
+        }
         cx.emit(Effect::Reply { ticket, answer: Response::Hello(response) });
     }
 
@@ -197,7 +199,7 @@ impl Receipts {
         self.waiting.extend(ticket);
         let mut changed = BTreeMap::<NodeId, BTreeSet<Month>>::new();
         for (key, used) in usage.sums.iter().filter(|((_, month), _)| usage.months.contains(month)) {
-            if self.stored.get(key).and_then(|it| it.latest.own()).is_none_or(|own| own.used != *used) {
+            if self.stored.get(key).and_then(|stored| stored.latest.own()).is_none_or(|own| own.used != *used) {
                 changed.entry(key.0).or_default().insert(key.1);
             }
         }
@@ -280,9 +282,9 @@ impl Receipts {
         (own, credentials): (&Statements, &Credentials),
         offer: &Offer,
     ) -> bool {
-        let month_of = |signed: &Signed<UsageStatement>| signed.claimed().map(|it| it.month);
+        let month_of = |signed: &Signed<UsageStatement>| signed.claimed().map(|statement| statement.month);
         let pair = |own: &Signed<UsageStatement>| {
-            let theirs = offer.statements.iter().find(|it| month_of(it) == month_of(own))?;
+            let theirs = offer.statements.iter().find(|theirs| month_of(theirs) == month_of(own))?;
             let receipt = Receipt([(own.clone(), credentials.clone()), (theirs.clone(), offer.credentials.clone())]);
             receipt.verify().is_ok().then_some((month_of(own)?, receipt))
         };
@@ -290,12 +292,12 @@ impl Receipts {
         let is_complete = receipts.len() == own.len();
         for (month, latest) in receipts {
             let now = latest.agreed();
-            let is_higher = |it: &Receipt| {
-                let before = it.agreed();
+            let is_higher = |receipt: &Receipt| {
+                let before = receipt.agreed();
                 before.lent.least(&now.lent) != before.lent || before.borrowed.least(&now.borrowed) != before.borrowed
             };
             let earlier = self.stored.remove(&(offer.from, month));
-            let higher = earlier.and_then(|it| it.higher.into_iter().chain([it.latest]).find(is_higher));
+            let higher = earlier.and_then(|earlier| earlier.higher.into_iter().chain([earlier.latest]).find(is_higher));
             let (record, key) =
                 (MonthRecord { latest, higher }, [offer.from.as_bytes(), month.to_string().as_bytes()].concat());
             cx.emit(Effect::Keep(record::interconnect(record::RECEIPTS, &key, Some(&record))));

@@ -57,23 +57,23 @@ impl Succession {
 impl Successions {
     /// Returns the name of the borrower that had this key before it was replaced.
     pub(crate) fn replaced_borrower(&self, key: &DomainKey) -> Option<&str> {
-        self.by_first_key.values().find(|it| it.replaced.contains(key)).map(|it| it.name.as_str())
+        self.by_first_key.values().find(|entry| entry.replaced.contains(key)).map(|entry| entry.name.as_str())
     }
 
     /// Returns the keys that a borrower's loans had before, even if no new key has joined yet.
     pub(crate) fn predecessors(&self, interconnect: &Interconnect, name: &str) -> BTreeSet<DomainKey> {
         let present = interconnect.named(name);
-        let own = self.by_first_key.values().filter(|it| it.name == name && it.heir == present);
-        own.flat_map(|it| it.replaced.iter().copied()).collect()
+        let own = self.by_first_key.values().filter(|entry| entry.name == name && entry.heir == present);
+        own.flat_map(|entry| entry.replaced.iter().copied()).collect()
     }
 
     pub(crate) fn awaited_heir(&self, name: &str) -> Option<&Succession> {
-        self.by_first_key.values().find(|it| it.name == name && it.heir.is_none())
+        self.by_first_key.values().find(|entry| entry.name == name && entry.heir.is_none())
     }
 
     /// Refuses a key that was replaced. Its orders would lead to the data that now belongs to its heir.
     pub(crate) fn check_not_replaced(&self, key: &DomainKey) -> Result<(), Refusal> {
-        if self.by_first_key.values().any(|it| it.replaced.contains(key) && !it.is_undone_for(key)) {
+        if self.by_first_key.values().any(|entry| entry.replaced.contains(key) && !entry.is_undone_for(key)) {
             let text = "the provider has revoked the borrower's key with `tombolo lend --replace`. The borrower must \
                 join again with a new key: run `tombolo join` on a new node, with an empty data directory";
             return Err(Refusal::new(Code::Closed, text));
@@ -83,8 +83,8 @@ impl Successions {
 
     /// Ends the succession of a key that becomes a partner again.
     pub(crate) fn reinstate(&mut self, cx: &mut Context<'_>, key: DomainKey, name: &str) {
-        let undone = self.by_first_key.iter().find(|(_, it)| it.is_undone_for(&key));
-        if let Some((first, mut succession)) = undone.map(|(first, it)| (*first, it.clone())) {
+        let undone = self.by_first_key.iter().find(|(_, entry)| entry.is_undone_for(&key));
+        if let Some((first, mut succession)) = undone.map(|(first, entry)| (*first, entry.clone())) {
             (succession.heir, succession.name) = (succession.replaced.pop(), name.to_owned());
             self.store(cx, first, succession);
         }
@@ -98,9 +98,10 @@ impl Successions {
         name: String,
         limits: BTreeMap<ZoneId, Resources>,
     ) {
-        let first = self.by_first_key.iter().find(|(_, it)| it.heir == Some(old)).map_or(old, |(first, _)| *first);
+        let first =
+            self.by_first_key.iter().find(|(_, entry)| entry.heir == Some(old)).map_or(old, |(first, _)| *first);
         let lent = limits.keys().cloned().collect();
-        let mut replaced = self.by_first_key.get(&first).map(|it| it.replaced.clone()).unwrap_or_default();
+        let mut replaced = self.by_first_key.get(&first).map(|entry| entry.replaced.clone()).unwrap_or_default();
         replaced.push(old);
         self.store(cx, first, Succession { name, replaced, heir: None, limits, lent });
     }
@@ -111,15 +112,17 @@ impl Successions {
 
     /// Records the key that has joined in place of a replaced one.
     pub(crate) fn name_heir(&mut self, cx: &mut Context<'_>, heir: DomainKey, invited: &str, name: String) {
-        let awaiting = self.by_first_key.iter().find(|(_, it)| it.name == invited && it.heir.is_none());
-        let Some((first, succession)) = awaiting.map(|(first, it)| (*first, it.clone())) else { return };
+        let awaiting = self.by_first_key.iter().find(|(_, entry)| entry.name == invited && entry.heir.is_none());
+        let Some((first, succession)) = awaiting.map(|(first, entry)| (*first, entry.clone())) else { return };
         self.store(cx, first, Succession { heir: Some(heir), name, ..succession });
     }
 
     /// Keeps a loan from moving to the new key, after the operator has ended it.
     pub(crate) fn disinherit(&mut self, cx: &mut Context<'_>, name: &str, zone: &ZoneId) -> bool {
-        let awaiting = self.by_first_key.iter().find(|(_, it)| it.name == name && it.heir.is_none());
-        let Some((first, mut succession)) = awaiting.map(|(first, it)| (*first, it.clone())) else { return false };
+        let awaiting = self.by_first_key.iter().find(|(_, entry)| entry.name == name && entry.heir.is_none());
+        let Some((first, mut succession)) = awaiting.map(|(first, entry)| (*first, entry.clone())) else {
+            return false;
+        };
         let was_lent = succession.lent.remove(zone);
         self.store(cx, first, succession);
         was_lent
@@ -134,7 +137,7 @@ impl Successions {
     /// Sends Contract the first key of each heir's loans, if there are any.
     pub(crate) fn send_lineages(&self, cx: &mut Context<'_>) {
         let lineages: BTreeMap<_, _> =
-            self.by_first_key.iter().filter_map(|(first, it)| Some((it.heir?, *first))).collect();
+            self.by_first_key.iter().filter_map(|(first, entry)| Some((entry.heir?, *first))).collect();
         if !lineages.is_empty() {
             cx.emit(Effect::Contract(ToContract::Lineages(lineages)));
         }

@@ -26,10 +26,12 @@ impl Zones {
         };
         let here = self.interconnect.link(partner).into_iter().flat_map(|link| {
             let zones = self.interconnect.zones();
-            zones.map(move |(id, zone)| phase(zone, link.shared().any(|it| it == id), link.quotas().contains_key(id)))
+            zones.map(move |(id, zone)| {
+                phase(zone, link.shared().any(|shared| shared == id), link.quotas().contains_key(id))
+            })
         });
         // A removed supernode's loans count until another one takes its place.
-        let links = replicas.all().filter_map(|it| Some((&it.state.zones, it.links.get(partner)?)));
+        let links = replicas.all().filter_map(|replica| Some((&replica.state.zones, replica.links.get(partner)?)));
         let elsewhere = links.flat_map(|(zones, link)| {
             zones.iter().map(move |zone| {
                 phase(zone, link.ours.shares.contains_key(&zone.info.id), link.quotas.contains_key(&zone.info.id))

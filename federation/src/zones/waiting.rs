@@ -69,7 +69,7 @@ impl Zones {
         what: AwaitedEvent,
     ) {
         let is_here = view.partners.connected_nodes_of(view.peers, &partner).next().is_some();
-        let is_notified = self.interconnect.link(&partner).is_some_and(|it| it.web().is_some() && it.has_begun());
+        let is_notified = self.interconnect.link(&partner).is_some_and(|link| link.web().is_some() && link.has_begun());
         let is_here = is_here && view.partners.get_live(&partner).is_some() || is_notified;
         let until = if is_here { cx.now + self.config.accept_deadline } else { cx.now };
         self.waiting.push(WaitingOperator { ticket, partner, until, what });
@@ -81,25 +81,25 @@ impl Zones {
         let now = cx.now;
         let mut waiting = std::mem::take(&mut self.waiting);
         let (interconnect, deliveries) = (&self.interconnect, &self.deliveries);
-        waiting.retain(|it| {
-            let outcome = match interconnect.link(&it.partner) {
-                Some(link) => it.what.outcome(link),
+        waiting.retain(|operator| {
+            let outcome = match interconnect.link(&operator.partner) {
+                Some(link) => operator.what.outcome(link),
                 // Without a partner link nothing is left to wait for.
                 None => Some(Ok(())),
             };
             let result = match outcome {
                 Some(Ok(())) => Ok(CommandResponse::Operated(CommandResult::Done)),
                 Some(Err(refusal)) => Err(refusal),
-                None if it.until <= now => {
-                    let why = deliveries.get(&it.partner).and_then(|delivery| delivery.failure.clone());
+                None if operator.until <= now => {
+                    let why = deliveries.get(&operator.partner).and_then(|delivery| delivery.failure.clone());
                     Ok(CommandResponse::Operated(why.map_or(CommandResult::Pending, CommandResult::SendFailed)))
                 }
                 None => return true,
             };
-            cx.emit(Effect::Respond { ticket: it.ticket, result });
+            cx.emit(Effect::Respond { ticket: operator.ticket, result });
             false
         });
-        match waiting.iter().map(|it| it.until).min() {
+        match waiting.iter().map(|operator| operator.until).min() {
             Some(until) => env.timers.set(Timer::Waiting, until),
             None => env.timers.cancel(&Timer::Waiting),
         }
