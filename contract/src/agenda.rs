@@ -1,8 +1,80 @@
-//! Timers: tasks, and limits that run out.
+//! What the parts are waiting for: timers, and responses of other nodes. All parts share one agenda, which therefore decides the
+//! order of work that is due at the same time.
 
-use kernel::{ContractId, Key, NodeId, TimerKey};
+use std::collections::BTreeMap;
 
-use crate::record::OrderName;
+use kernel::{
+    ClockCorrection, ContractId, Key, NodeId, OutgoingRequestId, Rebase, Span, Time, TimerKey, Timers, rebase,
+};
+use rear_proto::{Request, Trace, flavour::Party};
+
+use crate::{
+    messages::{Context, Effect},
+    record::OrderName,
+};
+
+#[derive(Debug, Default)]
+pub(crate) struct Agenda {
+    /// Tasks that are due at a time.
+    pub(crate) tasks: Timers<Task>,
+    /// Time limits that run out.
+    pub(crate) expiries: Timers<Expiry>,
+    /// Requests that wait for a response.
+    requests: BTreeMap<OutgoingRequestId, Purpose>,
+    last_request: u64,
+}
+
+rebase!(Agenda: tasks, expiries, requests);
+
+impl Agenda {
+    /// Sends a request to another node, and remembers its purpose.
+    pub(crate) fn send(
+        &mut self,
+        cx: &mut Context<'_>,
+        purpose: Purpose,
+        to: Party,
+        request: Request,
+        deadline: Span,
+        trace: Trace,
+    ) -> OutgoingRequestId {
+        self.last_request += 1;
+        let request_id = OutgoingRequestId(self.last_request);
+        self.requests.insert(request_id, purpose);
+        cx.emit(Effect::SendRequest { request_id, to, request, deadline, trace });
+        request_id
+    }
+
+    /// Returns the purpose of a request when its first response arrives, and forgets it.
+    pub(crate) fn take_purpose(&mut self, request_id: &OutgoingRequestId) -> Option<Purpose> {
+        self.requests.remove(request_id)
+    }
+}
+
+/// The purpose of a request.
+#[derive(Debug)]
+pub(crate) enum Purpose {
+    /// RESERVE or PURCHASE for the order with this key.
+    Buy(Key),
+    /// RENEW for this contract.
+    Renew(ContractId),
+    /// RELEASE for this order.
+    Release(OrderName),
+    /// RELEASE that asks the next hop to vacate what backs this sale.
+    Vacate(OrderName),
+    /// RELEASE that withdraws a standby order.
+    WithdrawStandby,
+    /// KEEPALIVE.
+    Keepalive { sent: Time, contracts: Vec<ContractId> },
+}
+
+impl Rebase for Purpose {
+    fn rebase(&mut self, set: &ClockCorrection) {
+        match self {
+            Self::Keepalive { sent, .. } => sent.rebase(set),
+            Self::Buy(_) | Self::Renew(_) | Self::Release(_) | Self::Vacate(_) | Self::WithdrawStandby => {}
+        }
+    }
+}
 
 /// A task that is due at a time.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,8 +1,8 @@
-//! The ids of allocations. Each is derived from its order, so it stays the same after a restart.
+//! The ids of allocations and standby orders. Each is derived from its order, so it stays the same after a restart.
 
 use std::collections::BTreeMap;
 
-use kernel::{AllocationId, Span};
+use kernel::{AllocationId, Key, NodeId, Span};
 use rear_proto::Order;
 
 use crate::record::OrderName;
@@ -59,4 +59,10 @@ pub(crate) fn virtual_node(order: &OrderName) -> AllocationId {
 /// Returns the id of an order's allocation of type Forwarding, at a relay.
 pub(crate) fn forwarding(order: &OrderName) -> AllocationId {
     AllocationId::derive("tombolo forwarding 1", &[order.buyer.as_bytes(), order.key.as_bytes()])
+}
+
+/// Returns the id of a standby order to pass on to a seller, or to this node's REAR. It depends on the buyer, so that buyers
+/// can't use or withdraw each other's standby orders.
+pub(crate) fn standby_id(name: &OrderName, seller: &NodeId) -> Key {
+    Key::derive("tombolo standby 1", &[name.buyer.as_bytes(), name.key.as_bytes(), seller.as_bytes()])
 }

@@ -1,7 +1,7 @@
 //! The settings of the Contract Manager.
 
 use kernel::{Backoff, Span};
-use rear_proto::{Code, Refusal};
+use rear_proto::{Code, Order, Refusal};
 use serde::{Deserialize, Serialize};
 
 kernel::settings! {
@@ -186,6 +186,18 @@ impl Default for Config {
 }
 
 impl Config {
+    /// Returns the time without contact that this node grants for a new order.
+    pub(crate) fn granted_away(&self, order: &Order) -> Span {
+        order.away().unwrap_or_default().min(self.max_away)
+    }
+
+    /// Returns the firm time for a promise that lapses after `lasts`; `None` if it is firm until then. At a relay, `backing` is the
+    /// rest of the next hop's firm time.
+    pub(crate) fn firm_time(&self, lasts: Span, backing: Option<Span>) -> Option<Span> {
+        let own = (self.unused_share < 100).then_some(self.unused_grace);
+        own.into_iter().chain(backing).min().filter(|firm| *firm < lasts)
+    }
+
     /// Returns the back-off between RELEASEs: short enough for several in a lease, and long to a party that `is_overdue`, since a
     /// new connection to it causes the next one.
     pub(crate) fn release_again(&self, is_overdue: bool) -> Backoff {

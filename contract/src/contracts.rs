@@ -1,20 +1,30 @@
 //! All contracts of a node, bought and sold: the live ones, also indexed by their other party, and those that ended
 //! last.
 //!
-//! Methods that change a contract return the row to store.
+//! | file | contents |
+//! |---|---|
+//! | `entry.rs`, `entry/` | a single contract |
+//! | `lifetime.rs` | the start and the end of a contract, with its timers |
+//! | `keepalive.rs` | leases, and the KEEPALIVEs that renew them |
+//! | `renew.rs` | renewals of the term |
+
+mod entry;
+mod keepalive;
+mod lifetime;
+mod renew;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub(crate) use self::entry::ContractEntry;
 use kernel::{
-    ClockCorrection, ContractId, NodeId, Rebase as _, Span, Ticket, Time,
+    ClockCorrection, ContractId, NodeId, Rebase as _, Rng, Span, Time,
     planted::{self, Bug},
 };
+use manager_messages::Share;
 use rear_proto::{Renewal, Row, Signed, flavour::Party, local::Side};
 
-use crate::{contract_entry::ContractEntry, record::End};
-
 /// The contracts of a node.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Contracts {
     by_id: BTreeMap<ContractId, ContractEntry>,
     /// Ended contracts, by the time of their end.
@@ -23,14 +33,29 @@ pub(crate) struct Contracts {
     shared: BTreeMap<NodeId, BTreeSet<ContractId>>,
     /// After a restart: renewals that were read before their contracts.
     early_renewals: BTreeMap<ContractId, BTreeMap<u32, Signed<Renewal>>>,
+    /// At a supernode: the current terms of partners, which KEEPALIVEs repeat.
+    shares: Vec<Share>,
+    rng: Rng,
 }
 
 impl Contracts {
+    pub(crate) const fn new(rng: Rng) -> Self {
+        Self {
+            by_id: BTreeMap::new(),
+            ended: BTreeSet::new(),
+            shared: BTreeMap::new(),
+            early_renewals: BTreeMap::new(),
+            shares: Vec::new(),
+            rng,
+        }
+    }
+
+    // -- by their id -----------------------------------------------------------------------------------
     pub(crate) fn get(&self, id: &ContractId) -> Option<&ContractEntry> {
         self.by_id.get(id)
     }
 
-    pub(crate) fn get_mut(&mut self, id: &ContractId) -> Option<&mut ContractEntry> {
+    fn get_mut(&mut self, id: &ContractId) -> Option<&mut ContractEntry> {
         self.by_id.get_mut(id)
     }
 
@@ -54,35 +79,12 @@ impl Contracts {
         (sold.order.buyer == *customer).then_some(sold)
     }
 
-    /// Adds a live contract.
-    pub(crate) fn add(&mut self, entry: ContractEntry) {
-        self.shared.entry(entry.record.peer.node).or_default().insert(entry.id);
-        self.by_id.insert(entry.id, entry);
-    }
-
     /// Removes a contract after a restart; the caller restarts it and adds it again.
     pub(crate) fn take(&mut self, id: &ContractId) -> Option<ContractEntry> {
         self.by_id.remove(id)
     }
 
-    /// Ends a live contract; returns the row to store, and the tickets that waited for its renewal. Beyond `most`
-    /// ended contracts, the oldest stays in the ledger alone.
-    pub(crate) fn end(&mut self, now: Time, id: &ContractId, end: End, most: usize) -> Option<(Row, Vec<Ticket>)> {
-        let entry = self.live_mut(id)?;
-        entry.record.end = Some(end);
-        entry.active = false;
-        let waiters = entry.end_renewing();
-        let (row, peer) = (entry.row(), entry.record.peer.node);
-        if let Some(shared) = self.shared.get_mut(&peer) {
-            shared.remove(id);
-            if shared.is_empty() {
-                self.shared.remove(&peer);
-            }
-        }
-        self.add_ended(now, *id, most);
-        Some((row, waiters))
-    }
-
+    /// Beyond `most` ended contracts, the oldest stays in the ledger alone.
     fn add_ended(&mut self, at: Time, id: ContractId, most: usize) {
         self.ended.insert((at, id));
         while self.ended.len() > most {
@@ -124,7 +126,7 @@ impl Contracts {
     }
 
     /// Returns a node with its last known addresses.
-    pub(crate) fn party(&self, node: NodeId) -> Party {
+    fn party(&self, node: NodeId) -> Party {
         let seen = self.shared.get(&node).into_iter().flatten().filter_map(|id| self.get(id));
         let addresses = seen.map(|entry| &entry.record.peer.addresses).find(|addresses| !addresses.is_empty());
         Party { node, addresses: addresses.cloned().unwrap_or_default() }
@@ -135,7 +137,7 @@ impl Contracts {
     /// Notes that a neighbour of this relay named a contract in a KEEPALIVE that was active before this node
     /// restarted. Returns whether both neighbours have done so: then both contracts are active again, since a relay
     /// opens no peering itself.
-    pub(crate) fn record_reconnect(&mut self, id: &ContractId) -> bool {
+    fn record_reconnect(&mut self, id: &ContractId) -> bool {
         let Some(entry) = self.get_mut(id) else { return false };
         let Some(link) = entry.record.link else { return false };
         if entry.active || !entry.record.was_active {

@@ -1,13 +1,18 @@
 //! Holds: reservations that a buyer can still purchase, and those that ended or were purchased lately.
 //!
-//! Methods that change a hold return the rows to store.
+//! Adding and finishing a hold also store it, and set or cancel its timer. Other changes return the rows to store.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{ClockCorrection, Rebase as _, Span, Time};
-use rear_proto::{Row, Table};
+use rear_proto::{Reserved, Row, Table};
 
-use crate::record::{End, HoldRecord, OrderName};
+use crate::{
+    agenda::{Agenda, Expiry},
+    messages::{Context, Effect},
+    record::{End, HoldRecord, OrderName},
+    this_node::ThisNode,
+};
 
 /// The holds of a node, by the names of their orders.
 #[derive(Debug, Default)]
@@ -15,6 +20,14 @@ pub(crate) struct Holds {
     by_name: BTreeMap<OrderName, HoldRecord>,
     /// Holds that have ended or were purchased, sorted by the time of that.
     finished: BTreeSet<(Time, OrderName)>,
+}
+
+/// A seller's hold that this node has verified, but not stored yet.
+pub(crate) struct VerifiedHold {
+    pub(crate) record: HoldRecord,
+    pub(crate) reserved: Reserved,
+    /// When this node sent its order.
+    pub(crate) since: Time,
 }
 
 impl Holds {
@@ -26,11 +39,11 @@ impl Holds {
         self.by_name.iter()
     }
 
-    /// Adds a new hold; returns the row to store.
-    pub(crate) fn add(&mut self, name: OrderName, hold: HoldRecord) -> Row {
-        let row = row(&name, &hold);
+    /// Adds a new hold.
+    pub(crate) fn add(&mut self, cx: &mut Context<'_>, agenda: &mut Agenda, name: OrderName, hold: HoldRecord) {
+        agenda.expiries.set(Expiry::Hold(name), hold.lapses);
+        cx.emit(Effect::Keep(row(&name, &hold)));
         self.by_name.insert(name, hold);
-        row
     }
 
     /// Restores a hold from its row.
@@ -41,27 +54,27 @@ impl Holds {
         self.by_name.insert(name, hold);
     }
 
-    /// Ends a hold that was not purchased, and forgets the oldest if more than `most` are over; returns the rows to
-    /// store.
-    pub(crate) fn end(&mut self, now: Time, name: OrderName, end: End, most: usize) -> Vec<Row> {
-        self.finish(now, name, most, |hold| hold.end = Some(end))
-    }
-
-    /// Marks a hold as purchased, and otherwise does the same as [`end`](Self::end).
-    pub(crate) fn purchase(&mut self, now: Time, name: OrderName, most: usize) -> Vec<Row> {
-        self.finish(now, name, most, |hold| hold.purchased = Some(now))
-    }
-
-    fn finish(&mut self, now: Time, name: OrderName, most: usize, change: impl FnOnce(&mut HoldRecord)) -> Vec<Row> {
-        let Some(hold) = self.by_name.get_mut(&name).filter(|hold| hold.is_open()) else { return Vec::new() };
-        change(hold);
-        let mut rows = vec![row(&name, hold)];
-        self.finished.insert((now, name));
-        while self.finished.len() > most {
-            let Some((_, oldest)) = self.finished.pop_first() else { break };
-            rows.extend(self.forget(&oldest));
+    /// Finishes an open hold: with its `end`, or with `None` if it has become a contract. Forgets the oldest if too many are over.
+    pub(crate) fn finish(
+        &mut self,
+        cx: &mut Context<'_>,
+        me: &ThisNode,
+        agenda: &mut Agenda,
+        name: OrderName,
+        end: Option<End>,
+    ) {
+        agenda.expiries.cancel(&Expiry::Hold(name));
+        let Some(hold) = self.by_name.get_mut(&name).filter(|hold| hold.is_open()) else { return };
+        match end {
+            Some(end) => hold.end = Some(end),
+            None => hold.purchased = Some(cx.now),
         }
-        rows
+        cx.emit(Effect::Keep(row(&name, hold)));
+        self.finished.insert((cx.now, name));
+        while self.finished.len() > me.config.ended_shown {
+            let Some((_, oldest)) = self.finished.pop_first() else { break };
+            cx.emit_all(self.forget(&oldest).map(Effect::Keep));
+        }
     }
 
     /// Notes that the other party knows of a hold's end; returns the row to store.

@@ -17,51 +17,50 @@
 //!      Ended ◄── Released ◄──────────────────── Freed ◄──┘
 //! ```
 //!
-//! The state is split into parts that know neither the manager nor each other. Each part enforces its own rules and
-//! returns the rows to store; `manager.rs` and the files in `manager/` connect the parts with inputs, effects and
-//! timers.
+//! The state is split into parts with private fields. A part's methods get the parts below it as arguments, and return what the
+//! others must do. The buyer and the seller don't know each other: only the manager connects them, which makes a relay.
+//!
+//! ```text
+//! manager ─┬─► buyer, seller ──────────────────────► releases, holds, contracts ─┐
+//!          └─► forwarded renewals, usage, retention ► contracts ─────────────────┴─► this node, agenda
+//! ```
 //!
 //! | file | contents |
 //! |---|---|
 //! | `messages.rs`, `config.rs` | the manager's inputs and effects, and its settings |
-//! | `sales.rs`, `own_orders.rs` | orders that this node received, and orders that it placed, with their progress |
+//! | `manager.rs`, `manager/` | passes inputs to the parts, and connects them |
+//! | `buyer.rs`, `buyer/` | orders that this node has placed |
+//! | `seller.rs`, `seller/` | orders that this node has received |
+//! | `contracts.rs`, `contracts/` | all contracts, with their leases and renewals |
 //! | `holds.rs` | reservations that a buyer can still purchase, on both sides |
-//! | `contracts.rs`, `contract_entry.rs` | all contracts, and a single one |
-//! | `pending_releases.rs` | RELEASEs to repeat until the other party answers |
-//! | `keys.rs` | keys of closed and refused orders |
-//! | `labels.rs` | the labels by which the new key of a loan finds the data of the old one |
-//! | `lapses.rs` | the time for which buyers keep capacity without use, and their pauses |
-//! | `standbys.rs` | the sellers that have standby orders from this node |
-//! | `relay.rs` | a relay's orders to the next hop and its own promises; pure functions |
-//! | `pending_requests.rs`, `waiters.rs` | pending requests to other nodes, and callers that wait for this one |
-//! | `timers.rs` | tasks and time limits |
+//! | `releases.rs` | RELEASEs to repeat until the other party answers |
+//! | `relay.rs`, `forwarded_renewals.rs` | the rules for a relay's orders and promises, and its pending renewals |
+//! | `this_node.rs`, `agenda.rs` | this node's identity and standing; timers and pending requests |
+//! | `keys.rs`, `waiters.rs` | keys of closed and refused orders; callers that wait for a response |
 //! | `record.rs`, `allocation.rs`, `refusals.rs` | stored records, ids of allocations, shared refusals |
 //! | `retention.rs`, `archive.rs` | ended contracts that leave the ledger: unused ones, and those in archives |
 //! | `usage.rs`, `usage/` | the hours and costs of each day |
 //! | `audit.rs`, `view.rs` | the checks of `tombolo audit`, and the tables for the API |
 
+mod agenda;
 mod allocation;
 pub mod archive;
 pub mod audit;
+mod buyer;
 mod config;
-mod contract_entry;
 mod contracts;
+mod forwarded_renewals;
 mod holds;
 mod keys;
-mod labels;
-mod lapses;
 mod manager;
 pub mod messages;
-mod own_orders;
-mod pending_releases;
-mod pending_requests;
 mod record;
 mod refusals;
 mod relay;
+mod releases;
 mod retention;
-mod sales;
-mod standbys;
-mod timers;
+mod seller;
+mod this_node;
 pub mod usage;
 mod view;
 mod waiters;

@@ -1,213 +1,92 @@
-//! The manager: its state, and the dispatch of each input to the part that handles it.
+//! The manager: passes each input to the part that it concerns, and connects the parts where an event affects several.
 //!
 //! | file | contents |
 //! |---|---|
-//! | `admit.rs`, `seller.rs` | RESERVE: the checks, and the signing |
-//! | `purchase.rs` | PURCHASE |
-//! | `buyer.rs`, `accept.rs`, `give_up.rs` | this node's own orders: sending, accepting the response, giving up |
-//! | `renew.rs`, `keepalive.rs` | RENEW and KEEPALIVE, on both sides |
-//! | `shares.rs` | tells members the current storage limits of partners |
-//! | `close.rs`, `end_sale.rs`, `release.rs` | ending contracts, sales and holds; RELEASE |
-//! | `users.rs` | the users behind orders, and their limits |
-//! | `unused.rs` | holds and contracts that nobody uses |
-//! | `relay.rs`, `relay/` | orders that this node forwards to the next hop |
-//! | `restore.rs`, `clock.rs` | restarts; changes of the system clock |
-//! | `past.rs` | ended contracts that leave the ledger |
-//! | `metering.rs` | usage accounting |
+//! | `buying.rs`, `selling.rs` | responses to this node's orders; other nodes' RESERVE, PURCHASE and RENEW |
+//! | `relaying.rs` | takes a relay's requests from its seller to its buyer, and the promises back |
+//! | `upkeep.rs` | activation, KEEPALIVE, renewals, and contracts that leave the ledger |
+//! | `ending.rs` | ends contracts, sales and orders; RELEASE |
+//! | `restore.rs` | restarts |
 //! | `view.rs` | tables and counts for other crates |
 
-mod accept;
-mod admit;
-mod buyer;
-mod clock;
-mod close;
-mod end_sale;
-mod give_up;
-mod keepalive;
-mod metering;
-mod past;
-mod purchase;
-mod relay;
-mod release;
-mod renew;
+mod buying;
+mod ending;
+mod relaying;
 mod restore;
-mod seller;
-mod shares;
-mod unused;
-mod users;
+mod selling;
+mod upkeep;
 mod view;
 
-use std::{collections::BTreeMap, sync::Arc};
-
 use kernel::{
-    AllocationId, ClockCorrection, ContractId, DomainKey, NodeId, OutgoingRequestId, RateLimit, Rng, Ticket, Time,
-    Timers, Wake,
+    ClockCorrection, NodeId, OutgoingRequestId, Rebase as _, Rng, Time, Wake,
     planted::{self, Bug},
 };
-use manager_messages::{Partner, Roster, Share, ToContract};
-use rear_proto::{
-    Code, Refusal, Request, Response, Signer, Trace,
-    flavour::Party,
-    local::{Caller, NodeIdentity},
-    membership::{Credentials, Role},
-    message::EndReason,
-};
+use manager_messages::{PeerOutcome, ToContract, ToRear};
+use rear_proto::{Code, Refusal, Request, Response, local::NodeIdentity, message::EndReason};
 
 use crate::{
-    allocation::DataNames,
-    config::{Config, HOUR},
+    agenda::{Agenda, Expiry, Purpose, Task},
+    buyer::Buyer,
+    config::Config,
     contracts::Contracts,
+    forwarded_renewals::ForwardedRenewals,
     holds::Holds,
-    keys::Keys,
-    labels::Labels,
-    lapses::Lapses,
-    messages::{Context, Effect, Input},
-    own_orders::OwnOrders,
-    pending_releases::{Notify, PendingRelease},
-    pending_requests::{PendingRequests, Purpose},
-    record::OrderName,
-    relay::ForwardedRenewal,
+    messages::{Context, Effect, Incoming, Input, rate},
+    releases::{Notify, Releases},
     retention::Retention,
-    sales::Sales,
-    standbys::Standbys,
-    timers::{Expiry, Task},
-    usage::{Backfill, Meters, Peers, Subject},
+    seller::{Grant, Seller},
+    this_node::ThisNode,
+    usage::{Subject, Usage},
 };
 
 /// Agrees contracts with other nodes and carries them out, as buyer and as seller.
 #[derive(Debug)]
 pub struct Manager {
-    config: Config,
-    signer: Signer,
-    pub(crate) me: NodeId,
-    domain: DomainKey,
-    role: Role,
-    /// Partner domains, whose supernodes may endorse orders and contracts from there.
-    partners: Arc<[Partner]>,
-    /// At a supernode: the current terms of partners.
-    shares: Vec<Share>,
-    roster: Roster,
-    rng: Rng,
-    /// This node's proof of membership; without it, the node neither buys nor sells.
-    credentials: Option<Credentials>,
-    /// Whether the disk has room for new promises.
-    storage: bool,
-    /// When this node started. It has forgotten requests that were pending before.
-    started: Time,
-    /// After a clock jump: nothing expires before this time.
-    no_expiry_before: Time,
-
-    pub(crate) sales: Sales,
-    data_names: DataNames,
-    labels: Labels,
-    pub(crate) own_orders: OwnOrders,
+    pub(crate) me: ThisNode,
+    agenda: Agenda,
+    pub(crate) buyer: Buyer,
+    pub(crate) seller: Seller,
     pub(crate) holds: Holds,
     pub(crate) contracts: Contracts,
-    /// At a relay: renewals requested from the next hop, by the id of the back contract.
-    pub(crate) renewing: BTreeMap<ContractId, ForwardedRenewal>,
-    pending_releases: BTreeMap<OrderName, PendingRelease>,
-    keys: Keys,
+    pub(crate) renewals: ForwardedRenewals,
+    releases: Releases,
     retention: Retention,
-    /// Counts recent promises per buyer: the ledger has a record of each one.
-    promises: RateLimit<NodeId>,
-    /// Counts recent standby orders per buyer.
-    standby_rates: RateLimit<NodeId>,
-    lapses: Lapses,
-    standbys: Standbys,
-    /// The sales that are unused after their firm time, with their allocations.
-    past_firm_time: BTreeMap<OrderName, AllocationId>,
-
-    meters: Meters,
-    peers: Peers,
-    /// Collects the restored contracts until the start, unless the ledger has usage rows.
-    backfill: Option<Backfill>,
-
-    pending_requests: PendingRequests,
-    /// Tasks that are due at a time.
-    tasks: Timers<Task>,
-    /// Time limits that run out.
-    expiries: Timers<Expiry>,
+    usage: Usage,
 }
 
 impl Manager {
     /// Makes a manager with empty state.
     pub fn new(config: Config, me: NodeIdentity, rng: Rng) -> Self {
-        let NodeIdentity { signer, domain, role } = me;
         Self {
-            me: signer.id(),
-            config,
-            signer,
-            domain,
-            role,
-            partners: Arc::default(),
-            shares: Vec::new(),
-            roster: Roster::default(),
-            rng,
-            credentials: None,
-            storage: true,
-            started: Time::default(),
-            no_expiry_before: Time::default(),
-            sales: Sales::default(),
-            data_names: DataNames::default(),
-            labels: Labels::default(),
-            own_orders: OwnOrders::default(),
+            me: ThisNode::new(config, me),
+            agenda: Agenda::default(),
+            buyer: Buyer::default(),
+            seller: Seller::default(),
             holds: Holds::default(),
-            contracts: Contracts::default(),
-            renewing: BTreeMap::new(),
-            pending_releases: BTreeMap::new(),
-            keys: Keys::default(),
+            contracts: Contracts::new(rng),
+            renewals: ForwardedRenewals::default(),
+            releases: Releases::default(),
             retention: Retention::default(),
-            promises: RateLimit::new(HOUR),
-            standby_rates: RateLimit::new(HOUR.divided(60)),
-            lapses: Lapses::default(),
-            standbys: Standbys::default(),
-            past_firm_time: BTreeMap::new(),
-            meters: Meters::default(),
-            peers: Peers::default(),
-            backfill: Some(Backfill::default()),
-            pending_requests: PendingRequests::default(),
-            tasks: Timers::default(),
-            expiries: Timers::default(),
+            usage: Usage::new(),
         }
     }
 
-    /// Sends a request to another node, and remembers its purpose.
-    pub(crate) fn send_request(
-        &mut self,
-        cx: &mut Context<'_>,
-        purpose: Purpose,
-        to: Party,
-        request: Request,
-        deadline: kernel::Span,
-        trace: Trace,
-    ) -> OutgoingRequestId {
-        let request_id = self.pending_requests.register(purpose);
-        cx.emit(Effect::SendRequest { request_id, to, request, deadline, trace });
-        request_id
-    }
-
-    /// Returns the response, or `None` if it is sent later with `ticket`.
+    /// Returns the response, or `None` if it is sent later with the request's ticket.
     fn handle_request(
         &mut self,
         cx: &mut Context<'_>,
-        ticket: Ticket,
-        from: NodeId,
-        caller: Caller,
+        incoming: Incoming,
         request: &Request,
-        trace: Trace,
     ) -> Result<Option<Response>, Refusal> {
         if matches!(request, Request::Reserve(_) | Request::Purchase(_) | Request::Renew(_)) {
-            self.may_trade(&caller)?;
+            self.me.may_trade(&incoming.caller)?;
         }
         match request {
-            Request::Reserve(reserve) => self.handle_reserve(cx, ticket, from, caller, reserve, trace),
-            Request::Purchase(purchase) => self.purchase(cx, ticket, &from, purchase, trace),
-            Request::Renew(renew) => self.grant_renewal(cx, ticket, &from, &caller, renew, trace),
-            Request::Release(release) => self.handle_release(cx, ticket, from, release),
-            Request::Keepalive(keepalive) => {
-                shares::pass_on(cx, &caller, keepalive);
-                Ok(Some(self.handle_keepalive(cx, from, &keepalive.contracts)))
-            }
+            Request::Reserve(reserve) => self.handle_reserve(cx, incoming, reserve),
+            Request::Purchase(purchase) => self.handle_purchase(cx, incoming, purchase),
+            Request::Renew(renew) => self.handle_renew(cx, incoming, renew),
+            Request::Release(release) => self.handle_release(cx, incoming, release),
+            Request::Keepalive(keepalive) => Ok(Some(self.handle_keepalive(cx, incoming, keepalive))),
             Request::Hello(_)
             | Request::Join(_)
             | Request::List(_)
@@ -233,22 +112,35 @@ impl Manager {
         request_id: OutgoingRequestId,
         answer: Result<Response, Refusal>,
     ) {
-        match self.pending_requests.take_purpose(&request_id) {
+        match self.agenda.take_purpose(&request_id) {
             Some(Purpose::Buy(key)) => self.handle_order_response(cx, key, request_id, answer),
             Some(Purpose::Renew(contract)) => self.handle_renew_response(cx, contract, request_id, answer),
-            Some(Purpose::Release(name)) => self.handle_release_response(cx, name, request_id, &answer),
+            Some(Purpose::Release(name)) => {
+                if matches!(answer, Ok(Response::Released))
+                    || self.releases.try_failed(cx.now, &self.me, &mut self.agenda, name, request_id)
+                {
+                    self.finish_release(cx, &name);
+                }
+            }
             Some(Purpose::Vacate(name)) => self.handle_vacate_response(cx, name, &answer),
             Some(Purpose::WithdrawStandby) => {}
             Some(Purpose::Keepalive { sent, contracts }) => {
                 self.handle_keepalive_response(cx, sent, &contracts, answer);
             }
-            None => self.handle_late_response(cx, answer),
+            None => {
+                // This node no longer remembers the request, but a promise in the response must be used or released.
+                if let Some(order) = self.promised_order(&answer) {
+                    self.handle_order_response(cx, order.key, request_id, answer);
+                }
+            }
         }
     }
 
     fn peer_up(&mut self, cx: &mut Context<'_>, node: NodeId) {
-        self.resend_releases(cx, &node);
-        self.send_keepalive(cx, node);
+        for name in self.releases.to(&node) {
+            self.repeat_release(cx, name);
+        }
+        self.contracts.send_keepalive(cx, &self.me, &mut self.agenda, node);
     }
 
     /// Ends everything shared with a node that is no longer a member. The node gets no RELEASE: sending to it is
@@ -258,30 +150,36 @@ impl Manager {
             self.close_contract(cx, contract, EndReason::Removed, Notify::No);
         }
         self.give_up_seller(cx, &node);
-        for name in self.sales.of_buyer(node) {
+        for name in self.seller.sales().of_buyer(node) {
             self.end_sale(cx, name, EndReason::Removed, Notify::No, None);
         }
-        self.drop_releases(cx, &node);
-        self.standbys.forget_seller(&node);
-        self.tasks.cancel(&Task::Keepalive(node));
+        for name in self.releases.to(&node) {
+            self.finish_release(cx, &name);
+        }
+        self.buyer.forget_seller(&node);
+        self.agenda.tasks.cancel(&Task::Keepalive(node));
     }
 
     /// Suspends all expiries for one lease, so that every peer has time to send a keepalive.
     fn clock_jumped(&mut self, cx: &mut Context<'_>) {
-        self.meters.cross_gap(cx.now, |id| self.contracts.get(id).map(|entry| entry.ends()));
-        self.no_expiry_before = cx.now + self.config.lease;
+        self.usage.clock_jumped(cx.now, &self.contracts);
+        self.me.no_expiry_before = cx.now + self.me.config.lease;
         for peer in self.contracts.counterparties() {
-            self.send_keepalive(cx, peer);
+            self.contracts.send_keepalive(cx, &self.me, &mut self.agenda, peer);
         }
     }
 
     fn run_task(&mut self, cx: &mut Context<'_>, task: Task) {
         match task {
-            Task::Retry(key) => self.retry_or_give_up(cx, key),
-            Task::Release(name) => self.send_release(cx, name),
-            Task::Renew(contract) => self.renew_due(cx, contract),
-            Task::Keepalive(node) => self.send_keepalive(cx, node),
-            Task::AnswerRelease(name) => self.finish_sale(cx, name),
+            Task::Retry(key) => {
+                if let Err(failure) = self.buyer.retry(cx, &self.me, &mut self.agenda, key) {
+                    self.fail_order(cx, key, failure);
+                }
+            }
+            Task::Release(name) => self.repeat_release(cx, name),
+            Task::Renew(contract) => self.contracts.renew_due(cx, &self.me, &mut self.agenda, contract),
+            Task::Keepalive(node) => self.contracts.send_keepalive(cx, &self.me, &mut self.agenda, node),
+            Task::AnswerRelease(name) => self.seller.finish(cx, &self.me, &mut self.agenda, name),
             Task::Evict(name) => self.end_sale(cx, name, EndReason::Released, Notify::Yes, None),
         }
     }
@@ -291,59 +189,90 @@ impl Manager {
             Expiry::Activation(_) if planted::is(Bug::NeverLapse) => {}
             Expiry::Lease(_) if planted::is(Bug::EndlessLease) => {}
             Expiry::ReleaseRetries(_) if planted::is(Bug::TellForEver) => {}
-            Expiry::Hold(name) => self.hold_lapsed(cx, name),
+            Expiry::Hold(name) if name.buyer == self.me.id => self.bought_hold_lapsed(cx, name.key),
+            Expiry::Hold(_) if planted::is(Bug::KeepLapsedHold) => {}
+            Expiry::Hold(name) => {
+                // The buyer's own timer started earlier, so the buyer knows, and should have released the hold.
+                rate(cx, name.buyer, PeerOutcome::Silent);
+                self.end_sale(cx, name, EndReason::Expired, Notify::No, None);
+            }
             Expiry::Activation(contract) => self.activation_expired(cx, contract),
-            Expiry::Firm(name) => self.firm_time_ended(cx, name),
+            Expiry::Firm(name) => self.seller.firm_time_ended(cx, &self.me, name),
             Expiry::Lease(contract) => self.close_contract(cx, contract, EndReason::Lost, Notify::Yes),
             Expiry::Term(contract) => self.close_contract(cx, contract, EndReason::Expired, Notify::Yes),
-            Expiry::ReleaseRetries(name) => self.stop_release_retries(cx, name),
+            Expiry::ReleaseRetries(name) => {
+                if self.releases.stop_retries(cx, &self.me, &mut self.agenda, name) {
+                    self.finish_release(cx, &name);
+                }
+            }
         }
     }
 
     /// Handles a message from another manager of this node.
     fn handle_message(&mut self, cx: &mut Context<'_>, message: ToContract) {
         match message {
-            ToContract::Start { request, wish, trace } => self.start_buying(cx, request, *wish, trace),
-            ToContract::Purchase { request, key, trace } => self.start_purchase(cx, request, key, trace),
+            ToContract::Start { request, wish, trace } => {
+                let key = wish.key;
+                if let Err(refusal) =
+                    self.buyer.start(cx, &self.me, &mut self.agenda, &self.releases, (request, trace), *wish)
+                {
+                    cx.emit(Effect::Rear(ToRear::Refused { request, key, refusal }));
+                }
+            }
+            ToContract::Purchase { request, key, trace } => {
+                if let Err(refusal) =
+                    self.buyer.purchase(cx, &self.me, &mut self.agenda, &self.holds, (request, trace), key)
+                {
+                    cx.emit(Effect::Rear(ToRear::Refused { request, key, refusal }));
+                }
+            }
             ToContract::End { key, reason } => self.end_order_for_rear(cx, key, reason),
             ToContract::WithdrawStandby { standby } => {
-                self.withdraw_standby(cx, OrderName { buyer: self.me, key: standby });
+                self.buyer.withdraw_standby(cx, &self.me, &mut self.agenda, self.me.order(standby));
             }
-            ToContract::Granted { allocation, price, epoch: _, notice } => self.granted(cx, allocation, price, notice),
-            ToContract::Denied { allocation, refusal } => self.denied(cx, allocation, refusal),
+            ToContract::Granted { allocation, price, epoch: _, notice } => self.seller.granted(
+                cx,
+                &self.me,
+                &mut self.agenda,
+                &mut self.holds,
+                &mut self.contracts,
+                Grant { allocation, price, notice },
+            ),
+            ToContract::Denied { allocation, refusal } => self.seller.refuse(cx, &self.me, allocation, refusal),
             ToContract::Evict { allocation } => self.evict(cx, allocation),
             ToContract::Vacate { allocation } => self.vacate(cx, allocation),
-            ToContract::Freed { allocation } => self.freed(cx, allocation),
+            ToContract::Freed { allocation } => {
+                self.seller.freed(cx, &self.me, &mut self.agenda, &self.releases, allocation)
+            }
             ToContract::LookUp { inquiry, contract, customer, trace } => {
                 self.look_up(cx, inquiry, contract, &customer, trace);
             }
             ToContract::Activated { contract } => self.activated(cx, contract),
             ToContract::DataAt { name, allocation } => {
-                let gone = self.data_names.note(name, allocation);
-                cx.emit_all(gone.and_then(|id| self.labels.remove(&id)).map(Effect::Keep));
+                cx.emit_all(self.seller.note_data(name, allocation).map(Effect::Keep));
             }
-            ToContract::Lineages(lineages) => self.labels.lineages = lineages,
-            ToContract::SumUsage => self.sum_partner_usage(cx),
+            ToContract::Lineages(lineages) => self.seller.set_lineages(lineages),
+            ToContract::SumUsage => self.usage.report_partner_sums(cx),
             ToContract::Resolved { allocation, route, share } => self.resolved(cx, allocation, route, share),
             ToContract::OverQuota { allocation, route, share, excess, refusal } => {
-                let route = if self.note_excess(allocation, excess) { Ok(route) } else { Err(refusal) };
+                let route = if self.seller.note_excess(allocation, excess) { Ok(route) } else { Err(refusal) };
                 self.resolved(cx, allocation, route, share);
             }
-            ToContract::Roster(roster) => self.roster = roster,
+            ToContract::Roster(roster) => self.me.roster = roster,
             ToContract::Partners(partners) => {
-                self.partners = partners;
-                self.name_partners(cx);
+                self.me.partners = partners;
+                self.usage.name_partners(cx, &self.me);
             }
-            ToContract::Named { node, name } => cx.emit_all(self.peers.name(node, &name, None).map(Effect::Keep)),
+            ToContract::Named { node, name } => self.usage.name_member(cx, node, &name),
             ToContract::LocalUse { allocation, resources, user } => {
-                self.meter_local(cx.now, allocation, &resources, user)
+                self.usage.meter_local(cx.now, allocation, &resources, user)
             }
-            ToContract::LocalUseEnded { allocation } => self.meters.stop(cx.now, Subject::Local(allocation)),
-            ToContract::Shares(shares) => self.shares_changed(cx, shares),
+            ToContract::LocalUseEnded { allocation } => self.usage.stop(cx.now, Subject::Local(allocation)),
+            ToContract::Shares(shares) => self.contracts.shares_changed(cx, &self.me, &mut self.agenda, shares),
             ToContract::PeerUp { node } => self.peer_up(cx, node),
             ToContract::MemberGone { .. } if planted::is(Bug::TradeWithRemoved) => {}
             ToContract::MemberGone { node } => self.member_gone(cx, node),
-            ToContract::Credentials(credentials) => self.credentials = Some(*credentials),
+            ToContract::Credentials(credentials) => self.me.credentials = Some(*credentials),
         }
     }
 }
@@ -356,49 +285,62 @@ impl kernel::Manager for Manager {
         let cx = &mut Context::new(now, out);
         match input {
             Input::Manager(message) => self.handle_message(cx, message),
-            Input::RenewByHand { ticket, contract } => self.renew_by_hand(cx, ticket, contract),
+            Input::RenewByHand { ticket, contract } => {
+                self.contracts.renew_by_hand(cx, &self.me, &mut self.agenda, ticket, contract)
+            }
             Input::PeerRequest { ticket, from, caller, request, trace } => {
-                let result = self.handle_request(cx, ticket, from, caller, &request, trace);
+                let result = self.handle_request(cx, Incoming { ticket, from, caller, trace }, &request);
                 let answer = result.unwrap_or_else(|refusal| Some(refusal.into()));
                 cx.emit_all(answer.map(|answer| Effect::Reply { ticket, answer }));
             }
             Input::PeerResponse { request_id, from: _, answer } => self.handle_response(cx, request_id, answer),
-            Input::Storage { ok } => self.storage = ok,
+            Input::Storage { ok } => self.me.has_disk_space = ok,
             Input::ClockJumped => self.clock_jumped(cx),
         }
-        self.store_usage(cx);
+        self.usage.store(cx);
     }
 
     fn clock_set(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(set.after, out);
-        self.rebase_times(cx, set);
-        self.meters.clock_set(set);
-        self.store_usage(cx);
+        // Signed times stay as they are.
+        cx.emit_all(self.holds.rebase_times(set).into_iter().map(Effect::Keep));
+        cx.emit_all(self.contracts.rebase_times(set).into_iter().map(Effect::Keep));
+        cx.emit_all(self.seller.rebase_times(set).into_iter().map(Effect::Keep));
+        cx.emit_all(self.retention.rebase_times(set).map(Effect::Keep));
+        self.buyer.rebase_times(set);
+        self.me.rebase(set);
+        self.renewals.rebase(set);
+        self.agenda.rebase(set);
+        self.contracts.recompute_terms(set.after, &self.me, &mut self.agenda);
+        self.usage.clock_set(set);
+        self.usage.store(cx);
     }
 
     fn next_wake(&self) -> Option<Wake> {
-        let expiry = self.expiries.next_wake().map(|(at, why)| (at.max(self.no_expiry_before), why));
-        let key = self.keys.next_end().map(|at| (at, "key to forget"));
-        let hold = self.holds.next_to_forget(self.config.keys_kept).map(|at| (at, "hold to forget"));
-        let past = self.retention.next_round(&self.config).map(|at| (at, "unused contract to drop"));
-        let heartbeat = self.meters.next_heartbeat().map(|at| (at, "usage to count"));
-        [self.tasks.next_wake(), heartbeat, expiry, key, past, hold].into_iter().flatten().min()
+        let expiry = self.agenda.expiries.next_wake().map(|(at, why)| (at.max(self.me.no_expiry_before), why));
+        let key_ends = [self.seller.keys().next_end(), self.buyer.keys().next_end()];
+        let key = key_ends.into_iter().flatten().min().map(|at| (at, "key to forget"));
+        let hold = self.holds.next_to_forget(self.me.config.keys_kept).map(|at| (at, "hold to forget"));
+        let past = self.retention.next_round(&self.me.config).map(|at| (at, "unused contract to drop"));
+        let heartbeat = self.usage.next_heartbeat().map(|at| (at, "usage to count"));
+        [self.agenda.tasks.next_wake(), heartbeat, expiry, key, past, hold].into_iter().flatten().min()
     }
 
     fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(now, out);
-        self.wake_meters(now);
-        while let Some(task) = self.tasks.due(now) {
+        self.usage.wake(now, &self.contracts);
+        while let Some(task) = self.agenda.tasks.due(now) {
             self.run_task(cx, task);
         }
-        if now >= self.no_expiry_before {
-            while let Some(expiry) = self.expiries.due(now) {
+        if now >= self.me.no_expiry_before {
+            while let Some(expiry) = self.agenda.expiries.due(now) {
                 self.expire(cx, expiry);
             }
         }
         self.drop_unused(cx);
-        self.store_usage(cx);
-        cx.emit_all(self.keys.forget_due(now).into_iter().map(Effect::Keep));
-        cx.emit_all(self.holds.forget_due(now, self.config.keys_kept).into_iter().map(Effect::Keep));
+        self.usage.store(cx);
+        self.buyer.forget_due_keys(now);
+        cx.emit_all(self.seller.forget_due_keys(now).into_iter().map(Effect::Keep));
+        cx.emit_all(self.holds.forget_due(now, self.me.config.keys_kept).into_iter().map(Effect::Keep));
     }
 }

@@ -1,7 +1,7 @@
 //! The inputs and effects of the Contract Manager.
 
 use kernel::{AllocationId, ContractId, NodeId, OutgoingRequestId, Span, Ticket};
-use manager_messages::{ToContract, ToDiscovery, ToFederation, ToNetwork, ToRear, ToVfabric};
+use manager_messages::{PeerOutcome, ToContract, ToDiscovery, ToFederation, ToNetwork, ToRear, ToVfabric};
 use rear_proto::{
     Refusal, Request, Response, Row, Trace, flavour::Party, local::Caller, story::Action, unused::UnusedSale,
 };
@@ -107,4 +107,18 @@ pub enum Effect {
     Keep(Row),
     /// Records a completed step of a story.
     StepDone(Trace, Action),
+}
+
+/// The envelope of another node's request; see [`Input::PeerRequest`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Incoming {
+    pub(crate) ticket: Ticket,
+    pub(crate) from: NodeId,
+    pub(crate) caller: Caller,
+    pub(crate) trace: Trace,
+}
+
+/// Tells REAR how another node has behaved, for its rating.
+pub(crate) fn rate(cx: &mut Context<'_>, peer: NodeId, outcome: PeerOutcome) {
+    cx.emit(Effect::Rear(ToRear::PeerObserved { peer, outcome }));
 }

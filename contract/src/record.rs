@@ -167,11 +167,13 @@ pub(crate) fn rows_that_delete(id: ContractId, renewals: u32) -> impl Iterator<I
 pub(crate) const RETENTION_KEY: &[u8] = b"unused";
 /// The start of the keys of the usage accounting, in the same table.
 pub(crate) const USAGE_PREFIX: &[u8] = b"usage/";
+/// The start of the keys of labels, in the same table.
+pub(crate) const LABEL_PREFIX: &[u8] = b"label/";
 
 /// Returns whether the Contract Manager restores the row with this key in the table `starts`. Earlier programs ignore unknown keys
 /// there, and nowhere else.
 pub fn is_own_start_row(key: &[u8]) -> bool {
-    key == RETENTION_KEY || key.starts_with(USAGE_PREFIX) || key.starts_with(crate::labels::LABEL_PREFIX)
+    key == RETENTION_KEY || key.starts_with(USAGE_PREFIX) || key.starts_with(LABEL_PREFIX)
 }
 
 /// A closed key (table `keys`, under the order's name).

@@ -42,6 +42,22 @@ pub(crate) fn full_disk_here(me: &NodeId) -> Refusal {
     Refusal::new(Code::Storage, text)
 }
 
+/// Returns the refusal for a PURCHASE without a hold.
+pub(crate) fn not_held(name: &OrderName) -> Refusal {
+    Refusal::new(Code::NotFound, format!("the sender has no reservation {} on this node", name.key))
+}
+
+/// Returns the refusal of a seller that has no credentials yet.
+pub(crate) fn no_credentials() -> Refusal {
+    Refusal::new(Code::Unavailable, "the provider cannot yet prove that it is a member of its domain")
+}
+
+/// Returns a relay's refusal of a request that leaves no time for the next hop.
+pub(crate) fn too_late_to_forward() -> Refusal {
+    let text = "the order's deadline is too close for this node to forward the order towards the provider";
+    Refusal::new(Code::Timeout, text)
+}
+
 /// Returns whether a refusal may stand for a missing response.
 pub(crate) fn is_no_response(refusal: &Refusal) -> bool {
     matches!(refusal.code(), Code::Timeout | Code::Unavailable)

@@ -3,7 +3,7 @@
 //!
 //! The *front* order or contract is between the requester and the relay; the *back* one, between the relay and the
 //! next hop, backs it. The functions are pure, so a restarted relay sends the same order again without having stored
-//! it. `manager/relay/` does the rest.
+//! it. The seller signs the front promise, the buyer places the back order, and `manager/relaying.rs` connects the two.
 //!
 //! ```text
 //!  requester        relay                                     next hop
@@ -14,13 +14,13 @@
 //! ```
 
 use kernel::{
-    ContractId, Key, NodeId, OutgoingRequestId, Span, Time,
+    FlavourId, Key, NodeId, Span, Time,
     planted::{self, Bug},
     rebase,
 };
 use manager_messages::{NextHop, Share, ToNetwork};
 use rear_proto::{
-    Code, Endorsement, Order, Purchase, Refusal, RenewalRequest, Signed, Signer, Trace, away,
+    Code, Endorsement, Order, Purchase, Refusal, Signed, Signer, Trace, away,
     extensions::{
         Extended as _,
         order::{CPU_LIMIT, PROBE, RETURNS, SHARE, WORKLOAD},
@@ -31,7 +31,7 @@ use rear_proto::{
 };
 
 use crate::{
-    contract_entry::ContractEntry,
+    contracts::ContractEntry,
     record::{OrderName, RelayLink},
     waiters::Waiters,
 };
@@ -50,6 +50,11 @@ pub(crate) struct BackOrder {
 }
 
 impl BackOrder {
+    /// Returns the link to store with one of the relay's two holds or contracts.
+    pub(crate) const fn link<T>(&self, other: T) -> RelayLink<T> {
+        RelayLink { other, margin: self.margin, leaves: self.leaves }
+    }
+
     /// Rebuilds the value from a stored link after a restart.
     pub(crate) const fn restored<T>(back: Key, link: &RelayLink<T>, at_rear: bool) -> Self {
         Self { back, margin: link.margin, leaves: link.leaves, at_rear }
@@ -68,23 +73,23 @@ pub(crate) struct ForwardedPurchase {
     pub(crate) until: Time,
 }
 
-/// A renewal that was forwarded to the next hop.
-#[derive(Debug)]
-pub(crate) struct ForwardedRenewal {
-    /// The front contract, which the requester wants to renew.
-    pub(crate) front: ContractId,
-    /// The requester's signed request.
-    pub(crate) request: Signed<RenewalRequest>,
-    /// This node's signed request to the next hop.
-    pub(crate) own: Signed<RenewalRequest>,
-    pub(crate) inflight: OutgoingRequestId,
-    /// When the request counts as lost.
-    pub(crate) lost: Time,
-    pub(crate) waiters: Waiters,
+/// A relay's own order before it is signed: what its seller hands to its buyer.
+pub(crate) struct ForwardedOrder {
+    pub(crate) front: OrderName,
+    /// If the front order is a standby order: the requester's ids for it and for the offer.
+    pub(crate) standby: Option<(Key, FlavourId)>,
+    pub(crate) order: Order,
+    /// Endorses the requester's tunnel key.
+    pub(crate) endorsement: Endorsement,
+    pub(crate) next_hop: NextHop,
+    pub(crate) trace: Trace,
+    /// Start of the terms that the next hop promises.
+    pub(crate) since: Time,
+    /// When a response is no longer useful.
+    pub(crate) until: Time,
 }
 
 rebase!(ForwardedPurchase: until);
-rebase!(ForwardedRenewal: lost);
 
 /// Derives the key of a relay's own order from the order that it forwards.
 pub(crate) fn key(front: &OrderName, me: &NodeId, next: &NodeId) -> Key {

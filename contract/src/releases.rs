@@ -1,27 +1,45 @@
 //! RELEASEs to other parties, each retried until the other party answers or the contract would have ended by itself.
 
-use kernel::{ContractId, OutgoingRequestId, Time};
-use rear_proto::{flavour::Party, message::EndReason};
+use std::collections::BTreeMap;
 
-use crate::record::End;
+use kernel::{ContractId, NodeId, OutgoingRequestId, Time};
+use manager_messages::ToRear;
+use rear_proto::{
+    Extensions, Request, Trace,
+    flavour::Party,
+    message::{EndReason, Release},
+};
+
+use crate::{
+    agenda::{Agenda, Expiry, Purpose, Task},
+    allocation::virtual_node,
+    config::LOST_AFTER,
+    messages::{Context, Effect},
+    record::{End, OrderName},
+    this_node::ThisNode,
+};
+
+/// The pending RELEASEs, by the names of their orders.
+#[derive(Debug, Default)]
+pub(crate) struct Releases(BTreeMap<OrderName, PendingRelease>);
 
 /// A pending RELEASE.
 #[derive(Debug)]
 pub(crate) struct PendingRelease {
-    pub(crate) peer: Party,
-    pub(crate) reason: EndReason,
+    peer: Party,
+    reason: EndReason,
     /// Whether REAR waits for the response.
-    pub(crate) awaited: bool,
-    pub(crate) about: ReleaseSubject,
+    awaited: bool,
+    about: ReleaseSubject,
     /// How many tries got no response.
     failures: u32,
     inflight: Option<OutgoingRequestId>,
     /// Whether the time for retries has passed.
-    pub(crate) expired: bool,
+    expired: bool,
     /// When the other party ends the contract by itself, if that is later than a lease.
-    pub(crate) until: Option<Time>,
+    until: Option<Time>,
     /// Whether the other party has been silent for a lease, so that nothing waits for its response any more.
-    pub(crate) is_overdue: bool,
+    is_overdue: bool,
 }
 
 /// The subject of a RELEASE.
@@ -54,7 +72,7 @@ impl Notify {
 }
 
 impl PendingRelease {
-    pub(crate) const fn new(peer: Party, reason: EndReason, awaited: bool, about: ReleaseSubject) -> Self {
+    pub(crate) const fn new(peer: Party, End { reason, awaited, .. }: End, about: ReleaseSubject) -> Self {
         Self {
             peer,
             reason,
@@ -67,23 +85,134 @@ impl PendingRelease {
             is_overdue: false,
         }
     }
+}
 
-    /// Notes that a RELEASE was sent.
-    pub(crate) const fn record_sent(&mut self, request_id: OutgoingRequestId) {
-        self.inflight = Some(request_id);
+impl Releases {
+    pub(crate) fn contains(&self, name: &OrderName) -> bool {
+        self.0.contains_key(name)
     }
 
-    /// Notes that a try got no response. If it was the latest, returns how many failed before it.
-    pub(crate) fn record_timeout(&mut self, request_id: OutgoingRequestId) -> Option<u32> {
-        self.inflight.take_if(|latest| *latest == request_id)?;
-        let before = self.failures;
-        self.failures = before.saturating_add(1);
-        Some(before)
+    /// Returns how many RELEASEs something still waits for.
+    pub(crate) fn unsettled(&self) -> usize {
+        self.0.values().filter(|pending| !pending.is_overdue).count()
     }
 
-    /// Ends the retries; returns whether a try is still pending.
-    pub(crate) const fn stop(&mut self) -> bool {
-        self.expired = true;
-        self.inflight.is_some()
+    /// Returns the orders whose RELEASE goes to this node.
+    pub(crate) fn to(&self, node: &NodeId) -> Vec<OrderName> {
+        self.0.iter().filter(|(_, pending)| pending.peer.node == *node).map(|(name, _)| *name).collect()
     }
+
+    /// Returns whether a RELEASE from `sender` makes this node's own unnecessary. One that REAR awaits stays: its response says that
+    /// the capacity is free.
+    pub(crate) fn is_settled_by(&self, name: &OrderName, sender: NodeId) -> bool {
+        self.0.get(name).is_some_and(|pending| pending.peer.node == sender && !pending.awaited)
+    }
+
+    /// Lets REAR wait for the response to a RELEASE; returns whether there is one to wait for.
+    pub(crate) fn await_response(&mut self, name: &OrderName) -> bool {
+        let Some(pending) = self.0.get_mut(name).filter(|pending| !pending.is_overdue) else { return false };
+        pending.awaited = true;
+        true
+    }
+
+    /// Sends RELEASE to the other party until it responds or a lease has passed; see also [`Self::prolong`].
+    pub(crate) fn start(
+        &mut self,
+        cx: &mut Context<'_>,
+        me: &ThisNode,
+        agenda: &mut Agenda,
+        name: OrderName,
+        release: PendingRelease,
+    ) {
+        if self.contains(&name) {
+            return;
+        }
+        self.0.insert(name, release);
+        agenda.expiries.set(Expiry::ReleaseRetries(name), cx.now + me.config.lease);
+        self.send(cx, me, agenda, name);
+    }
+
+    /// Sends RELEASE once, unless the time for retries has passed. Returns whether it was sent.
+    pub(crate) fn send(&mut self, cx: &mut Context<'_>, me: &ThisNode, agenda: &mut Agenda, name: OrderName) -> bool {
+        let Some(pending) = self.0.get_mut(&name).filter(|pending| !pending.expired) else { return false };
+        let deadline = me.config.release_answer_within;
+        let request = Request::Release(release_message(name, pending.reason));
+        let to = pending.peer.clone();
+        pending.inflight = Some(agenda.send(cx, Purpose::Release(name), to, request, deadline, Trace::None));
+        agenda.tasks.set(Task::Release(name), cx.now + deadline + LOST_AFTER);
+        true
+    }
+
+    /// Notes that a try was not confirmed, and plans the next one. Returns whether the RELEASE is over instead.
+    pub(crate) fn try_failed(
+        &mut self,
+        now: Time,
+        me: &ThisNode,
+        agenda: &mut Agenda,
+        name: OrderName,
+        request_id: OutgoingRequestId,
+    ) -> bool {
+        let Some(pending) = self.0.get_mut(&name) else { return false };
+        if pending.inflight != Some(request_id) {
+            return false;
+        }
+        pending.inflight = None;
+        agenda.tasks.set(Task::Release(name), now + me.config.release_again(pending.is_overdue).wait(pending.failures));
+        pending.failures = pending.failures.saturating_add(1);
+        pending.expired
+    }
+
+    /// Lets REAR wait for the response to the RELEASE of a contract until `awaited`. If the contract lasts without contact, its
+    /// RELEASE is repeated until its term ends.
+    pub(crate) fn prolong(&mut self, agenda: &mut Agenda, name: OrderName, awaited: Time, term: Option<Time>) {
+        if let (Some(pending), Some(term)) = (self.0.get_mut(&name), term) {
+            pending.until = Some(term);
+            agenda.expiries.set(Expiry::ReleaseRetries(name), awaited);
+        }
+    }
+
+    /// Stops retrying a RELEASE when the other party has ended the contract by itself: after one lease, unless the contract lasts
+    /// without contact. After a lease, REAR waits no longer.
+    ///
+    /// Returns whether the RELEASE is over: a pending try may still get a response.
+    pub(crate) fn stop_retries(
+        &mut self,
+        cx: &mut Context<'_>,
+        me: &ThisNode,
+        agenda: &mut Agenda,
+        name: OrderName,
+    ) -> bool {
+        let Some(pending) = self.0.get_mut(&name) else { return false };
+        let Some(until) = pending.until.take_if(|until| *until > cx.now) else {
+            pending.expired = true;
+            return pending.inflight.is_none();
+        };
+        pending.is_overdue = true;
+        agenda.expiries.set(Expiry::ReleaseRetries(name), until);
+        if std::mem::take(&mut pending.awaited) && name.buyer == me.id {
+            report_end(cx, &name, pending.reason);
+        }
+        false
+    }
+
+    /// Removes a RELEASE that is over. Returns its subject, and the reason to report if REAR waits for it.
+    pub(crate) fn remove(
+        &mut self,
+        agenda: &mut Agenda,
+        name: &OrderName,
+    ) -> Option<(ReleaseSubject, Option<EndReason>)> {
+        let pending = self.0.remove(name)?;
+        agenda.tasks.cancel(&Task::Release(*name));
+        agenda.expiries.cancel(&Expiry::ReleaseRetries(*name));
+        Some((pending.about, pending.awaited.then_some(pending.reason)))
+    }
+}
+
+pub(crate) fn release_message(OrderName { buyer, key }: OrderName, reason: EndReason) -> Release {
+    Release { key, buyer, reason, extensions: Extensions::new() }
+}
+
+/// Tells REAR that an order of this node has ended.
+pub(crate) fn report_end(cx: &mut Context<'_>, name: &OrderName, reason: EndReason) {
+    cx.emit(Effect::Rear(ToRear::Ended { key: name.key, allocation: virtual_node(name), reason }));
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Config,
-    contract_entry::ContractEntry,
+    contracts::ContractEntry,
     record::{ContractRecord, RETENTION_KEY, rows_that_delete},
 };
 

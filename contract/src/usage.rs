@@ -6,6 +6,7 @@
 //!
 //! | file | contents |
 //! |---|---|
+//! | `metering.rs` | connects the meters with contracts, local workloads and names |
 //! | `account.rs` | who used whose capacity |
 //! | `sums.rs` | amounts, days, and the stored sums |
 //! | `meters.rs` | the running meters, also across downtime and clock jumps |
@@ -16,22 +17,20 @@
 
 mod account;
 mod backfill;
+mod metering;
 mod meters;
-pub(crate) mod monthly;
+mod monthly;
 mod peers;
 mod row;
 mod sums;
 
+pub(crate) use self::row::Subject;
+
 pub use self::{
     account::{Account, Direction},
     backfill::rows_for_upgrade,
+    metering::Usage,
     peers::Peer,
     row::is_usage_row,
     sums::{Amounts, Day, Sum},
-};
-pub(crate) use self::{
-    backfill::Backfill,
-    meters::{Meter, Meters},
-    peers::Peers,
-    row::{RowKey, Subject},
 };

@@ -4,7 +4,7 @@ use kernel::{ContractId, Digest, FlavourId, Key, NodeId, Resources, Span, Time};
 use rear_proto::{local::Side, message::EndReason, price::Rate};
 
 use crate::{
-    contract_entry::ContractEntry,
+    contracts::ContractEntry,
     record::{HoldRecord, OrderName},
 };
 

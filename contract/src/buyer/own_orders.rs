@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use kernel::{ClockCorrection, ContractId, Key, NodeId, OutgoingRequestId, Rebase, RequestId, Span, Time, rebase};
 use rear_proto::{
-    Endorsement, Extensions, Mode, Order, Party, Purchase, Request, Signed, Trace,
+    Endorsement, Extensions, Mode, Order, Purchase, Request, Signed, Trace,
     extensions::{Extended, Extension, purchase, reserve},
+    flavour::Party,
     message::{PurchaseRequest, Reserve},
 };
 
@@ -16,7 +17,7 @@ pub(crate) struct OwnOrders(BTreeMap<Key, OwnOrder>);
 /// One order of this node: requested, held or bought.
 #[derive(Debug)]
 pub(crate) struct OwnOrder {
-    /// The REAR request that waits for it; `None` after a restart.
+    /// The REAR request that waits for it; `None` at a relay, and after a restart.
     pub(crate) request: Option<RequestId>,
     pub(crate) trace: Trace,
     pub(crate) seller: Party,
@@ -85,17 +86,12 @@ impl OwnOrders {
         self.get_mut(key)?.stage.tries()
     }
 
-    pub(crate) fn contains(&self, key: &Key) -> bool {
-        self.0.contains_key(key)
-    }
-
     pub(crate) fn add(&mut self, key: Key, own_order: OwnOrder) {
         self.0.insert(key, own_order);
     }
 
-    /// Removes the order with this key; returns whether there was one.
-    pub(crate) fn remove(&mut self, key: &Key) -> bool {
-        self.0.remove(key).is_some()
+    pub(crate) fn remove(&mut self, key: &Key) -> Option<OwnOrder> {
+        self.0.remove(key)
     }
 
     /// Returns the keys of all orders to one seller.
@@ -161,7 +157,7 @@ impl Stage {
         }
     }
 
-    const fn is_pending(&self) -> bool {
+    pub(crate) const fn is_pending(&self) -> bool {
         matches!(self, Self::Reserving(_) | Self::Purchasing(..))
     }
 }
@@ -208,11 +204,6 @@ impl Tries {
             self.count = self.count.saturating_sub(1);
         }
         is_useful
-    }
-
-    /// Uses up all tries.
-    pub(crate) const fn give_up(&mut self) {
-        self.count = u32::MAX;
     }
 }
 

@@ -7,12 +7,13 @@ use std::collections::BTreeMap;
 use kernel::{FlavourId, Key, NodeId, Time, rebase};
 use manager_messages::NextHop;
 use rear_proto::{
-    Code, Order, Party, Refusal,
+    Code, Order, Refusal,
     extensions::{Extended as _, order::STANDBY},
+    flavour::Party,
     lending::STANDBY_TIMEOUT,
 };
 
-use crate::record::OrderName;
+use crate::{allocation::standby_id, record::OrderName};
 
 /// As many as there may be pending sales by default. Further standby orders work, but can't be withdrawn.
 const MAX_ROUTES: usize = 4096;
@@ -50,7 +51,7 @@ impl Standbys {
         seller: &Party,
         relayed: Option<(FlavourId, NextHop)>,
     ) {
-        order.set(STANDBY, &id_at(&name, &seller.node));
+        order.set(STANDBY, &standby_id(&name, &seller.node));
         let flavour = order.flavour;
         self.routes
             .retain(|it| it.lapses > now && (it.name, it.seller.node, it.flavour) != (name, seller.node, flavour));
@@ -72,7 +73,7 @@ impl Standbys {
     /// Forgets a standby order, and returns the sellers that may still have it, by its id there.
     pub(crate) fn withdraw(&mut self, now: Time, name: OrderName) -> BTreeMap<Key, Party> {
         let routes = self.routes.extract_if(.., |it| it.name == name);
-        routes.filter(|it| it.lapses > now).map(|it| (id_at(&name, &it.seller.node), it.seller)).collect()
+        routes.filter(|it| it.lapses > now).map(|it| (standby_id(&name, &it.seller.node), it.seller)).collect()
     }
 
     /// Forgets the route of an order if its provider won't make room. After any other refusal, an earlier repeat may still count.
@@ -85,10 +86,4 @@ impl Standbys {
     pub(crate) fn forget_seller(&mut self, node: &NodeId) {
         self.routes.retain(|it| it.seller.node != *node);
     }
-}
-
-/// Returns the id to pass on to a seller, or to this node's REAR. It depends on the buyer, so that buyers
-/// can't use or withdraw each other's standby orders.
-pub(crate) fn id_at(name: &OrderName, seller: &NodeId) -> Key {
-    Key::derive("tombolo standby 1", &[name.buyer.as_bytes(), name.key.as_bytes(), seller.as_bytes()])
 }

@@ -8,22 +8,18 @@ use kernel::{
     planted::{self, Bug},
 };
 use manager_messages::{ToRear, ToVfabric};
-use rear_proto::{
-    Contract, Mode, RecordError, Reserved, Table, Trace, local::Side, message::EndReason, record::decode,
-};
+use rear_proto::{Mode, RecordError, Table, Trace, local::Side, message::EndReason, record::decode};
 
 use super::Manager;
 use crate::{
+    agenda::Expiry,
     allocation::forwarding,
-    contract_entry::ContractEntry,
-    labels::LABEL_PREFIX,
+    buyer::{OwnOrder, Stage},
+    contracts::ContractEntry,
     messages::{Context, Effect},
-    own_orders::{OwnOrder, Stage},
-    pending_releases::{Notify, ReleaseSubject},
-    record::{ContractRecord, End, HoldRecord, KeyRecord, OrderName, RenewalRecord, is_own_start_row},
-    relay::BackOrder,
-    sales::{Phase, Sale},
-    timers::Expiry,
+    record::{ContractRecord, End, HoldRecord, KeyRecord, LABEL_PREFIX, OrderName, RenewalRecord, is_own_start_row},
+    relay::{BackOrder, join_message},
+    releases::{Notify, ReleaseSubject},
     usage::is_usage_row,
 };
 
@@ -41,25 +37,25 @@ impl Manager {
                 let id = ContractId(key.try_into().map_err(|_| damaged("its key is not a contract id"))?);
                 let empty = || damaged("it contains no contract");
                 self.retention.restore(id, &record).ok_or_else(empty)?;
-                if let Some(backfill) = &mut self.backfill {
+                if let Some(backfill) = self.usage.backfill() {
                     backfill.add_contract(id, &record);
                 }
                 // Decoding and hashing the past ones would take half of a long start.
-                if record.end.is_some_and(|end| self.contracts.is_past(end.at, id, self.config.ended_shown)) {
+                if record.end.is_some_and(|end| self.contracts.is_past(end.at, id, self.me.config.ended_shown)) {
                     return Ok(());
                 }
                 let entry = ContractEntry::new(record).ok_or_else(empty)?;
                 if entry.id != id {
                     return Err(damaged("its key belongs to another contract"));
                 }
-                self.contracts.restore(entry, self.config.ended_shown);
+                self.contracts.restore(entry, self.me.config.ended_shown);
             }
             Table::Renewals => {
                 let RenewalRecord { renewal } = decode(table, value)?;
                 let wrong = || damaged("its key is not a contract id followed by a renewal number");
                 let (id, n) = key.split_first_chunk::<16>().ok_or_else(wrong)?;
                 let n = u32::from_be_bytes(n.try_into().map_err(|_| wrong())?);
-                if let Some(backfill) = &mut self.backfill {
+                if let Some(backfill) = self.usage.backfill() {
                     backfill.add_renewal(ContractId(*id), &renewal);
                 }
                 self.contracts.restore_renewal(ContractId(*id), n, renewal);
@@ -70,12 +66,12 @@ impl Manager {
             }
             Table::Keys => {
                 let record: KeyRecord = decode(table, value)?;
-                self.keys.restore(name()?, record);
+                self.seller.restore_key(name()?, record);
             }
-            Table::Starts if is_usage_row(key) => self.restore_usage(key, value)?,
+            Table::Starts if is_usage_row(key) => self.usage.restore(key, value)?,
             Table::Starts if key.starts_with(LABEL_PREFIX) => {
                 let id = key.last_chunk().ok_or_else(|| damaged("its key contains no allocation id"))?;
-                self.labels.restore(AllocationId(*id), value)?;
+                self.seller.restore_label(AllocationId(*id), value)?;
             }
             Table::Starts if is_own_start_row(key) => self.retention.restore_record(decode(table, value)?),
             _ => return Err(damaged("the Contract Manager does not use this table")),
@@ -85,18 +81,18 @@ impl Manager {
 
     /// Restores the name of an allocation's data, before [`start`](Self::start).
     pub fn restore_data_name(&mut self, name: AllocationId, allocation: AllocationId) {
-        self.data_names.note(name, Some(allocation));
+        self.seller.note_data(name, Some(allocation));
     }
 
     /// Starts the manager. Each live contract gets one fresh lease for its other party to respond and its peering to
     /// reopen.
     pub fn start(&mut self, now: Time, _starts: u32, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(now, out);
-        self.started = now;
-        let upgraded = self.retention.start(now, |id| self.contracts.restored_renewals(id), &self.config);
+        self.me.started = now;
+        let upgraded = self.retention.start(now, |id| self.contracts.restored_renewals(id), &self.me.config);
         cx.emit_all(upgraded.map(Effect::Keep));
         let restored = self.contracts.restored();
-        self.resume_meters(cx);
+        self.usage.resume(cx, &self.me, &self.contracts);
         for id in restored {
             self.restore_contract(cx, id);
         }
@@ -121,31 +117,22 @@ impl Manager {
         let (name, side, peer) = (entry.name(), entry.record.side, entry.record.peer.clone());
         let order = entry.record.contract.claimed().map(|contract| contract.order.clone());
         let Some(order) = order else { return };
-        let allocation = entry.allocation(&self.data_names);
+        let allocation = entry.allocation(self.seller.data_names());
         match side {
-            Side::Provider => {
-                let relay = self.restored_relay(&entry);
-                let is_for_others = !entry.order.is_for_itself();
-                let sale = Sale { order: order.digest(), allocation, phase: Phase::Live(id), relay, is_for_others };
-                if entry.record.was_active {
-                    self.sales.add(name, sale);
-                } else {
-                    self.sales.add_pending(name, sale);
-                    let firm_for = entry.record.contract.claimed().and_then(Contract::firm_for);
-                    self.note_unused(cx, name, entry.order.flavour, firm_for.map(|firm| entry.record.since + firm));
-                }
-            }
+            Side::Provider => self.seller.restore_contract(cx, &mut self.agenda, &self.contracts, &entry),
             Side::Consumer => {
                 let own_order = OwnOrder::restored(peer, order, entry.order.mode, entry.record.renew, Stage::Live(id));
-                self.own_orders.add(name.key, own_order);
+                self.buyer.restore(name.key, own_order);
             }
         }
-        let lease_end = now + entry.lease(self.config.lease);
+        let lease_end = now + entry.lease(self.me.config.lease);
         let first = entry.record.since + entry.activate_within;
         let activate_by = if entry.record.was_active { lease_end } else { first.max(lease_end) };
         let (ends, router, bought) = (entry.ends(), entry.deploy_router(Trace::None), entry.bought());
         let relayed = entry.record.link.is_some();
-        self.start_contract(entry, now, activate_by, now);
+        self.contracts.start(now, &self.me, &mut self.agenda, entry);
+        self.agenda.expiries.set(Expiry::Lease(id), lease_end);
+        self.agenda.expiries.set(Expiry::Activation(id), activate_by);
         if relayed {
             return;
         }
@@ -170,45 +157,82 @@ impl Manager {
         if let Some(link) = entry.record.link.filter(|_| entry.record.side == Side::Consumer)
             && let Some(front) = self.contracts.get(&link.other).map(ContractEntry::name)
         {
-            self.restore_ending(cx.now, front, BackOrder::restored(name.key, &link, false));
+            self.seller.restore_ending(
+                cx.now,
+                &self.me,
+                &mut self.agenda,
+                front,
+                BackOrder::restored(name.key, &link, false),
+            );
         }
-        self.start_release(cx, name, peer, end.reason, end.awaited, ReleaseSubject::Contract(*id));
-        self.prolong_release(name, cx.now + self.config.lease, term);
+        self.start_release(cx, name, peer, end, ReleaseSubject::Contract(*id));
+        self.releases.prolong(&mut self.agenda, name, cx.now + self.me.config.lease, term);
     }
 
     fn restore_hold(&mut self, cx: &mut Context<'_>, name: OrderName) {
         let Some(hold) = self.holds.get(&name).filter(|_| !planted::is(Bug::ForgetHolds)) else { return };
-        let (peer, lapses, side) = (hold.peer.clone(), hold.lapses, hold.side);
+        let peer = hold.peer.clone();
         match hold.end {
-            Some(End { reason, untold: true, awaited, .. }) => {
-                if let Some(link) = hold.link.filter(|_| side == Side::Consumer) {
-                    self.restore_ending(cx.now, link.other, BackOrder::restored(name.key, &link, false));
+            Some(end) if end.untold => {
+                if let Some(link) = hold.link.filter(|_| hold.side == Side::Consumer) {
+                    self.seller.restore_ending(
+                        cx.now,
+                        &self.me,
+                        &mut self.agenda,
+                        link.other,
+                        BackOrder::restored(name.key, &link, false),
+                    );
                 }
-                return self.start_release(cx, name, peer, reason, awaited, ReleaseSubject::Hold);
+                return self.start_release(cx, name, peer, end, ReleaseSubject::Hold);
             }
             Some(_) => return,
             None if hold.purchased.is_some() => return,
             None => {}
         }
-        let Some(signed) = hold.reserved.claimed().map(|reserved| reserved.order.clone()) else { return };
-        let Some(order) = signed.claimed().cloned() else { return };
-        let away = hold.reserved.claimed().and_then(Reserved::away);
-        match side {
-            Side::Provider => {
-                let relay = hold.link.map(|link| BackOrder::restored(link.other.key, &link, true));
-                let allocation =
-                    if relay.is_some() { forwarding(&name) } else { self.data_names.allocation(&order, away) };
-                let firm_until =
-                    hold.reserved.claimed().and_then(|it| Some(lapses - it.purchase_within + it.firm_for()?));
-                let is_for_others = !order.is_for_itself();
-                let sale = Sale { order: signed.digest(), allocation, phase: Phase::Held, relay, is_for_others };
-                self.sales.add_pending(name, sale);
-                self.note_unused(cx, name, order.flavour, firm_until);
-            }
+        let Some(order) = hold.reserved.claimed().map(|reserved| &reserved.order) else { return };
+        if order.claimed().is_none() {
+            return;
+        }
+        match hold.side {
+            Side::Provider => self.seller.restore_hold(cx, &mut self.agenda, name, hold),
             Side::Consumer => {
-                self.own_orders.add(name.key, OwnOrder::restored(peer, signed, Mode::Hold, hold.renew, Stage::Held));
+                let own_order = OwnOrder::restored(peer, order.clone(), Mode::Hold, hold.renew, Stage::Held);
+                self.buyer.restore(name.key, own_order);
             }
         }
-        self.expiries.set(Expiry::Hold(name), lapses);
+        self.agenda.expiries.set(Expiry::Hold(name), hold.lapses);
+    }
+
+    /// Joins all linked contracts and holds again, once all of them are restored.
+    fn restore_links(&mut self, cx: &mut Context<'_>) {
+        let linked = |entry: &&ContractEntry| entry.is_live() && entry.record.link.is_some();
+        let ids: Vec<ContractId> = self.contracts.iter().filter(linked).map(|entry| entry.id).collect();
+        for id in ids {
+            self.rejoin_contract(cx, id);
+        }
+        for name in self.holds.orphans() {
+            if name.buyer == self.me.id {
+                self.end_order(cx, name.key, EndReason::Released, Notify::Yes);
+            } else {
+                self.end_sale(cx, name, EndReason::Released, Notify::Yes, None);
+            }
+        }
+    }
+
+    fn rejoin_contract(&mut self, cx: &mut Context<'_>, id: ContractId) {
+        let Some(front) = self.contracts.live(&id) else { return };
+        let Some(link) = front.record.link else { return };
+        let Some(back) = self.contracts.live(&link.other) else {
+            return self.close_contract(cx, id, EndReason::Lost, Notify::Yes);
+        };
+        if front.record.side != Side::Provider {
+            return;
+        }
+        if front.ends() <= cx.now || back.ends() <= cx.now {
+            return self.close_contract(cx, id, EndReason::Expired, Notify::Yes);
+        }
+        let join = join_message(front, back, Trace::None);
+        cx.emit(Effect::Rear(ToRear::Bind { allocation: forwarding(&front.name()), contract: id }));
+        cx.emit(Effect::Network(join));
     }
 }

@@ -10,8 +10,7 @@ use kernel::{AllocationId, DomainKey, Key, Time};
 use rear_proto::{Record, RecordError, Row, Table, record::decode};
 use serde::{Deserialize, Serialize};
 
-/// The start of the keys of labels in the table `starts`.
-pub(crate) const LABEL_PREFIX: &[u8] = b"label/";
+use crate::record::LABEL_PREFIX;
 
 /// The label of an allocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

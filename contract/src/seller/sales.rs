@@ -3,17 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{AllocationId, ClockCorrection, ContractId, Digest, Key, NodeId, Rebase, Span, Time, rebase};
+use manager_messages::Holder;
 use rear_proto::{
-    Code, Endorsement, Order, Refusal, Signed, Trace,
+    Code, Endorsement, Order, Purchase, Refusal, Signed, Trace,
     contract::{LATEST_START, PurchasedHold},
+    extensions::{Extended as _, order::HOLDER},
     local::Caller,
+    membership::Role,
     message::EndReason,
 };
 
 use crate::{
-    record::OrderName,
+    record::{HoldRecord, OrderName},
     refusals::CLOCK_REMEDY,
     relay::{BackOrder, ForwardedPurchase},
+    this_node::ThisNode,
     waiters::Waiters,
 };
 
@@ -82,13 +86,44 @@ pub(crate) struct PendingReserve {
     pub(crate) early_release: Option<(EndReason, Waiters)>,
 }
 
-/// The input for a contract to sign.
-pub(crate) struct ContractDraft {
+/// The input for a hold or a contract to sign.
+pub(crate) struct Draft {
     pub(crate) signed: Signed<Order>,
     pub(crate) order: Order,
     pub(crate) held: Option<PurchasedHold>,
     /// Whether the other end of its channel is in another domain.
     pub(crate) abroad: bool,
+    pub(crate) trace: Trace,
+}
+
+impl Draft {
+    /// Returns the draft of the contract for a purchased hold.
+    pub(crate) fn of_hold(hold: &HoldRecord, purchase: &Signed<Purchase>, trace: Trace) -> Option<Self> {
+        let signed = hold.reserved.claimed()?.order.clone();
+        let held = PurchasedHold { reserved: hold.reserved.clone(), purchase: purchase.clone() };
+        Some(Self { order: signed.claimed()?.clone(), signed, held: Some(held), abroad: hold.abroad, trace })
+    }
+
+    pub(super) const fn name(&self) -> OrderName {
+        OrderName { buyer: self.order.buyer, key: self.order.key }
+    }
+}
+
+impl PendingReserve {
+    pub(super) fn draft(&self) -> Option<Draft> {
+        let order = self.order.claimed()?.clone();
+        Some(Draft { signed: self.order.clone(), order, held: None, abroad: self.abroad, trace: self.trace })
+    }
+
+    /// Returns who is behind the order. Only supernodes may speak for other nodes.
+    pub(super) fn holder(&self, me: &ThisNode) -> Option<Holder> {
+        let order = self.order.claimed()?;
+        match order.get(HOLDER) {
+            Some((user, node)) if orders_for_others(&self.caller) => Some(Holder { user, node }),
+            _ if self.abroad => None,
+            _ => Some(Holder::new(order.buyer, me.user_of(order))),
+        }
+    }
 }
 
 rebase!(PendingReserve: since, until);
@@ -107,7 +142,7 @@ rebase!(Sales: by_name);
 
 impl Sale {
     /// Takes the pending RESERVE out of a sale of this node's own capacity, so that the caller can answer it.
-    pub(crate) fn take_request(&mut self) -> Option<PendingReserve> {
+    pub(super) fn take_request(&mut self) -> Option<PendingReserve> {
         if self.relay.is_some() || !matches!(self.phase, Phase::Requested(_)) {
             return None;
         }
@@ -127,8 +162,24 @@ impl Sales {
         self.by_name.get(name)
     }
 
-    pub(crate) fn get_mut(&mut self, name: &OrderName) -> Option<&mut Sale> {
+    pub(super) fn get_mut(&mut self, name: &OrderName) -> Option<&mut Sale> {
         self.by_name.get_mut(name)
+    }
+
+    /// Returns the RESERVE of a sale, while it waits for its response.
+    pub(super) fn request(&self, name: &OrderName) -> Option<&PendingReserve> {
+        let Phase::Requested(pending) = &self.get(name)?.phase else { return None };
+        Some(pending)
+    }
+
+    pub(super) fn request_mut(&mut self, name: &OrderName) -> Option<&mut PendingReserve> {
+        let Phase::Requested(pending) = &mut self.get_mut(name)?.phase else { return None };
+        Some(pending)
+    }
+
+    /// Moves a sale to another phase; returns the previous one.
+    pub(super) fn advance(&mut self, name: &OrderName, phase: Phase) -> Option<Phase> {
+        Some(std::mem::replace(&mut self.get_mut(name)?.phase, phase))
     }
 
     /// Returns the order that an allocation belongs to.
@@ -152,7 +203,7 @@ impl Sales {
     }
 
     /// Returns how many sales are not active yet: those of a buyer, and all.
-    pub(crate) fn pending(&self, buyer: NodeId) -> (usize, usize) {
+    pub(super) fn pending(&self, buyer: NodeId) -> (usize, usize) {
         (self.pending.range(OrderName::all_of(buyer)).count(), self.pending.len())
     }
 
@@ -166,7 +217,7 @@ impl Sales {
     }
 
     /// Adds a sale that was active, or is ending.
-    pub(crate) fn add(&mut self, name: OrderName, sale: Sale) {
+    pub(super) fn add(&mut self, name: OrderName, sale: Sale) {
         self.by_allocation.insert(sale.allocation, name);
         if let Some(relay) = sale.relay {
             self.by_back.insert(relay.back, name);
@@ -175,13 +226,13 @@ impl Sales {
     }
 
     /// Adds a sale that is not active yet.
-    pub(crate) fn add_pending(&mut self, name: OrderName, sale: Sale) {
+    pub(super) fn add_pending(&mut self, name: OrderName, sale: Sale) {
         self.add(name, sale);
         self.pending.insert(name);
     }
 
     /// Links a sale to this node's own order that backs it, and gives it an allocation of type Forwarding.
-    pub(crate) fn set_back_order(&mut self, name: &OrderName, relay: BackOrder, allocation: AllocationId) {
+    pub(super) fn set_back_order(&mut self, name: &OrderName, relay: BackOrder, allocation: AllocationId) {
         let Some(sale) = self.by_name.get_mut(name) else { return };
         self.by_allocation.remove(&sale.allocation);
         self.by_allocation.insert(allocation, *name);
@@ -191,7 +242,7 @@ impl Sales {
 
     /// Gives a sale the id of its allocation. Returns the earlier sale that still has this allocation, if there is one; then
     /// nothing changes.
-    pub(crate) fn set_allocation(&mut self, name: &OrderName, allocation: AllocationId) -> Option<OrderName> {
+    pub(super) fn set_allocation(&mut self, name: &OrderName, allocation: AllocationId) -> Option<OrderName> {
         if let Some(earlier) = self.by_allocation.get(&allocation).filter(|earlier| *earlier != name) {
             return Some(*earlier);
         }
@@ -204,19 +255,18 @@ impl Sales {
     }
 
     /// Marks a sale as active.
-    pub(crate) fn activate(&mut self, name: &OrderName) {
+    pub(super) fn activate(&mut self, name: &OrderName) {
         self.pending.remove(name);
     }
 
     /// Starts to end a sale; returns its previous phase.
-    pub(crate) fn end(&mut self, name: &OrderName) -> Option<Phase> {
+    pub(super) fn end(&mut self, name: &OrderName) -> Option<Phase> {
         self.pending.remove(name);
-        let sale = self.by_name.get_mut(name)?;
-        Some(std::mem::replace(&mut sale.phase, Phase::Ending(Waiters::default())))
+        self.advance(name, Phase::Ending(Waiters::default()))
     }
 
     /// Removes a sale that is ending; returns the callers that wait for its end.
-    pub(crate) fn remove_ending(&mut self, name: &OrderName) -> Option<Waiters> {
+    pub(super) fn remove_ending(&mut self, name: &OrderName) -> Option<Waiters> {
         self.get(name).filter(|sale| sale.is_ending())?;
         match self.remove(name)?.phase {
             Phase::Ending(waiters) => Some(waiters),
@@ -224,7 +274,7 @@ impl Sales {
         }
     }
 
-    pub(crate) fn remove(&mut self, name: &OrderName) -> Option<Sale> {
+    pub(super) fn remove(&mut self, name: &OrderName) -> Option<Sale> {
         let sale = self.by_name.remove(name)?;
         self.by_allocation.remove(&sale.allocation);
         self.pending.remove(name);
@@ -256,4 +306,9 @@ pub(crate) fn check_age(now: Time, order: &Order) -> Result<(), Refusal> {
         return Ok(());
     };
     Err(Refusal::new(Code::Expired, text))
+}
+
+/// Returns whether a caller also orders for other nodes.
+pub(super) const fn orders_for_others(caller: &Caller) -> bool {
+    matches!(caller, Caller::Partner { .. } | Caller::Member(Role::Supernode))
 }

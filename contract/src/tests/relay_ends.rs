@@ -244,7 +244,7 @@ fn removed_next_hop_fails_order_at_once() {
         world.input(SC, Input::Manager(ToContract::MemberGone { node: id(SP) }));
         world.deliver_all();
         assert_eq!(world.refusals(1), [Code::Unavailable]);
-        assert!(world.nodes[SC].manager.sales.is_empty());
+        assert!(world.nodes[SC].manager.seller.sales().is_empty());
         world.run(Span::secs(100));
         assert_eq!(world.used(P4), 0);
         world.check_chain();
@@ -296,7 +296,10 @@ fn relay_hold_without_counterpart_is_released_at_start() {
         assert_eq!(world.nodes[SC].tables.len(), before - 1);
         world.crash(SC);
         world.run(Span::secs(5));
-        assert!(world.nodes[SC].manager.sales.is_empty(), "the hold must end at the start, not when it lapses");
+        assert!(
+            world.nodes[SC].manager.seller.sales().is_empty(),
+            "the hold must end at the start, not when it lapses"
+        );
         let held = |node: usize| world.nodes[node].manager.holds.iter().filter(|(_, hold)| hold.end.is_none()).count();
         assert_eq!(held(SC), 0);
         let other = if buyer == C { P4 } else { C };

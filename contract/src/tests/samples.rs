@@ -113,7 +113,7 @@ pub(super) fn order_plan(seller: NodeId, key: u8, mode: Mode) -> OrderPlan {
 pub(super) fn domain_member(number: u8, own_domain: u8, role: Role, other: Option<Partner>, config: Config) -> Manager {
     let me = NodeIdentity { signer: signer(number), domain: domain(own_domain), role };
     let mut manager = Manager::new(config, me, Rng::from_number(u64::from(number)));
-    let credentials = Box::new(proof(own_domain, manager.me, role));
+    let credentials = Box::new(proof(own_domain, manager.me.id, role));
     let mut out = Vec::new();
     kernel::Manager::handle(&mut manager, NOW, Input::Manager(ToContract::Credentials(credentials)), &mut out);
     kernel::Manager::handle(
@@ -129,7 +129,7 @@ pub(super) fn domain_member(number: u8, own_domain: u8, role: Role, other: Optio
 /// A manager that is a member of domain alpha.
 pub(super) fn member(number: u8, config: Config) -> Manager {
     let mut manager = non_member(number, config);
-    let credentials = Box::new(credentials(manager.me));
+    let credentials = Box::new(credentials(manager.me.id));
     kernel::Manager::handle(&mut manager, NOW, Input::Manager(ToContract::Credentials(credentials)), &mut Vec::new());
     manager
 }

@@ -14,7 +14,7 @@ const MINUTE: Span = Span::secs(60);
 const YEAR: Span = Span::secs(365 * 86_400);
 
 fn amounts(world: &World, node: usize, days: std::ops::Range<Day>) -> Amounts {
-    let sums = world.nodes[node].manager.usage(world.time(node), days);
+    let sums = world.nodes[node].manager.usage().sums(world.time(node), days);
     sums.map(|(.., sum)| sum.amounts).fold(Amounts::default(), Amounts::plus)
 }
 
@@ -24,7 +24,7 @@ fn total(world: &World, node: usize) -> Span {
 }
 
 fn accounts(world: &World, node: usize) -> Vec<Account> {
-    world.nodes[node].manager.usage(world.now, Day::ALL).map(|(_, account, _)| account).collect()
+    world.nodes[node].manager.usage().sums(world.now, Day::ALL).map(|(_, account, _)| account).collect()
 }
 
 /// Buys one core for an hour, and uses it for ten minutes.
@@ -166,7 +166,7 @@ fn relays_count_the_border_once_and_remember_the_partner() {
 
     let partner = world.nodes[SP].spec.partner.take().unwrap();
     world.crash(SP);
-    assert_eq!(world.nodes[SP].manager.usage_peer(&id(SC)).unwrap().name, partner.name);
+    assert_eq!(world.nodes[SP].manager.usage().peer(&id(SC)).unwrap().name, partner.name);
 }
 
 #[test]

@@ -44,5 +44,5 @@ pub(crate) async fn sign(state: State) -> Answer<UsageSigned> {
 fn partner_name(managers: &Managers, now: Time, node: &NodeId) -> Option<String> {
     let present =
         || managers.federation.partners(now).find(|it| it.supernodes.iter().any(|(party, _)| party.node == *node));
-    managers.contract.usage_peer(node).map(|peer| peer.name.clone()).or_else(|| Some(present()?.name))
+    managers.contract.usage().peer(node).map(|peer| peer.name.clone()).or_else(|| Some(present()?.name))
 }

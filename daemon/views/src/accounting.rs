@@ -64,7 +64,7 @@ impl Report {
         let by = |group| self.by.contains(&group);
         // Names are slow to look up and compare, so the days are added up first.
         let mut accounts = BTreeMap::<_, Sum>::new();
-        for (day, account, sum) in managers.contract.usage(now, self.days.clone()) {
+        for (day, account, sum) in managers.contract.usage().sums(now, self.days.clone()) {
             if sum.amounts != Amounts::default() && (self.caller.is_none() || self.caller == account.user) {
                 let date = day.date();
                 let period = (by(Group::Month).then(|| date.first_of_month()), by(Group::Day).then_some(date));
@@ -110,12 +110,12 @@ pub fn lending(managers: &Managers, now: Time) -> Vec<Lending> {
     };
     let days = Day(Day::of(now).0.saturating_sub(LENDING_DAYS - 1))..Day::ALL.end;
     let mut customers = BTreeMap::<String, (Sum, usize)>::new();
-    for (_, account, sum) in managers.contract.usage(now, days) {
+    for (_, account, sum) in managers.contract.usage().sums(now, days) {
         if let Some(customer) = customer_of(account) {
             customers.entry(customer).or_default().0 += sum;
         }
     }
-    for customer in managers.contract.accounts_in_use().filter_map(customer_of) {
+    for customer in managers.contract.usage().accounts_in_use().filter_map(customer_of) {
         customers.entry(customer).or_default().1 += 1;
     }
     let seconds = |sum: u128, unit: u128| u64::try_from(sum / unit / 1000).unwrap_or(u64::MAX);
@@ -134,17 +134,17 @@ pub fn lending(managers: &Managers, now: Time) -> Vec<Lending> {
 }
 
 fn name(managers: &Managers, node: &NodeId) -> String {
-    let stored = || Some(managers.contract.usage_peer(node)?.name.as_str());
+    let stored = || Some(managers.contract.usage().peer(node)?.name.as_str());
     managers.federation.name(node).or_else(stored).map_or_else(|| node.to_string(), str::to_owned)
 }
 
 /// Returns a function that names nodes. Members that share their name with another party, as laptops often do, get the end of their id.
 fn distinct_names(managers: &Managers) -> impl Fn(NodeId) -> String {
     let mut counts = BTreeMap::<String, usize>::new();
-    for (node, _) in managers.contract.usage_peers() {
+    for (node, _) in managers.contract.usage().peers() {
         *counts.entry(name(managers, node)).or_default() += 1;
     }
-    let members = managers.contract.usage_peers().filter(|(_, peer)| peer.partner.is_none());
+    let members = managers.contract.usage().peers().filter(|(_, peer)| peer.partner.is_none());
     let renamed = members.filter_map(|(node, _)| {
         let name = name(managers, node);
         let id = node.to_string();

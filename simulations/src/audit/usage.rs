@@ -136,7 +136,7 @@ impl Usage {
             let Some(managers) = world.managers(*node) else { continue };
             let now = world.clock(*node);
             let mut sums = Totals::new();
-            for (day, account, sum) in managers.contract.usage(now, Day::ALL) {
+            for (day, account, sum) in managers.contract.usage().sums(now, Day::ALL) {
                 let it = sum.amounts;
                 let total = sums.entry((day.0, account.direction, account.peer)).or_default();
                 add(total, [it.millicores, it.memory_bytes, it.gpus, it.monthly_price], 1);

@@ -58,7 +58,8 @@ fn audited_plan(scenario: &Scenario, plan: Plan) -> World {
 #[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn sums_are_exact_on_both_sides_of_midnight() {
     let world = audited(&shipped::by_name("midnight").unwrap());
-    let sums = (0..world.count()).flat_map(|node| world.managers(node).unwrap().contract.usage(world.now(), Day::ALL));
+    let sums =
+        (0..world.count()).flat_map(|node| world.managers(node).unwrap().contract.usage().sums(world.now(), Day::ALL));
     let seen: BTreeSet<_> = sums.map(|(day, account, _)| (day, account.direction)).collect();
     for direction in [Direction::Lent, Direction::Borrowed, Direction::Own] {
         assert_eq!(seen.iter().filter(|(_, it)| *it == direction).count(), 2, "{direction:?}");
@@ -92,7 +93,7 @@ fn both_sides_count_contracts_of_an_hour_within_a_thousandth() {
 fn sums_are_exact_after_a_hundred_thousand_contracts() {
     let world = audited(&Scenario::read("busy", BUSY).unwrap());
     for node in 0..world.count() {
-        let sums: Vec<_> = world.managers(node).unwrap().contract.usage(world.now(), Day::ALL).collect();
+        let sums: Vec<_> = world.managers(node).unwrap().contract.usage().sums(world.now(), Day::ALL).collect();
         let contracts: usize = sums.iter().map(|(.., sum)| sum.ended).sum();
         println!("{}: {contracts} contracts in {} rows, {} starts", world.name(node), sums.len(), world.starts(node));
         assert!(contracts >= 100_000 && sums.len() == 2);

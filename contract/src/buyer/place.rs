@@ -1,0 +1,242 @@
+//! Signs and sends this node's orders, and the purchases of its holds.
+
+use kernel::{Key, RequestId, Span, Time};
+use manager_messages::{Holder, OrderPlan};
+use rear_proto::{
+    Code, Endorsement, Extensions, Order, Purchase, Refusal, Signed, Trace, away,
+    extensions::{
+        Extended as _,
+        order::{DATA_LABEL, PROBE, USER, WORKLOAD},
+    },
+    membership::Role,
+    message::EndReason,
+    story::Action,
+    tunnel,
+};
+
+use super::{
+    Buyer,
+    own_orders::{OwnOrder, Stage, Tries},
+};
+use crate::{
+    agenda::{Agenda, Purpose, Task},
+    config::LOST_AFTER,
+    holds::Holds,
+    messages::{Context, Effect},
+    record::{HoldRecord, OrderName},
+    refusals::{full_disk_here, key_reused, lapsed, order_closed},
+    relay::ForwardedOrder,
+    releases::Releases,
+    this_node::ThisNode,
+};
+
+impl Buyer {
+    /// Signs an order and sends it.
+    pub(crate) fn start(
+        &mut self,
+        cx: &mut Context<'_>,
+        me: &ThisNode,
+        agenda: &mut Agenda,
+        releases: &Releases,
+        (request, trace): (RequestId, Trace),
+        plan: OrderPlan,
+    ) -> Result<(), Refusal> {
+        let now = cx.now;
+        let key = plan.key;
+        if self.orders.get(&key).is_some_and(|own_order| own_order.request == Some(request)) {
+            return Ok(());
+        }
+        self.may_buy(now, me, releases, &plan)?;
+        let mut order = Order {
+            key,
+            buyer: me.id,
+            seller: plan.seller.node,
+            placed: now,
+            flavour: plan.flavour,
+            epoch: plan.epoch,
+            partition: plan.partition,
+            mode: plan.mode,
+            term: plan.term,
+            activate_within: plan.activate_within.unwrap_or(me.config.activate_within),
+            ceiling: plan.ceiling,
+            tunnel_key: tunnel::offered(&me.signer, &plan.channel.unwrap_or(key)),
+            extensions: rear_proto::unused::for_itself(away::of_order(
+                plan.away,
+                plan.channel,
+                Some(plan.renewal).filter(|renewal| *renewal != plan.term),
+            )),
+        };
+        // A plain node buys the capacity of other domains from its own supernode.
+        if let Some(user) = plan.user.filter(|_| plan.is_of_domain || me.role == Role::Node) {
+            order.set(USER, &user);
+        }
+        if me.role == Role::Supernode && !plan.is_of_domain {
+            me.add_holder(&mut order, Holder::new(me.id, plan.user), true);
+            if let Some(label) = plan.data_label {
+                order.set(DATA_LABEL, &(label.key, label.inherits));
+            }
+        }
+        if let Some(workload) = plan.workload {
+            // Without this node's secret, a seller could guess the names behind the id.
+            let secret = me.signer.derive("tombolo workload 1", &[workload.as_bytes()]);
+            order.set(WORKLOAD, &Key::derive("workload", &[&secret]));
+        }
+        if plan.is_probe {
+            order.mark(PROBE);
+        }
+        if let Some(key) = plan.standby {
+            self.standbys.place(now, OrderName { buyer: me.id, key }, &mut order, &plan.seller, None);
+        }
+        let own_order = OwnOrder {
+            request: Some(request),
+            trace,
+            seller: plan.seller,
+            order: Signed::new(order, &me.signer),
+            endorsement: None,
+            mode: plan.mode,
+            renew: plan.renew,
+            user: plan.user,
+            stage: Stage::Reserving(Tries::new(now, now + me.config.answer_within)),
+        };
+        self.place(cx, me, agenda, key, own_order);
+        Ok(())
+    }
+
+    fn may_buy(&self, now: Time, me: &ThisNode, releases: &Releases, plan: &OrderPlan) -> Result<(), Refusal> {
+        let name = OrderName { buyer: me.id, key: plan.key };
+        if self.orders.get(&plan.key).is_some() || releases.contains(&name) {
+            return Err(key_reused(&name));
+        }
+        if let Some(reason) = self.keys.closed(now, &name) {
+            return Err(order_closed(&name, reason));
+        }
+        if plan.seller.node == me.id {
+            return Err(Refusal::new(Code::Malformed, "a node cannot buy from itself"));
+        }
+        if me.credentials.is_none() {
+            return Err(Refusal::new(Code::NotAMember, "this node cannot yet prove that it is a member of its domain"));
+        }
+        me.check_storage().map_err(|_| full_disk_here(&me.id))
+    }
+
+    /// At a relay: signs this node's own order for the order of another node, and sends it to the next hop.
+    pub(crate) fn forward(
+        &mut self,
+        cx: &mut Context<'_>,
+        me: &ThisNode,
+        agenda: &mut Agenda,
+        releases: &Releases,
+        forwarded: ForwardedOrder,
+    ) -> Result<(), Refusal> {
+        let ForwardedOrder { front, standby, mut order, endorsement, next_hop, trace, since, until } = forwarded;
+        if let Some((key, flavour)) = standby {
+            let relayed = Some((flavour, next_hop.clone()));
+            self.standbys.place(cx.now, OrderName { key, ..front }, &mut order, &next_hop.seller, relayed);
+        }
+        let own = me.order(order.key);
+        // The same order was sent before, and is being released.
+        if self.orders.get(&own.key).is_some() || releases.contains(&own) {
+            return Err(order_closed(&front, EndReason::Released));
+        }
+        if let Some(reason) = self.keys.closed(cx.now, &own) {
+            return Err(order_closed(&front, reason));
+        }
+        let own_order = OwnOrder {
+            user: None,
+            request: None,
+            trace,
+            seller: next_hop.seller,
+            mode: order.mode,
+            order: Signed::new(order, &me.signer),
+            endorsement: Some(endorsement),
+            renew: false,
+            stage: Stage::Reserving(Tries::new(since, until)),
+        };
+        self.place(cx, me, agenda, own.key, own_order);
+        Ok(())
+    }
+
+    fn place(&mut self, cx: &mut Context<'_>, me: &ThisNode, agenda: &mut Agenda, key: Key, own_order: OwnOrder) {
+        cx.emit(Effect::StepDone(own_order.trace, Action::ReserveSent));
+        self.orders.add(key, own_order);
+        self.send(cx, me, agenda, key);
+    }
+
+    /// Purchases a hold for REAR.
+    pub(crate) fn purchase(
+        &mut self,
+        cx: &mut Context<'_>,
+        me: &ThisNode,
+        agenda: &mut Agenda,
+        holds: &Holds,
+        (request, trace): (RequestId, Trace),
+        key: Key,
+    ) -> Result<(), Refusal> {
+        let name = me.order(key);
+        let Some(own_order) = self.orders.get_mut(&key) else {
+            return Err(match self.keys.closed(cx.now, &name) {
+                Some(reason) => lapsed(&name, reason),
+                None => Refusal::new(Code::NotFound, format!("there is no reservation {key}")),
+            });
+        };
+        match own_order.stage {
+            Stage::Held => {}
+            // The purchase is pending or done: the response goes to the caller that came first.
+            Stage::Purchasing(..) | Stage::Live(_) => return Ok(()),
+            Stage::Reserving(_) => {
+                return Err(Refusal::new(
+                    Code::Unavailable,
+                    format!("the provider has not confirmed reservation {key} yet"),
+                ));
+            }
+        }
+        let Some(hold) = holds.get(&name) else {
+            return Err(Refusal::new(Code::NotFound, format!("there is no reservation {key}")));
+        };
+        if !me.has_disk_space {
+            return Err(full_disk_here(&me.id));
+        }
+
+        let until = (cx.now + me.config.answer_within).min(hold.lapses.max(me.no_expiry_before));
+        own_order.request = Some(request);
+        self.sign_purchase(me, key, hold, Tries::new(cx.now, until), trace);
+        self.send(cx, me, agenda, key);
+        Ok(())
+    }
+
+    /// Signs the purchase of a hold, for [`Self::send`].
+    pub(crate) fn sign_purchase(&mut self, me: &ThisNode, key: Key, hold: &HoldRecord, tries: Tries, trace: Trace) {
+        let Some(own_order) = self.orders.get_mut(&key) else { return };
+        let purchase = Purchase { key, reserved: hold.reserved.digest(), extensions: Extensions::new() };
+        own_order.trace = trace;
+        own_order.stage = Stage::Purchasing(Box::new(Signed::new(purchase, &me.signer)), tries);
+    }
+
+    /// Sends RESERVE or PURCHASE.
+    pub(crate) fn send(&mut self, cx: &mut Context<'_>, me: &ThisNode, agenda: &mut Agenda, key: Key) {
+        let Some(own_order) = self.orders.get(&key) else { return };
+        // A relay has only as long as one of its requester's tries. That is so short that each of its own tries may
+        // take all the time left: a response to an earlier try is as good as one to the latest.
+        let relayed = own_order.request.is_none();
+        let try_within = if relayed { Span(u64::MAX) } else { me.config.try_within() };
+
+        let Some(endorsement) = endorsement_of(me, own_order) else { return };
+        let Some((request, deadline)) = own_order.pending_request(cx.now, try_within, endorsement) else { return };
+        let (to, trace) = (own_order.seller.clone(), own_order.trace);
+        let request_id = agenda.send(cx, Purpose::Buy(key), to, request, deadline, trace);
+        let sent = self.orders.tries(&key).map_or(0, |tries| tries.record_sent(request_id));
+        // A relay retries early, while there is time, so that a message lost here does not reach its requester as a
+        // timeout.
+        let retry_early = relayed && sent < me.config.tries;
+        let lost = cx.now + if retry_early { deadline.divided(2) } else { deadline.plus(LOST_AFTER) };
+        agenda.tasks.set(Task::Retry(key), lost);
+    }
+}
+
+/// Returns the endorsement of the tunnel key in one of this node's orders.
+fn endorsement_of(me: &ThisNode, own_order: &OwnOrder) -> Option<Endorsement> {
+    match &own_order.endorsement {
+        Some(endorsement) => Some(endorsement.clone()),
+        None => me.own_endorsement(own_order.order.open(&me.id).ok()?.tunnel_key),
+    }
+}

@@ -1,0 +1,76 @@
+//! Limits how often each buyer may order.
+
+use kernel::{NodeId, RateLimit, Time, rebase};
+use rear_proto::{
+    Code, Order, Refusal,
+    extensions::{Extended as _, order::STANDBY},
+    local::Caller,
+};
+
+use super::sales::orders_for_others;
+use crate::{
+    config::{Config, HOUR},
+    this_node::ThisNode,
+};
+
+#[derive(Debug)]
+pub(super) struct Rates {
+    /// Counts recent promises per buyer: the ledger has a record of each one.
+    promises: RateLimit<NodeId>,
+    /// Counts recent standby orders per buyer.
+    standby_orders: RateLimit<NodeId>,
+}
+
+rebase!(Rates: promises, standby_orders);
+
+impl Default for Rates {
+    fn default() -> Self {
+        Self { promises: RateLimit::new(HOUR), standby_orders: RateLimit::new(HOUR.divided(60)) }
+    }
+}
+
+impl Rates {
+    /// Counts another promise to a buyer, unless the buyer has used up its hourly limit.
+    pub(super) fn count_promise(
+        &mut self,
+        now: Time,
+        me: &ThisNode,
+        buyer: &NodeId,
+        caller: &Caller,
+    ) -> Result<(), Refusal> {
+        let most = hourly_limit(&me.config, caller);
+        self.promises.check(now, buyer, 1, most).map_err(|after| Config::too_many_orders(most, after))
+    }
+
+    /// Counts a new order. A standby order is repeated every few seconds and stores nothing, so a buyer may send its hourly
+    /// limit of those each minute.
+    pub(super) fn count_order(
+        &mut self,
+        now: Time,
+        me: &ThisNode,
+        order: &Order,
+        caller: &Caller,
+    ) -> Result<(), Refusal> {
+        if !order.has(STANDBY) {
+            return self.count_promise(now, me, &order.buyer, caller);
+        }
+        let most = hourly_limit(&me.config, caller);
+        self.promises.check(now, &order.buyer, 0, most).map_err(|after| Config::too_many_orders(most, after))?;
+        self.standby_orders.check(now, &order.buyer, 1, most).map_err(|after| {
+            let text =
+                format!("too many standby orders (requests to wait for capacity): the limit is {most} per minute");
+            Refusal::new(Code::Overloaded, text).retry_after(after)
+        })
+    }
+
+    /// Counts the promise for a standby order that has got its room. Other orders were counted when they arrived.
+    pub(super) fn count_served(&mut self, now: Time, order: &Order) {
+        if order.has(STANDBY) {
+            let _ = self.promises.check(now, &order.buyer, 1, u32::MAX);
+        }
+    }
+}
+
+const fn hourly_limit(config: &Config, caller: &Caller) -> u32 {
+    if orders_for_others(caller) { config.orders_per_hour_per_partner } else { config.orders_per_hour }
+}

@@ -1,0 +1,88 @@
+//! Responds to a RESERVE or PURCHASE that the buyer has sent before. `None` lets the caller wait for the pending response.
+
+use kernel::{Digest, Ticket, Time};
+use rear_proto::{
+    Code, Contract, Refusal, Reserved, Response, Signed,
+    message::{EndReason, PurchaseRequest, Reserve},
+};
+
+use super::{Seller, sales::Phase};
+use crate::{
+    config::MAX_DEADLINE,
+    contracts::Contracts,
+    holds::Holds,
+    record::OrderName,
+    refusals::{key_reused, lapsed, not_held, order_closed},
+};
+
+impl Seller {
+    /// Handles a RESERVE for a known sale: returns the response, or lets the caller wait for the pending one.
+    pub(crate) fn repeat_reserve(
+        &mut self,
+        now: Time,
+        holds: &Holds,
+        contracts: &Contracts,
+        ticket: Ticket,
+        name: &OrderName,
+        reserve: &Reserve,
+    ) -> Result<Option<Response>, Refusal> {
+        let sale = self.sales.get_mut(name).filter(|sale| sale.order == reserve.order.digest());
+        match &mut sale.ok_or_else(|| key_reused(name))?.phase {
+            Phase::Requested(pending) => {
+                pending.waiters.add_repeat(ticket)?;
+                pending.until = pending.until.max(now + reserve.deadline.min(MAX_DEADLINE));
+                Ok(None)
+            }
+            Phase::Held | Phase::Purchasing(_) => {
+                let hold = holds.get(name).ok_or(Code::NotFound)?;
+                Ok(Some(Response::Reserved(hold.reserved.clone())))
+            }
+            Phase::Live(contract) => {
+                // The RESERVE got the hold, if there was one.
+                let signed = &contracts.get(contract).ok_or(Code::NotFound)?.record.contract;
+                Ok(Some(match purchased_hold(signed) {
+                    Some(reserved) => Response::Reserved(reserved.clone()),
+                    None => Response::Contract(signed.clone()),
+                }))
+            }
+            Phase::Ending(_) => Err(order_closed(name, self.keys.closed(now, name).unwrap_or(EndReason::Released))),
+        }
+    }
+
+    /// Handles a PURCHASE for an order that is not held. `reserved` is the hold that it names.
+    pub(crate) fn repeat_purchase(
+        &mut self,
+        now: Time,
+        contracts: &Contracts,
+        ticket: Ticket,
+        name: &OrderName,
+        reserved: Digest,
+        request: &PurchaseRequest,
+    ) -> Result<Option<Response>, Refusal> {
+        let closed = self.keys.closed(now, name);
+        match self.sales.get_mut(name).map(|sale| &mut sale.phase) {
+            None => Err(closed.map_or_else(|| not_held(name), |reason| lapsed(name, reason))),
+            Some(Phase::Requested(_) | Phase::Held) => Err(not_held(name)),
+            Some(Phase::Ending(_)) => Err(lapsed(name, closed.unwrap_or(EndReason::Released))),
+            Some(Phase::Live(contract)) => {
+                let signed = &contracts.get(contract).ok_or_else(|| key_reused(name))?.record.contract;
+                if purchased_hold(signed).is_none_or(|hold| hold.digest() != reserved) {
+                    return Err(key_reused(name));
+                }
+                Ok(Some(Response::Contract(signed.clone())))
+            }
+            Some(Phase::Purchasing(purchasing)) => {
+                if purchasing.purchase.digest() != request.purchase.digest() {
+                    return Err(key_reused(name));
+                }
+                purchasing.waiters.add_repeat(ticket)?;
+                purchasing.until = purchasing.until.max(now + request.deadline.min(MAX_DEADLINE));
+                Ok(None)
+            }
+        }
+    }
+}
+
+fn purchased_hold(contract: &Signed<Contract>) -> Option<&Signed<Reserved>> {
+    Some(&contract.claimed()?.held.as_ref()?.reserved)
+}

@@ -1,0 +1,186 @@
+//! Signs holds and contracts, and starts them.
+
+use kernel::{AllocationId, Span};
+use manager_messages::{ToFederation, ToRear};
+use rear_proto::{
+    Contract, Mode, Reserved, Response, Signed, Trace, away,
+    extensions::{Extended as _, contract, hold},
+    flavour::Party,
+    local::Side,
+    message::EndReason,
+    price::Rate,
+    story::Action,
+    tunnel,
+    unused::with_firm_time,
+};
+
+use super::{
+    Seller, report_quota,
+    sales::{Draft, Phase, Sale, check_age},
+};
+use crate::{
+    agenda::Agenda,
+    allocation::{data_name, node},
+    contracts::{ContractEntry, Contracts},
+    holds::Holds,
+    messages::{Context, Effect},
+    record::{ContractRecord, HoldRecord},
+    refusals::order_closed,
+    this_node::ThisNode,
+};
+
+/// Capacity that REAR has set aside, with its terms.
+pub(crate) struct Grant {
+    pub(crate) allocation: AllocationId,
+    pub(crate) price: Rate,
+    pub(crate) notice: Option<Span>,
+}
+
+impl Seller {
+    /// Handles REAR's grant: signs a hold or a contract, and responds.
+    pub(crate) fn granted(
+        &mut self,
+        cx: &mut Context<'_>,
+        me: &ThisNode,
+        agenda: &mut Agenda,
+        holds: &mut Holds,
+        contracts: &mut Contracts,
+        grant: Grant,
+    ) {
+        let Grant { allocation, price, notice } = grant;
+        let Some(name) = self.sales.of_allocation(&allocation) else {
+            // Nobody waits for it any more.
+            return cx.emit(Effect::Rear(ToRear::Close { allocation, reason: EndReason::Released }));
+        };
+        let Some(pending) = self.sales.get_mut(&name).and_then(Sale::take_request) else { return };
+        let draft = pending.draft();
+        if let Some(((partner, label), draft)) = pending.label.as_deref().zip(draft.as_ref()) {
+            cx.emit_all(self.labels.ordered(allocation, (*partner, data_name(&draft.order)), *label).map(Effect::Keep));
+        }
+        let answer = match (draft, &pending.early_release) {
+            (_, Some((reason, _))) => Err(*reason),
+            (None, None) => Err(EndReason::Released),
+            (Some(draft), None) if check_age(cx.now, &draft.order).is_err() || me.credentials.is_none() => {
+                Err(EndReason::Expired)
+            }
+            (Some(draft), None) if draft.order.mode == Mode::Direct => {
+                self.rates.count_served(cx.now, &draft.order);
+                self.sign_contract(cx, me, agenda, contracts, draft, grant).ok_or(EndReason::Released)
+            }
+            (Some(draft), None) => {
+                let purchase_within = me.config.purchase_within;
+                let term = me.config.granted_term(draft.order.term);
+                let extensions = away::granted(me.config.granted_away(&draft.order));
+                let extensions = with_firm_time(extensions, me.config.firm_time(purchase_within, None));
+                let mut reserved =
+                    Reserved { order: draft.signed.clone(), price, term, purchase_within, at: cx.now, extensions };
+                if let Some(notice) = notice {
+                    reserved.set(hold::NOTICE, &notice);
+                }
+                Ok(self.sign_hold(cx, me, agenda, holds, &draft, reserved))
+            }
+        };
+        match answer {
+            Ok(answer) => pending.waiters.respond_all(cx, &answer),
+            Err(reason) => {
+                pending.waiters.refuse(cx, order_closed(&name, reason));
+                self.return_capacity(cx, me, agenda, name, reason);
+                if let Some((_, released)) = pending.early_release {
+                    self.sales.advance(&name, Phase::Ending(released));
+                }
+            }
+        }
+    }
+
+    /// Signs and stores a hold.
+    pub(super) fn sign_hold(
+        &mut self,
+        cx: &mut Context<'_>,
+        me: &ThisNode,
+        agenda: &mut Agenda,
+        holds: &mut Holds,
+        draft: &Draft,
+        reserved: Reserved,
+    ) -> Response {
+        let name = draft.name();
+        self.rates.count_served(cx.now, &draft.order);
+        let firm_until = reserved.firm_for().map(|firm| cx.now + firm);
+        self.note_unused(cx, agenda, name, draft.order.flavour, firm_until);
+        let relay = self.sales.get(&name).and_then(|sale| sale.relay);
+        let hold = HoldRecord {
+            lapses: cx.now + reserved.purchase_within,
+            reserved: Signed::new(reserved, &me.signer),
+            side: Side::Provider,
+            peer: Party { node: name.buyer, addresses: Vec::new() },
+            renew: false,
+            purchased: None,
+            end: None,
+            abroad: draft.abroad,
+            link: relay.map(|relay| relay.link(me.order(relay.back))),
+        };
+        let answer = Response::Reserved(hold.reserved.clone());
+        holds.add(cx, agenda, name, hold);
+        self.sales.advance(&name, Phase::Held);
+        answer
+    }
+
+    /// Signs a contract over this node's own capacity.
+    pub(crate) fn sign_contract(
+        &mut self,
+        cx: &mut Context<'_>,
+        me: &ThisNode,
+        agenda: &mut Agenda,
+        contracts: &mut Contracts,
+        draft: Draft,
+        Grant { allocation, price, notice }: Grant,
+    ) -> Option<Response> {
+        let now = cx.now;
+        let name = draft.name();
+        let Draft { signed, order, held, abroad, trace } = draft;
+        let tunnel_key = tunnel::offered(&me.signer, &order.key);
+        // The id of the allocation depends on it, so a contract keeps that of its hold.
+        let of_hold = held.as_ref().and_then(|held| held.reserved.claimed());
+        let away = of_hold.map_or_else(|| me.config.granted_away(&order), |hold| hold.away().unwrap_or_default());
+        let firm_for = me.config.firm_time(order.activate_within, None);
+        let mut contract = Contract {
+            order: signed,
+            held,
+            price,
+            start: now,
+            term: me.config.granted_term(order.term),
+            activate_within: order.activate_within,
+            backed_by: None,
+            tunnel_key,
+            endorsement: me.own_endorsement(tunnel_key)?,
+            extensions: with_firm_time(away::granted(away), firm_for),
+        };
+        if let Some(notice) = notice {
+            contract.set(contract::NOTICE, &notice);
+        }
+        let record = ContractRecord::sold(Signed::new(contract, &me.signer), name.buyer, now, abroad);
+        let entry = ContractEntry::new(record)?;
+        let id = entry.id;
+        self.sales.advance(&name, Phase::Live(id))?;
+        cx.emit(Effect::Keep(entry.row()));
+        report_contract(cx, me, allocation, &entry, trace);
+        cx.emit(Effect::Network(entry.deploy_router(trace)));
+        let answer = Response::Contract(entry.record.contract.clone());
+        contracts.start(now, me, agenda, entry);
+        self.note_unused(cx, agenda, name, order.flavour, firm_for.map(|firm| now + firm));
+        cx.emit(Effect::Changed { contract: id });
+        Some(answer)
+    }
+}
+
+/// Tells REAR and Federation that an order has become a contract.
+pub(super) fn report_contract(
+    cx: &mut Context<'_>,
+    me: &ThisNode,
+    allocation: AllocationId,
+    entry: &ContractEntry,
+    trace: Trace,
+) {
+    cx.emit(Effect::Rear(ToRear::Bind { allocation, contract: entry.id }));
+    report_quota(cx, me, ToFederation::ContractMade { order: node(&entry.name()), contract: entry.id });
+    cx.emit(Effect::StepDone(trace, Action::ContractAnswered));
+}

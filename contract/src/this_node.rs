@@ -1,0 +1,147 @@
+//! What all parts need to know about this node, and the checks that follow from it. Only the manager changes it.
+
+use std::sync::Arc;
+
+use kernel::{
+    DomainKey, Key, NodeId, Span, Time,
+    planted::{self, Bug},
+    rebase,
+};
+use manager_messages::{Holder, Partner, Roster};
+use rear_proto::{
+    Code, Endorsement, Order, Refusal, Signer,
+    contract::{EndorsementError, LATEST_START},
+    extensions::{
+        Extended as _,
+        order::{HOLDER, USER},
+    },
+    local::{Caller, NodeIdentity},
+    membership::{Credentials, Role},
+    user::UserName,
+};
+
+use crate::{
+    config::Config,
+    record::OrderName,
+    refusals::{CLOCK_REMEDY, full_disk_of},
+};
+
+/// This node's settings, identity and standing.
+#[derive(Debug)]
+pub(crate) struct ThisNode {
+    pub(crate) config: Config,
+    pub(crate) signer: Signer,
+    pub(crate) id: NodeId,
+    pub(crate) domain: DomainKey,
+    pub(crate) role: Role,
+    /// Partner domains, whose supernodes may endorse orders and contracts from there.
+    pub(crate) partners: Arc<[Partner]>,
+    pub(crate) roster: Roster,
+    /// This node's proof of membership; without it, the node neither buys nor sells.
+    pub(crate) credentials: Option<Credentials>,
+    /// Whether the disk has room for new promises.
+    pub(crate) has_disk_space: bool,
+    /// When this node started. It has forgotten requests that were pending before.
+    pub(crate) started: Time,
+    /// After a clock jump: nothing expires before this time.
+    pub(crate) no_expiry_before: Time,
+}
+
+rebase!(ThisNode: started, no_expiry_before);
+
+impl ThisNode {
+    pub(crate) fn new(config: Config, NodeIdentity { signer, domain, role }: NodeIdentity) -> Self {
+        Self {
+            id: signer.id(),
+            config,
+            signer,
+            domain,
+            role,
+            partners: Arc::default(),
+            roster: Roster::default(),
+            credentials: None,
+            has_disk_space: true,
+            started: Time::default(),
+            no_expiry_before: Time::default(),
+        }
+    }
+
+    /// Returns the name of this node's own order with this key.
+    pub(crate) const fn order(&self, key: Key) -> OrderName {
+        OrderName { buyer: self.id, key }
+    }
+
+    /// Verifies the endorsement of a tunnel key: by its owner as a member, or by a supernode of this domain or a
+    /// partner's. Returns the endorsing domain.
+    pub(crate) fn verify_endorsement(
+        &self,
+        endorsement: &Endorsement,
+        key: &[u8; 32],
+        bearer: &NodeId,
+        now: Time,
+    ) -> Result<DomainKey, EndorsementError> {
+        let is_partner = |domain: &DomainKey| self.partners.iter().any(|partner| partner.domain.key == *domain);
+        endorsement.verify(key, bearer, &self.domain, is_partner, now)
+    }
+
+    /// Endorses this node's own tunnel key: a member with its credentials, a supernode with its signature, which
+    /// other domains accept too.
+    pub(crate) fn own_endorsement(&self, key: [u8; 32]) -> Option<Endorsement> {
+        let credentials = self.credentials.clone()?;
+        Some(match self.role {
+            Role::Supernode => Endorsement::vouch(key, credentials, &self.signer),
+            Role::Node | Role::Catalogue => Endorsement::Member(credentials),
+        })
+    }
+
+    /// Checks that a caller may begin new business. Federation has already checked its permission to send requests.
+    pub(crate) fn may_trade(&self, caller: &Caller) -> Result<(), Refusal> {
+        match caller {
+            Caller::Member(_) => Ok(()),
+            Caller::Partner { on: true, .. } if self.role == Role::Supernode => Ok(()),
+            Caller::Partner { .. } | Caller::Visitor { .. } | Caller::Stranger => Err(Code::NotAMember.into()),
+        }
+    }
+
+    /// Checks that the requester's clock is close enough to this node's.
+    pub(crate) fn check_clock(&self, now: Time, theirs: Time) -> Result<(), Refusal> {
+        let difference = now.since(theirs).max(theirs.since(now));
+        if difference <= self.config.clock_skew {
+            return Ok(());
+        }
+        let off = if theirs > now { "ahead of" } else { "behind" };
+        let (difference, most) = (Span::secs(difference.0.div_ceil(1000)), self.config.clock_skew);
+        let text = format!(
+            "the borrower's clock is {difference} {off} the provider's, more than the {most} allowed{CLOCK_REMEDY}"
+        );
+        Err(Refusal::new(Code::ClockSkew, text))
+    }
+
+    /// Checks that the disk has room for a promise.
+    pub(crate) fn check_storage(&self) -> Result<(), Refusal> {
+        if self.has_disk_space || planted::is(Bug::PromiseWhenFull) { Ok(()) } else { Err(full_disk_of(&self.id)) }
+    }
+
+    /// Returns the user of an order from this domain. A member's invitation counts even if the order names nobody.
+    pub(crate) fn user_of(&self, order: &Order) -> Option<UserName> {
+        self.roster.users.get(&order.buyer).copied().or_else(|| order.get(USER))
+    }
+
+    /// Tells a seller who is behind an order. Another domain gets ids that it can't trace to a name, or compare with other sellers'.
+    pub(crate) fn add_holder(&self, order: &mut Order, holder: Holder, is_abroad: bool) {
+        let hide = |id: Key| {
+            let secret = self.signer.derive("tombolo holder 1", &[id.as_bytes(), order.seller.as_bytes()]);
+            Key::derive("holder", &[&secret])
+        };
+        let ids = if is_abroad { (hide(holder.user), hide(holder.node)) } else { (holder.user, holder.node) };
+        order.set(HOLDER, &ids);
+    }
+
+    /// Returns the time from which the next hop's promises may count. That is now, unless this node restarted within
+    /// the lifetime of an order: then it may have forwarded the same order before and forgotten it, so they count
+    /// from the requester's first try, `age` ago.
+    pub(crate) fn promises_count_from(&self, now: Time, age: Option<Span>) -> Time {
+        let remembers = self.started + LATEST_START + self.config.clock_skew <= now;
+        if remembers { now } else { now - age.unwrap_or(Span::ZERO) }
+    }
+}
