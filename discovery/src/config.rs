@@ -259,6 +259,11 @@ impl Default for Config {
 }
 
 impl Config {
+    /// Returns whether any partner may see the offers of other partners.
+    pub(crate) fn allows_resale(&self) -> bool {
+        self.expose.iter().any(|rule| rule.resale)
+    }
+
     /// Returns the refusal for a node that has used up its messages per minute.
     pub(crate) fn too_many_messages(most: u32, retry_after: Span) -> Refusal {
         let text = format!("too many messages: the limit is {most} per minute");

@@ -1,4 +1,4 @@
-//! Capacity digests: summaries of this domain's offers sent to partners' supernodes, and summaries received from them.
+//! Capacity digests: summaries of this domain's offers sent to partners' supernodes.
 //!
 //! ```text
 //!  an offer of the domain changes ─┬─ it may match queries that digests ruled out ─► added ─► sent after a moment
@@ -9,7 +9,9 @@
 //! outline never understates the capacity; it may overstate it until all offers are checked again. Visibility
 //! is decided elsewhere (`visibility.rs`).
 
-use std::collections::BTreeMap;
+mod partners;
+
+use std::{collections::BTreeMap, sync::Arc};
 
 use kernel::{Backoff, DomainKey, NodeId, OutgoingRequestId, Span, Time, Timers};
 use rear_proto::{
@@ -18,6 +20,8 @@ use rear_proto::{
     flavour::{Domain, Party},
     limits::MAX_LIFETIME,
 };
+
+use crate::config::Config;
 
 /// A digest is valid for this many heartbeats: one may be lost, and the next be late.
 const HEARTBEATS: u64 = 3;
@@ -29,22 +33,23 @@ const MAX_GROWTHS: u32 = 3;
 const FIRST_RETRY_PAUSE: Span = Span::secs(1);
 
 /// The exposure rules that apply to a partner, by their positions in the configuration.
-pub(crate) type Rules = Vec<usize>;
+type Rules = Vec<usize>;
 
 /// When to send digests.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Pace {
+struct Pace {
     /// How long growth waits for further growth.
-    pub(crate) growth: Span,
+    growth: Span,
     /// How long a decrease waits.
-    pub(crate) shrink: Span,
+    shrink: Span,
     /// Interval at which an unchanged digest is repeated.
-    pub(crate) heartbeat: Span,
+    heartbeat: Span,
 }
 
-/// Capacity digests, sent and received.
+/// The digests that this node sends.
 #[derive(Debug, Default)]
 pub(crate) struct Digests {
+    config: Arc<Config>,
     outlines: BTreeMap<Rules, Outline>,
     receivers: BTreeMap<NodeId, Receiver>,
     due: Timers<NodeId>,
@@ -53,10 +58,9 @@ pub(crate) struct Digests {
     last: Epoch,
     /// Time until which the offers are not yet complete: after a restart, until the domain's nodes have reconnected.
     incomplete_until: Time,
-    received: BTreeMap<NodeId, ReceivedDigest>,
 }
 
-kernel::rebase!(Digests: outlines, due, incomplete_until, received);
+kernel::rebase!(Digests: outlines, due, incomplete_until);
 
 /// The offers that viewers with the same rules see, summarised.
 #[derive(Debug)]
@@ -79,7 +83,7 @@ kernel::rebase!(Outline: growth_until, next_check);
 
 /// The content of an outline.
 #[derive(Debug, Clone)]
-pub(crate) enum OutlineContent {
+enum OutlineContent {
     /// Any offer may exist.
     Everything,
     /// Only offers in these groups exist.
@@ -97,18 +101,6 @@ struct Receiver {
     failures: u32,
 }
 
-/// A digest received from a partner's supernode.
-#[derive(Debug)]
-pub(crate) struct ReceivedDigest {
-    pub(crate) digest: CapacityDigest,
-    /// Time of arrival.
-    pub(crate) at: Time,
-    /// Time until which it is valid.
-    until: Time,
-}
-
-kernel::rebase!(ReceivedDigest: at, until);
-
 impl OutlineContent {
     fn is_the_same(&self, other: &Self) -> bool {
         match (self, other) {
@@ -120,6 +112,11 @@ impl OutlineContent {
 }
 
 impl Digests {
+    pub(crate) fn new(config: Arc<Config>) -> Self {
+        Self { config, ..Self::default() }
+    }
+
+    // -- receivers and outlines ---------------------------------------------------------------------------
     /// Starts numbering digests above those of earlier runs. After a restart, digests claim until this time that any
     /// offer may exist: the domain's nodes are still running, but have to reconnect and advertise again.
     pub(crate) const fn begin(&mut self, starts: u32, until: Time) {
@@ -132,7 +129,7 @@ impl Digests {
     // -- receivers ----------------------------------------------------------------------------------------
 
     /// Starts sending digests to a partner's supernode, or continues if its rules are unchanged.
-    pub(crate) fn open(&mut self, now: Time, to: Party, viewer: DomainKey, rules: Rules) {
+    fn open(&mut self, now: Time, to: Party, viewer: DomainKey, rules: Rules) {
         let node = to.node;
         if self.receivers.get(&node).is_some_and(|receiver| receiver.rules == rules) {
             return;
@@ -171,14 +168,14 @@ impl Digests {
     }
 
     /// Returns the receivers.
-    pub(crate) fn receivers(&self) -> impl Iterator<Item = &NodeId> {
+    fn receivers(&self) -> impl Iterator<Item = &NodeId> {
         self.receivers.keys()
     }
 
     // -- content ------------------------------------------------------------------------------------------
 
     /// Updates the outlines with changed or removed offers; `seen` returns them as a viewer sees them.
-    pub(crate) fn offers_changed(
+    fn offers_changed(
         &mut self,
         now: Time,
         pace: &Pace,
@@ -209,19 +206,19 @@ impl Digests {
     }
 
     /// Schedules an immediate check of all offers: the visibility of some has changed.
-    pub(crate) fn visibility_changed(&mut self, now: Time) {
+    fn visibility_changed(&mut self, now: Time) {
         self.outlines.values_mut().for_each(|outline| outline.next_check = Some(now));
     }
 
     /// Returns an outline that is due for a check, with its viewer.
-    pub(crate) fn due_check(&self, now: Time) -> Option<(Rules, DomainKey)> {
+    fn due_check(&self, now: Time) -> Option<(Rules, DomainKey)> {
         let due = |outline: &&Outline| outline.next_check.is_some_and(|at| at <= now);
         let viewer = |(rules, outline): (&Rules, &Outline)| (rules.clone(), outline.viewer);
         self.outlines.iter().find(|(_, outline)| due(outline)).map(viewer)
     }
 
     /// Stores the result of a check of all offers.
-    pub(crate) fn store_check(&mut self, now: Time, rules: &Rules, domain: Domain, content: OutlineContent) {
+    fn store_check(&mut self, now: Time, rules: &Rules, domain: Domain, content: OutlineContent) {
         let Some(outline) = self.outlines.get_mut(rules) else { return };
         (outline.next_check, outline.growths, outline.growth_until) = (None, 0, None);
         let is_incomplete = now < self.incomplete_until && !rules.is_empty();
@@ -250,17 +247,12 @@ impl Digests {
     }
 
     /// Returns whether a digest is due.
-    pub(crate) fn has_due_digest(&self, now: Time) -> bool {
+    fn has_due_digest(&self, now: Time) -> bool {
         self.due.first().is_some_and(|(at, _)| at <= now)
     }
 
     /// Returns a digest that is due, with its receiver, and stores the request's id.
-    pub(crate) fn next(
-        &mut self,
-        now: Time,
-        pace: &Pace,
-        request_id: OutgoingRequestId,
-    ) -> Option<(Party, CapacityDigest)> {
+    fn next(&mut self, now: Time, pace: &Pace, request_id: OutgoingRequestId) -> Option<(Party, CapacityDigest)> {
         let node = self.due.first().filter(|(at, _)| *at <= now).map(|(_, node)| *node)?;
         let receiver = self.receivers.get_mut(&node)?;
         let outline = self.outlines.get(&receiver.rules)?;
@@ -286,7 +278,7 @@ impl Digests {
     }
 
     /// Handles the response to a digest; returns whether the request was one.
-    pub(crate) fn answered(&mut self, now: Time, pace: &Pace, request_id: &OutgoingRequestId, is_taken: bool) -> bool {
+    fn answered(&mut self, now: Time, pace: &Pace, request_id: &OutgoingRequestId, is_taken: bool) -> bool {
         let Some(node) = self.requests.remove(request_id) else { return false };
         let Some(receiver) = self.receivers.get_mut(&node) else { return true };
         // Responses to earlier digests do not matter, since each digest is complete.
@@ -309,27 +301,6 @@ impl Digests {
     pub(crate) fn due(&self) -> Option<Time> {
         let checks = self.outlines.values().filter_map(|outline| outline.next_check);
         checks.chain(self.due.first().map(|(at, _)| at)).min()
-    }
-
-    // -- received digests ---------------------------------------------------------------------------------
-
-    /// Stores a digest from a partner's supernode, unless a newer one is known.
-    pub(crate) fn store_received(&mut self, now: Time, from: NodeId, digest: CapacityDigest, longest: Span) {
-        if self.received.get(&from).is_some_and(|known| known.digest.number >= digest.number) {
-            return;
-        }
-        let until = now + digest.expires_in.min(longest);
-        self.received.insert(from, ReceivedDigest { digest, at: now, until });
-    }
-
-    /// Drops a node's digest: the node is gone, or has reconnected and will send a new one.
-    pub(crate) fn drop_received(&mut self, node: &NodeId) {
-        self.received.remove(node);
-    }
-
-    /// Returns a node's digest if it is still valid.
-    pub(crate) fn of(&self, now: Time, node: &NodeId) -> Option<&ReceivedDigest> {
-        self.received.get(node).filter(|received| now < received.until)
     }
 }
 

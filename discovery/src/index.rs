@@ -21,7 +21,7 @@ use std::{
 use kernel::{DomainKey, FlavourId, NodeId, Time};
 use rear_proto::{
     Flavour, Selector,
-    local::DomainSecret,
+    local::{Candidate, DomainSecret},
     operator::{Nodes, ZoneId},
     price::{Price, Rate},
     stub::Stub,
@@ -116,6 +116,12 @@ pub(crate) struct Match<'a> {
 }
 
 impl Offer {
+    /// Returns the offer as a candidate; `None` if it is this node's own.
+    pub(crate) fn candidate(&self) -> Option<Candidate> {
+        let Reception { seen, via, .. } = self.reception?;
+        Some(Candidate { flavour: (*self.flavour).clone(), seen, via })
+    }
+
     pub(crate) fn key(&self) -> OfferKey {
         (self.flavour.provider.node, self.flavour.id)
     }
@@ -352,6 +358,11 @@ impl Index {
         };
         let slots = slots.into_iter().flat_map(OfferIndex::all).filter_map(|slot| self.offers.get(&slot));
         all.into_iter().flatten().chain(slots)
+    }
+
+    /// Returns this node's offers and those of its domain.
+    pub(crate) fn of_domain(&self) -> impl Iterator<Item = &Offer> {
+        self.all(OfferScope::Own).chain(self.all(OfferScope::Domain))
     }
 
     /// Returns the offers of one part that have guests, or are closed to them.

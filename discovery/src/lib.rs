@@ -23,42 +23,47 @@
 //!                                                                   domains that may have a match
 //! ```
 //!
+//! The state is split into parts with private fields. A part's methods get the parts to its right as arguments.
+//!
+//! ```text
+//! manager ─┬─► searches ─► answers ─────────────┬─► offers ─► peers
+//!          └─► advertiser, digests, pull runs ──┘
+//! ```
+//!
 //! | subject | files |
 //! |---|---|
+//! | passes inputs to the parts | `manager.rs`, `manager/` |
+//! | queries to other nodes | `searches.rs`, `searches/` |
+//! | queries from other nodes | `answers.rs`, `answers/` |
+//! | the forms of a query on its way | `query.rs` |
+//! | feeds to other nodes, and signed offers for catalogues | `advertiser.rs`, `advertiser/`, `feeds.rs`, `publishing.rs` |
+//! | capacity digests: summaries of offers for partners | `digests.rs`, `digests/` |
+//! | subscriptions that use a feed | `subscriptions.rs` |
+//! | subscriptions that poll | `pulls.rs`, `pull_runs.rs` |
+//! | the known offers: receiving, storing and searching them | `offers.rs`, `offers/`, `index.rs`, `index/` |
 //! | domain border: visible offers, their ids and prices | `visibility.rs` |
 //! | offers that have guests, or are closed to them | `lending.rs` |
-//! | queries to other nodes, and their receivers | `manager/querying.rs`, `manager/query_targets.rs` |
-//! | how a supernode chooses between direct and relayed paths | `addresses.rs` |
-//! | how a consumer chooses a path | `manager/paths.rs` |
-//! | next hop for the flavour id of an order | `manager/resolving.rs` |
-//! | feeds to and from other nodes | `feeds.rs`, `inbox.rs` |
-//! | offers at a catalogue, and signed offers for it | `catalogue.rs`, `publishing.rs` |
-//! | capacity digests: summaries of offers for partners | `digests.rs` |
-//! | subscriptions that use a feed | `subscriptions.rs` |
-//! | subscriptions that poll | `pulls.rs` |
+//! | other nodes, and the direct and relayed paths to them | `peers.rs`, `peers/` |
 
-mod addresses;
-mod answering;
-mod catalogue;
+mod advertiser;
+mod answers;
 pub mod config;
-mod deferred;
 mod digests;
-mod endpoints;
-mod fan_out;
 mod feeds;
-mod inbox;
 mod index;
 mod lending;
 mod manager;
 pub mod messages;
-mod offer_checks;
-mod persistence;
+mod offers;
+mod peers;
 mod publishing;
+mod pull_runs;
 pub mod pulls;
+mod query;
 mod record;
+mod searches;
 mod selector_text;
 pub mod subscriptions;
-mod unreachable;
 mod view;
 mod visibility;
 

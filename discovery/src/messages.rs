@@ -3,10 +3,9 @@
 use kernel::{AllocationId, NodeId, OutgoingRequestId, RequestId, Span, Ticket};
 use manager_messages::{OrderRoute, QuotaOrder, ToDiscovery, ToRear};
 use rear_proto::{
-    Mismatch, Refusal, Request, Response, Row, Selector, Trace,
+    Action, Mismatch, Refusal, Request, Response, Row, Selector, Trace,
     flavour::{Domain, Party},
     local::{Caller, Candidate},
-    story::Action,
 };
 
 use crate::pulls::{Pull, PullId};
@@ -178,4 +177,12 @@ pub enum Why {
     /// It was rejected and is not a candidate; the reason in words.
     #[error("{0}")]
     Rejected(String),
+}
+
+/// The fields of [`Input::PeerResponse`].
+pub(crate) struct PeerResponse {
+    pub(crate) request_id: OutgoingRequestId,
+    pub(crate) from: NodeId,
+    pub(crate) answer: Result<Response, Refusal>,
+    pub(crate) took: Span,
 }

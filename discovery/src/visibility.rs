@@ -26,17 +26,17 @@ use manager_messages::{OpenZone, Partner, ZoneTerms};
 use rear_proto::{
     Flavour,
     flavour::{Domain, Party},
-    local::NodeIdentity,
+    local::{Caller, NodeIdentity},
     membership::Role,
     operator::ZoneId,
     stub::Stub,
 };
 
 use crate::{
-    addresses::MemberAddresses,
     config::{Config, Expose},
     index::{Offer, OfferScope, zones_of},
     lending,
+    peers::MemberAddresses,
 };
 
 /// The party that an offer is shown to.
@@ -450,5 +450,14 @@ impl VisibleOffer<'_> {
             return self.offer.flavour.clone();
         }
         Arc::new(Flavour { expires_in: self.left, ..self.flavour().clone() })
+    }
+}
+
+/// Returns the domain of a caller.
+pub(crate) const fn domain_of(caller: &Caller, own_domain: DomainKey) -> Option<DomainKey> {
+    match caller {
+        Caller::Member(_) => Some(own_domain),
+        Caller::Partner { domain, .. } | Caller::Visitor { domain } => Some(*domain),
+        Caller::Stranger => None,
     }
 }

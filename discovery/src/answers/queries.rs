@@ -5,18 +5,14 @@ use std::{
     sync::Arc,
 };
 
-use kernel::{Key, NodeId, QueryId, Ticket, Time};
+use kernel::{NodeId, QueryId, Ticket, Time};
 use rear_proto::{
-    Code, Extensions, Flavour, Refusal, Response, Selector, Trace,
+    Extensions, Flavour, Response, Trace,
     message::{Flavours, List},
-    selector::{Bounds, Field, Filter, WordTest},
-    wire::{codec, frame},
+    wire::codec,
 };
 
-use crate::visibility::{Viewer, VisibilityState, ZONE};
-
-/// Maximum bytes of offers in one response; the rest of the frame is for steps and future extensions.
-pub(crate) const MAX_RESPONSE_BYTES: usize = frame::MAX_ANSWER as usize * 3 / 4;
+use crate::{query::MAX_RESPONSE_BYTES, visibility::Viewer};
 
 /// Maximum bytes of offers in all remembered responses: each response to a partner has its own copies.
 const REMEMBERED_BYTES: usize = 64 << 20;
@@ -56,6 +52,8 @@ pub(crate) struct Pending {
     pub(crate) from: NodeId,
     pub(crate) viewer: Viewer,
     pub(crate) list: List,
+    /// The trace of its first arrival.
+    pub(crate) trace: Trace,
     /// Tickets of the query and its repeats.
     pub(crate) tickets: Vec<(Ticket, Trace)>,
 }
@@ -221,64 +219,4 @@ impl ListResponse {
             extensions: Extensions::new(),
         })
     }
-}
-
-/// Returns the filters that a provider can check. Latency is left out: only the sender has measured it.
-pub(crate) fn for_provider(selector: &Selector) -> Selector {
-    let filters = selector.filters.iter().filter(|filter| !matches!(filter, Filter::Latency(_)));
-    Selector { filters: filters.cloned().collect() }
-}
-
-/// Returns the filters that can be checked before an offer is changed for its viewer: the price changes at the border,
-/// and for partners also the domain and the zone.
-pub(crate) fn filters_before_changes(selector: &Selector, viewer: Viewer) -> Selector {
-    let changes = |filter: &&Filter| match filter {
-        Filter::Price(_) | Filter::Latency(_) => false,
-        Filter::Word(Field::Domain, _) => !matches!(viewer, Viewer::Partner(_)),
-        Filter::Word(Field::Property(name), _) if name == ZONE => !matches!(viewer, Viewer::Partner(_)),
-        Filter::Word(..) | Filter::Amount(..) | Filter::Gpu(_) => true,
-    };
-    Selector { filters: selector.filters.iter().filter(changes).cloned().collect() }
-}
-
-/// Returns the selector to send across the border; it matches every offer that will match after its changes here, and
-/// perhaps others.
-pub(crate) fn filters_for_partners(selector: &Selector, viewer: Viewer, domains: &VisibilityState) -> Selector {
-    let translated = |filter: Filter| match filter {
-        // An offer that is too cheap there may match here, with the margin.
-        Filter::Price(Bounds::AtLeast(_)) | Filter::Latency(_) => None,
-        Filter::Price(Bounds::Match(most) | Bounds::Between(_, most)) => Some(Filter::Price(Bounds::AtMost(most))),
-        Filter::Word(Field::Domain, _) if matches!(viewer, Viewer::Partner(_)) => None,
-        Filter::Word(Field::Property(ref name), _) if name == ZONE && matches!(viewer, Viewer::Partner(_)) => None,
-        Filter::Price(Bounds::AtMost(_)) | Filter::Word(..) | Filter::Amount(..) | Filter::Gpu(_) => Some(filter),
-    };
-    Selector { filters: with_domain_keys(selector, domains).filters.into_iter().filter_map(translated).collect() }
-}
-
-/// Replaces the names of domains by their keys, since each domain has its own names for the others.
-pub(crate) fn with_domain_keys(selector: &Selector, domains: &VisibilityState) -> Selector {
-    // No partner has offers of this domain, so this key stands for unknown names.
-    let key = |word: &String| domains.domain_named(word).unwrap_or_else(|| domains.own_domain()).to_string();
-    let with_keys = |filter: &Filter| match filter {
-        Filter::Word(Field::Domain, test) => Filter::Word(
-            Field::Domain,
-            match test {
-                WordTest::Is(word) => WordTest::Is(key(word)),
-                WordTest::In(words) => WordTest::In(words.iter().map(key).collect()),
-                WordTest::NotIn(words) => WordTest::NotIn(words.iter().map(key).collect()),
-            },
-        ),
-        other => other.clone(),
-    };
-    Selector { filters: selector.filters.iter().map(with_keys).collect() }
-}
-
-/// Returns a node's mark in a query's trail. Only the node itself can recognise it.
-pub(crate) fn trail_mark(query: &QueryId, node: &NodeId) -> [u8; 16] {
-    Key::derive("trail", &[query.as_bytes(), node.as_bytes()]).0
-}
-
-/// Returns the refusal for a query that has come back to this node.
-pub(crate) fn looped(query: &QueryId) -> Refusal {
-    Refusal::new(Code::LoopDetected, format!("query {query} has already reached this node by another path"))
 }

@@ -15,11 +15,10 @@ use rear_proto::{
 };
 
 use crate::{
-    answering,
     config::Config,
     feeds::VisibleItem,
     index::{Index, Offer, OfferKey, OfferScope, Reception, SCAN_LIMIT, by_price, whole_price},
-    publishing,
+    publishing, query,
 };
 
 /// The key of a stored offer: the domain that may see it, and the offer.
@@ -173,7 +172,7 @@ impl Catalogue {
         let mut listed = PublishedFlavours { offers: Vec::new(), partial: false, extensions: Extensions::new() };
         let Some(offers) = self.by_viewer.get(&viewer) else { return listed };
         let most = list.limit.min(config.answer_limit).min(MAX_LIST) as usize;
-        let selector = answering::for_provider(&list.selector);
+        let selector = query::for_provider(&list.selector);
         let excluded: BTreeSet<&FlavourId> = list.exclude.iter().collect();
         let usable = |offer: &Offer| {
             !excluded.contains(&offer.flavour.id)
@@ -194,7 +193,7 @@ impl Catalogue {
         for key in found {
             let Some(stored) = self.stored.get(&(viewer, key)) else { continue };
             bytes += publishing::size(&stored.offer);
-            if bytes > answering::MAX_RESPONSE_BYTES {
+            if bytes > query::MAX_RESPONSE_BYTES {
                 listed.partial = true;
                 break;
             }

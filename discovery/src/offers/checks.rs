@@ -4,7 +4,7 @@ use kernel::{DomainKey, NodeId, Span, Time};
 use manager_messages::Partner;
 use rear_proto::{Flavour, Signed, local::Realm, membership::Role, published::Published, wire::codec};
 
-use crate::{endpoints::Endpoint, publishing};
+use crate::{peers::Endpoint, publishing};
 
 /// The party that brings an offer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use kernel::{Span, Time};
 
-use crate::fan_out::UnsentQuery;
+use super::fan_out::UnsentQuery;
 
 /// Maximum number of deferred queries; further ones fail at once.
 const MOST: usize = 4096;

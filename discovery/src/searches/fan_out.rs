@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kernel::{DomainKey, FlavourId, NodeId, OutgoingRequestId, QueryId, Time};
 use rear_proto::{Selector, Trace, price::Rate};
 
-use crate::{endpoints::Group, messages::LocalCaller, visibility::Viewer};
+use crate::{answers::Outcome, messages::LocalCaller, peers::Group, query::ListQuery};
 
 /// A caller's request for offers.
 #[derive(Debug)]
@@ -25,21 +25,6 @@ pub(crate) struct DiscoveryRequest {
     pub(crate) trace: Trace,
 }
 
-/// A query's content; equal queries share a fan-out.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ListQuery {
-    /// The party that the result is for; `exclude` contains the ids that this party sees.
-    pub(crate) viewer: Viewer,
-    pub(crate) selector: Selector,
-    pub(crate) exclude: BTreeSet<FlavourId>,
-    /// The origin or the id of the offer that has the buyer's data; no number of others replaces it.
-    pub(crate) with_data: Option<FlavourId>,
-    /// Whether responses should be filled up with offers that would match later.
-    pub(crate) with_busy: bool,
-    /// Number of further nodes that the query may pass.
-    pub(crate) hops_left: u8,
-}
-
 /// A query's id, path and trace.
 #[derive(Debug, Clone)]
 pub(crate) struct QueryRoute {
@@ -48,6 +33,21 @@ pub(crate) struct QueryRoute {
     pub(crate) trail: Vec<[u8; 16]>,
     /// The trace that steps in responses belong to.
     pub(crate) trace: Trace,
+}
+
+impl QueryRoute {
+    /// Returns the route of a query that starts at this node.
+    pub(super) const fn new(query: QueryId, trace: Trace) -> Self {
+        Self { query, trail: Vec::new(), trace }
+    }
+}
+
+/// A request of a fan-out to one node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct OpenRequest {
+    pub(super) fan_out: u64,
+    pub(super) id: OutgoingRequestId,
+    pub(super) node: NodeId,
 }
 
 /// A query that has no fan-out yet.
@@ -112,14 +112,6 @@ pub(crate) struct Waiter {
     pub(crate) trace: Trace,
     /// Number of matching offers received since the caller joined, or known before.
     pub(crate) found: usize,
-}
-
-/// The result for one caller.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Outcome {
-    pub(crate) asked: u32,
-    pub(crate) silent: u32,
-    pub(crate) partial: bool,
 }
 
 impl Waiter {

@@ -1,33 +1,34 @@
-//! Receives feeds of offers: checks the sender's permission and each offer, and responds.
+//! Receives offers from other nodes: checks each one, and applies the messages of their feeds.
 
 use std::collections::BTreeSet;
 
 use kernel::{DomainKey, FlavourId, NodeId, Time};
 use rear_proto::{
-    Code, Flavour, Refusal, Request, Response,
-    local::{Caller, Realm},
+    Code, Flavour, Refusal, Signed,
     membership::Role,
-    message::{Advertise, FeedAck, FeedOffer, Refresh, Withdraw, Withdrawn},
+    message::{Advertise, FeedOffer, Refresh, Withdraw, Withdrawn},
+    published::Published,
 };
 
-use super::{Manager, feeds::domain_of};
-use crate::{
+use super::{
+    Offers,
     catalogue::{StoreRefusal, StoredOfferKey},
-    config::Config,
+    checks::{self, OfferSource},
     inbox::{MessageOrder, ReceivedOffer},
+};
+use crate::{
     index::{OfferKey, Reception},
     messages::Context,
-    offer_checks::OfferSource,
+    peers::Peers,
+    subscriptions::Subscriptions,
 };
 
-/// The number of messages that a SUBSCRIBE counts as: building the snapshot takes about as long.
-const SUBSCRIBES: u32 = 8;
 /// Maximum number of senders with feeds.
 const SENDERS: usize = 16_384;
 
 /// The role in which a sender sends offers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum SenderRole {
+pub(crate) enum SenderRole {
     /// A node of this domain or a partner's supernode, with its own offers.
     Owner(OfferSource),
     /// A catalogue that this node subscribes to, with offers signed for this domain.
@@ -37,7 +38,7 @@ enum SenderRole {
 }
 
 /// A feed message of any type.
-struct Message {
+pub(crate) struct Message {
     feed: u64,
     number: u64,
     offers: Vec<FeedOffer>,
@@ -52,112 +53,111 @@ enum MessageKind {
     Withdraw,
 }
 
-impl Manager {
-    pub(super) fn handle_offer_message(
-        &mut self,
-        cx: &mut Context<'_>,
-        from: NodeId,
-        caller: Caller,
-        request: Request,
-    ) -> Result<Response, Refusal> {
-        if !matches!(caller, Caller::Member(_)) {
-            let weight = if matches!(request, Request::Subscribe(_)) { SUBSCRIBES } else { 1 };
-            let most = self.config.told_per_minute;
-            let taken = self.feed_state.messages.check(cx.now, &from, weight, most);
-            taken.map_err(|after| Config::too_many_messages(most, after))?;
-        }
-        let message = match request {
-            Request::CapacityDigest(digest) => return self.receive_digest(cx.now, from, &caller, digest),
-            Request::Subscribe(subscription) => return self.accept_subscription(cx.now, from, caller, &subscription),
-            Request::Advertise(message) => message.into(),
-            Request::Refresh(message) => message.into(),
-            Request::Withdraw(message) => message.into(),
-            other => {
-                return Err(Refusal::new(Code::Malformed, format!("{} is not a request about offers", other.name())));
-            }
+impl Offers {
+    /// Returns the reason to reject an offer from this sender; `None` if it is acceptable.
+    pub(crate) fn rejection_reason(&self, flavour: &Flavour, from: &NodeId, source: OfferSource) -> Option<String> {
+        let is_supernode = |domain: &DomainKey, node: &NodeId| {
+            self.visibility.partner(domain).is_some_and(|partner| partner.supernodes.contains(node))
         };
-        let role = self
-            .sender_role(&from, &caller)
-            .ok_or_else(|| Refusal::new(Code::NotShared, "this node has not subscribed to your offers"))?;
-        if !self.feed_state.inbox.accepts_sender(&from, SENDERS) {
-            return Err(Refusal::new(
-                Code::Overloaded,
-                format!("this node already receives offers from {SENDERS} nodes, which is the limit"),
-            ));
-        }
-        let next = self.process(cx, from, role, message);
-        Ok(Response::Taken(FeedAck { next }))
+        let own_domain = self.visibility.own_domain();
+        checks::rejection_reason(flavour, from, source, &own_domain, is_supernode, self.config.offer_bytes)
     }
 
-    /// Returns the role in which a sender may send offers; `None` if it may not.
-    fn sender_role(&self, from: &NodeId, caller: &Caller) -> Option<SenderRole> {
-        if let Some(subscription) = self.feed_state.subscriptions.at(from) {
-            return Some(match subscription.realm {
-                Realm::Own => SenderRole::Owner(OfferSource::Neighbour),
-                Realm::Partner(domain) => SenderRole::Owner(OfferSource::Partner(domain)),
-                Realm::Catalogue => SenderRole::Catalogue,
-            });
-        }
-        match (self.visibility.role(), caller) {
-            (Role::Supernode, Caller::Member(_)) => Some(SenderRole::Owner(OfferSource::Neighbour)),
-            (Role::Catalogue, Caller::Member(_) | Caller::Partner { .. } | Caller::Visitor { .. }) => {
-                domain_of(caller, self.visibility.own_domain()).map(SenderRole::Publisher)
-            }
-            (Role::Supernode, Caller::Partner { .. } | Caller::Visitor { .. } | Caller::Stranger)
-            | (Role::Catalogue, Caller::Stranger)
-            | (Role::Node, _) => None,
-        }
+    /// Returns whether this node may use a catalogue's offer: a plain node those of its own domain, a supernode those of
+    /// partners. The others are no fault of the catalogue. This node's own offers may come back, too.
+    pub(crate) fn is_usable(&self, signed: &Signed<Published>) -> bool {
+        let is_node = self.visibility.role() == Role::Node;
+        signed.claimed().is_none_or(|Published { by, flavour, .. }| {
+            *by != self.me && (flavour.domain.key == self.visibility.own_domain()) == is_node
+        })
     }
 
-    /// Handles the response to one of this node's subscriptions; returns whether it started a feed.
-    pub(super) fn take_snapshot(&mut self, cx: &mut Context<'_>, from: &NodeId, snapshot: Advertise) -> bool {
-        let role = self.sender_role(from, &Caller::Stranger);
-        let Some(role) = role.filter(|_| self.feed_state.inbox.accepts_sender(from, SENDERS)) else { return false };
-        self.process(cx, *from, role, snapshot.into()) > 0
+    /// Opens a signed offer that came through a third party.
+    ///
+    /// # Errors
+    /// The reason to reject it.
+    pub(crate) fn open_signed(&self, now: Time, signed: &Signed<Published>) -> Result<Flavour, String> {
+        let own_domain = self.visibility.own_domain();
+        checks::open(now, signed, &own_domain, |domain| self.visibility.partner(domain), self.config.offer_bytes)
+    }
+
+    /// Checks that there is room for a sender's feed.
+    pub(crate) fn admit_sender(&mut self, from: &NodeId) -> Result<(), Refusal> {
+        if self.inbox.accepts_sender(from, SENDERS) {
+            return Ok(());
+        }
+        let text = format!("this node already receives offers from {SENDERS} nodes, which is the limit");
+        Err(Refusal::new(Code::Overloaded, text))
+    }
+
+    /// Notes that a sender has disconnected: its next feed may have any id.
+    pub(crate) fn sender_left(&mut self, from: &NodeId) {
+        self.inbox.restarted(from);
+    }
+
+    /// Drops the offers that a removed node has sent, and its own.
+    pub(crate) fn remove_sender(&mut self, cx: &mut Context<'_>, node: &NodeId) {
+        let received = self.inbox.forget(node);
+        self.drop_received(cx, node, received);
+        self.drop_provider(cx, node);
     }
 
     /// Processes a message if it is the expected one, and returns the number of the next expected one.
-    fn process(&mut self, cx: &mut Context<'_>, from: NodeId, role: SenderRole, message: Message) -> u64 {
+    pub(crate) fn receive(
+        &mut self,
+        cx: &mut Context<'_>,
+        peers: &mut Peers,
+        subscriptions: &mut Subscriptions,
+        from: NodeId,
+        role: SenderRole,
+        message: Message,
+    ) -> u64 {
         let Message { feed, number, offers, withdrawn, kind } = message;
-        let order = self.feed_state.inbox.classify(from, feed, number, matches!(kind, MessageKind::Advertise { .. }));
+        let order = self.inbox.classify(from, feed, number, matches!(kind, MessageKind::Advertise { .. }));
         match order {
             MessageOrder::Due => {
-                self.take_offers(cx, from, role, offers);
+                self.take_offers(cx, peers, from, role, offers);
                 match kind {
                     MessageKind::Advertise { more: true } => {}
                     MessageKind::Advertise { more: false } => self.complete_snapshot(cx, from, role),
                     MessageKind::Refresh => self.prolong(cx.now, from, role),
                     MessageKind::Withdraw => self.withdraw(cx, from, role, &withdrawn),
                 }
-                self.feed_state.inbox.taken(&from);
+                self.inbox.taken(&from);
             }
             MessageOrder::Repeated => {}
-            MessageOrder::Gap => self.feed_state.subscriptions.gap(cx.now, &from, self.config.feed_every),
+            MessageOrder::Gap => subscriptions.gap(cx.now, &from, self.config.feed_every),
         }
-        self.feed_state.inbox.next(&from, feed)
+        self.inbox.next(&from, feed)
     }
 
-    fn take_offers(&mut self, cx: &mut Context<'_>, from: NodeId, role: SenderRole, offers: Vec<FeedOffer>) {
-        let mut rejected: Vec<(Option<Flavour>, String)> = Vec::new();
-        let mut stored_keys = Vec::new();
+    fn take_offers(
+        &mut self,
+        cx: &mut Context<'_>,
+        peers: &mut Peers,
+        from: NodeId,
+        role: SenderRole,
+        offers: Vec<FeedOffer>,
+    ) {
+        let mut rejected = Vec::new();
         for offer in offers {
             match (role, offer) {
                 (SenderRole::Owner(source), FeedOffer::Direct(flavour)) => {
                     match self.rejection_reason(&flavour, &from, source) {
-                        None => self.take_candidate(cx, from, *flavour, self.max_offers_of(source)),
+                        None => self.take_candidate(cx, peers, from, *flavour, self.max_offers_of(source)),
                         Some(why) => rejected.push((Some(*flavour), why)),
                     }
                 }
                 (SenderRole::Catalogue, FeedOffer::Signed(signed)) if !self.is_usable(&signed) => {}
                 (SenderRole::Catalogue, FeedOffer::Signed(signed)) => match self.open_signed(cx.now, &signed) {
-                    Ok(flavour) => self.take_candidate(cx, from, flavour, self.config.feed_offers),
+                    Ok(flavour) => self.take_candidate(cx, peers, from, flavour, self.config.feed_offers),
                     Err(why) => rejected.push((signed.claimed().map(|claimed| claimed.flavour.clone()), why)),
                 },
                 (SenderRole::Publisher(domain), FeedOffer::Signed(signed)) => {
-                    match self.feed_state.catalogue.put(cx.now, &from, &domain, *signed, &self.config) {
+                    match self.catalogue.put(cx.now, &from, &domain, *signed, &self.config) {
                         Ok(stored_key) => {
-                            self.feed_state.inbox.add_offer(&from, (Some(stored_key.0), stored_key.1));
-                            stored_keys.push(stored_key);
+                            self.inbox.add_offer(&from, (Some(stored_key.0), stored_key.1));
+                            self.changes.catalogue.push(stored_key);
                         }
                         Err(StoreRefusal::NotAllowed) => {
                             rejected.push((None, "the offer must be owned and signed by its sender".to_owned()))
@@ -166,37 +166,33 @@ impl Manager {
                     }
                 }
                 (SenderRole::Owner(_), FeedOffer::Signed(_)) => {
-                    rejected.push((
-                        None,
-                        "the offer is signed for distribution by a catalogue, but was sent directly by its owner"
-                            .to_owned(),
-                    ));
+                    let why = "the offer is signed for distribution by a catalogue, but was sent directly by its owner";
+                    rejected.push((None, why.to_owned()));
                 }
                 (SenderRole::Catalogue | SenderRole::Publisher(_), FeedOffer::Direct(flavour)) => {
                     rejected.push((Some(*flavour), "it is not signed".to_owned()));
                 }
             }
         }
-        self.reject_offers(cx, from, rejected, false);
-        self.catalogue_changed(cx.now, &stored_keys);
+        self.reject_offers(cx, peers, from, rejected, false);
     }
 
-    fn take_candidate(&mut self, cx: &mut Context<'_>, from: NodeId, flavour: Flavour, most: usize) {
+    fn take_candidate(&mut self, cx: &mut Context<'_>, peers: &mut Peers, from: NodeId, flavour: Flavour, most: usize) {
         let key = (flavour.provider.node, flavour.id);
-        if !self.feed_state.inbox.has_capacity(&from, &(None, key), most) {
+        if !self.inbox.has_capacity(&from, &(None, key), most) {
             return;
         }
         if self.visibility.is_supernode() && key.0 == from && flavour.domain.key == self.visibility.own_domain() {
-            self.addresses.advertised(cx.now, &flavour.provider);
+            peers.addresses.advertised(cx.now, &flavour.provider);
         }
-        self.store_candidate(cx, from, flavour);
+        self.store_candidate(cx, peers, from, flavour);
         if self.is_via(&key, &from) {
-            self.feed_state.inbox.add_offer(&from, (None, key));
+            self.inbox.add_offer(&from, (None, key));
         }
     }
 
     /// Returns the maximum number of offers for one sender.
-    const fn max_offers_of(&self, source: OfferSource) -> usize {
+    fn max_offers_of(&self, source: OfferSource) -> usize {
         match source {
             OfferSource::Neighbour | OfferSource::Nobody => self.config.candidates_per_provider,
             OfferSource::Supernode | OfferSource::Partner(_) => self.config.candidates_per_supernode,
@@ -205,10 +201,10 @@ impl Manager {
 
     /// Completes a snapshot: drops the sender's earlier offers that are not in it.
     fn complete_snapshot(&mut self, cx: &mut Context<'_>, from: NodeId, role: SenderRole) {
-        let mut gone: BTreeSet<ReceivedOffer> = self.feed_state.inbox.finish_snapshot(&from).into_iter().collect();
+        let mut gone: BTreeSet<ReceivedOffer> = self.inbox.finish_snapshot(&from).into_iter().collect();
         if matches!(role, SenderRole::Owner(_)) {
             // The sender may also have sent offers before this node's restart, or in a response to a query.
-            let received: BTreeSet<ReceivedOffer> = self.feed_state.inbox.all(&from).copied().collect();
+            let received: BTreeSet<ReceivedOffer> = self.inbox.all(&from).copied().collect();
             gone.extend(self.index.of_provider(&from).map(|key| (None, key)).filter(|offer| !received.contains(offer)));
         }
         self.drop_received(cx, &from, gone);
@@ -216,12 +212,12 @@ impl Manager {
 
     /// Extends all offers that a sender has confirmed: each expires after its full lifetime from now.
     fn prolong(&mut self, now: Time, from: NodeId, role: SenderRole) {
-        if !self.feed_state.inbox.should_confirm(now, &from) {
+        if !self.inbox.should_confirm(now, &from) {
             return;
         }
         match role {
             SenderRole::Owner(_) => {
-                let received: Vec<OfferKey> = self.feed_state.inbox.all(&from).map(|(_, key)| *key).collect();
+                let received: Vec<OfferKey> = self.inbox.all(&from).map(|(_, key)| *key).collect();
                 for key in received {
                     self.extend_expiry(now, from, key);
                 }
@@ -230,9 +226,9 @@ impl Manager {
             SenderRole::Catalogue => {}
             SenderRole::Publisher(_) => {
                 let received: Vec<StoredOfferKey> =
-                    self.feed_state.inbox.all(&from).filter_map(|(viewer, key)| Some(((*viewer)?, *key))).collect();
+                    self.inbox.all(&from).filter_map(|(viewer, key)| Some(((*viewer)?, *key))).collect();
                 for stored_key in &received {
-                    self.feed_state.catalogue.prolong(now, stored_key);
+                    self.catalogue.prolong(now, stored_key);
                 }
             }
         }
@@ -246,19 +242,18 @@ impl Manager {
         let (epoch, lifetime) = (offer.flavour.epoch, offer.flavour.expires_in.min(self.config.longest_life));
         // After its expiry the offer was hidden; now it is visible again.
         if offer.reception.is_some_and(|reception| reception.expires <= now) {
-            self.feed_state.changed(key);
+            self.changes.index.insert(key);
         }
         let reception = Reception { seen: now, via: from, expires: now + lifetime };
         self.index.prolong(&key, reception);
-        self.stored_candidates.received(now, key, epoch, &reception, self.config.save_every);
+        self.stored.received(now, key, epoch, &reception, self.config.save_every);
     }
 
     fn withdraw(&mut self, cx: &mut Context<'_>, from: NodeId, role: SenderRole, withdrawn: &[Withdrawn]) {
         let gone: Vec<ReceivedOffer> = match role {
             SenderRole::Owner(_) => {
-                let received = |id: FlavourId| {
-                    self.feed_state.inbox.all(&from).find(|(_, (_, received))| *received == id).copied()
-                };
+                let received =
+                    |id: FlavourId| self.inbox.all(&from).find(|(_, (_, received))| *received == id).copied();
                 // A partner's supernode may send offers with another supernode as their provider.
                 let of = |id: FlavourId| match self.index.offer(&(from, id)) {
                     Some(_) => (None, (from, id)),
@@ -270,35 +265,29 @@ impl Manager {
             // The id does not identify the provider; a catalogue may withdraw only the offers that it has sent.
             SenderRole::Catalogue => {
                 let names: BTreeSet<FlavourId> = withdrawn.iter().map(|name| name.flavour).collect();
-                self.feed_state.inbox.all(&from).filter(|(_, (_, id))| names.contains(id)).copied().collect()
+                self.inbox.all(&from).filter(|(_, (_, id))| names.contains(id)).copied().collect()
             }
         };
         self.drop_received(cx, &from, gone);
     }
 
     /// Drops a sender's offers, unless another node has reported them since.
-    pub(super) fn drop_received(
+    fn drop_received(
         &mut self,
         cx: &mut Context<'_>,
         from: &NodeId,
         received: impl IntoIterator<Item = ReceivedOffer>,
     ) {
-        let (mut candidates, mut stored_keys) = (Vec::new(), Vec::new());
+        let mut candidates = Vec::new();
         for (viewer, key) in received {
-            self.feed_state.inbox.remove_offer(from, &(viewer, key));
+            self.inbox.remove_offer(from, &(viewer, key));
             match viewer {
-                Some(viewer) => {
-                    let stored_key = (viewer, key);
-                    if self.feed_state.catalogue.remove(&stored_key) {
-                        stored_keys.push(stored_key);
-                    }
-                }
+                Some(viewer) if self.catalogue.remove(&(viewer, key)) => self.changes.catalogue.push((viewer, key)),
                 None if self.is_via(&key, from) => candidates.push(key),
-                None => {}
+                Some(_) | None => {}
             }
         }
         self.drop_all(cx, candidates);
-        self.catalogue_changed(cx.now, &stored_keys);
     }
 
     fn is_via(&self, key: &OfferKey, from: &NodeId) -> bool {

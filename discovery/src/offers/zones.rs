@@ -5,42 +5,30 @@ use std::{
     sync::Arc,
 };
 
-use kernel::{DomainKey, FlavourId, NodeId, Quantity, Resource, Resources, Time};
+use kernel::{DomainKey, Quantity, Resource, Resources, Time};
 use manager_messages::OpenZone;
-use rear_proto::{
-    Flavour,
-    operator::{Guarantees, Nodes, ZoneId},
-};
+use rear_proto::operator::{Guarantees, ZoneId};
 
-use super::Manager;
+use super::Offers;
 use crate::{
-    index::{Offer, OfferScope},
-    visibility::{UnreservedCapacity, Viewer, ViewerFilter, ZONE, ZoneChange},
+    index::Offer,
+    visibility::{UnreservedCapacity, Viewer, ViewerFilter, ZoneChange},
 };
 
-impl Manager {
-    /// Updates the zones that partners may see.
-    pub(super) fn set_zones(&mut self, now: Time, zones: Arc<[OpenZone]>) {
+impl Offers {
+    /// Updates the zones that partners may see; returns whether they see other offers now.
+    pub(crate) fn set_zones(&mut self, zones: Arc<[OpenZone]>) -> bool {
         self.index.set_zones(zones.iter().map(|zone| (zone.id.clone(), zone.nodes.clone())).collect());
-        match self.visibility.set_zones(zones) {
-            ZoneChange::Offers => self.visibility_changed(now),
-            ZoneChange::Amounts => {
-                let offers = [OfferScope::Own, OfferScope::Domain].into_iter().flat_map(|scope| self.index.all(scope));
-                let zoned: Vec<_> = offers.filter(|it| !it.aliases.zoned.is_empty()).map(Offer::key).collect();
-                zoned.into_iter().for_each(|key| self.feed_state.changed(key));
-            }
-            ZoneChange::Nothing => {}
+        let change = self.visibility.set_zones(zones);
+        if change == ZoneChange::Amounts {
+            let zoned = self.index.of_domain().filter(|offer| !offer.aliases.zoned.is_empty());
+            self.changes.index.extend(zoned.map(Offer::key));
         }
-    }
-
-    /// Returns the partner's zone that contains its offer, if the offer is known and names one.
-    pub fn zone_of(&self, provider: &NodeId, flavour: FlavourId) -> Option<&str> {
-        let offer = self.index.offer(&(*provider, flavour))?;
-        offer.flavour.properties.additional.get(ZONE).map(String::as_str)
+        change == ZoneChange::Offers
     }
 
     /// Returns a viewer's filter for offers.
-    pub(super) fn viewer_filter(&self, now: Time, viewer: Viewer) -> ViewerFilter<'_> {
+    pub(crate) fn viewer_filter(&self, now: Time, viewer: Viewer) -> ViewerFilter<'_> {
         let spare = match viewer {
             Viewer::Me | Viewer::Member => UnreservedCapacity::new(),
             Viewer::Partner(partner) => self.spare_for(&partner),
@@ -79,19 +67,5 @@ impl Manager {
             most
         };
         self.index.pools().iter().map(|(zones, _)| (zones.clone(), most(zones))).collect()
-    }
-
-    /// Returns the known offers of the domain's nodes, each once.
-    pub fn offers_of_domain(&self) -> impl Iterator<Item = &Arc<Flavour>> {
-        let offers = [OfferScope::Own, OfferScope::Domain].into_iter().flat_map(|scope| self.index.all(scope));
-        let offers = offers.filter(|offer| !offer.is_stub());
-        offers.map(|offer| &offer.flavour).filter(|flavour| flavour.provider.node == flavour.owner)
-    }
-
-    /// Returns the number of the domain's nodes with offers in a zone, as far as known.
-    pub fn nodes_in(&self, nodes: &Nodes) -> usize {
-        let offers = [OfferScope::Own, OfferScope::Domain].into_iter().flat_map(|scope| self.index.all(scope));
-        let inside = offers.filter(|offer| !offer.is_stub() && nodes.contain(&offer.flavour));
-        inside.map(|offer| offer.flavour.owner).collect::<BTreeSet<_>>().len()
     }
 }

@@ -5,26 +5,34 @@ use rear_proto::{
     Code, Refusal, Request, Response, Selector, flavour::Party, local::Caller, membership::Role, message,
 };
 
-use super::{Manager, feeds::domain_of, list_requests::has_few_words};
-use crate::{answering, feeds::Kind};
+use super::Advertiser;
+use crate::{
+    feeds::Kind,
+    offers::Offers,
+    query::{self, has_few_words},
+    visibility::domain_of,
+};
 
 /// Maximum number of subscribers of one domain: as many as a large domain has supernodes.
 const SUBSCRIBERS_PER_DOMAIN: usize = 16;
+
 /// Maximum number of words in another domain's selector: it is checked against thousands of offers for each message.
 const WORDS: usize = 32;
+
 /// Maximum lifetime of a subscription without renewal.
 const LONGEST_SUBSCRIPTION: Span = Span::secs(3600);
 
-impl Manager {
+impl Advertiser {
     /// Responds to a SUBSCRIBE with a snapshot of all offers that the sender may see; changes follow in a feed.
-    pub(super) fn accept_subscription(
+    pub(crate) fn accept_subscription(
         &mut self,
         now: Time,
+        offers: &Offers,
         from: NodeId,
         caller: Caller,
         request: &message::Subscribe,
     ) -> Result<Response, Refusal> {
-        let may = match (self.visibility.role(), caller) {
+        let may = match (offers.visibility().role(), caller) {
             (Role::Supernode, Caller::Member(_) | Caller::Partner { on: true, .. }) => true,
             (Role::Catalogue, Caller::Member(_) | Caller::Partner { .. } | Caller::Visitor { .. }) => true,
             (Role::Supernode, Caller::Partner { on: false, .. } | Caller::Visitor { .. } | Caller::Stranger)
@@ -37,43 +45,43 @@ impl Manager {
         if !matches!(caller, Caller::Member(_)) {
             has_few_words(&request.selector, WORDS)?;
         }
-        match self.feed_state.feeds.of(&from).map(|feed| &feed.kind) {
+        match self.feeds.of(&from).map(|feed| &feed.kind) {
             Some(Kind::Supernode | Kind::Catalogue) => {
                 return Err(Refusal::new(Code::NotShared, "this node already sends you its offers"));
             }
             Some(Kind::Subscriber { .. }) => {}
-            None => self.has_room_for(now, caller)?,
+            None => self.has_room_for(now, offers, caller)?,
         }
-        let selector = Selector { filters: answering::for_provider(&request.selector).filters };
+        let selector = Selector { filters: query::for_provider(&request.selector).filters };
         let until = now + request.within.min(LONGEST_SUBSCRIPTION);
         let to = Party { node: from, addresses: Vec::new() };
-        self.feed_state.feeds.open(now, to, Kind::Subscriber { caller, selector, until });
+        self.feeds.open(now, to, Kind::Subscriber { caller, selector, until });
         let nothing = || Refusal::new(Code::Unavailable, "cannot create a snapshot of the offers");
-        let mut feed = self.feed_state.feeds.take(&from).ok_or_else(nothing)?;
-        let first = self.next_message(now, &mut feed);
+        let mut feed = self.feeds.take(&from).ok_or_else(nothing)?;
+        let first = self.next_message(now, offers, &mut feed);
         // The response is sent separately, so the next message must not overtake it.
         feed.delay(now + self.config.feed_every);
-        self.feed_state.feeds.put(feed);
+        self.feeds.put(feed);
         match first {
             Some(Request::Advertise(snapshot)) => Ok(Response::Snapshot(snapshot)),
             _ => Err(nothing()),
         }
     }
 
-    fn has_room_for(&mut self, now: Time, caller: Caller) -> Result<(), Refusal> {
-        let domain = domain_of(&caller, self.visibility.own_domain());
+    fn has_room_for(&mut self, now: Time, offers: &Offers, caller: Caller) -> Result<(), Refusal> {
+        let domain = domain_of(&caller, offers.visibility().own_domain());
         let (mut all, mut of_domain, mut over) = (0, 0, Vec::new());
-        for feed in self.feed_state.feeds.iter() {
+        for feed in self.feeds.iter() {
             let Kind::Subscriber { caller, until, .. } = &feed.kind else { continue };
             if *until <= now {
                 over.push(feed.to.node);
                 continue;
             }
             all += 1;
-            of_domain += usize::from(domain_of(caller, self.visibility.own_domain()) == domain);
+            of_domain += usize::from(domain_of(caller, offers.visibility().own_domain()) == domain);
         }
         for node in over {
-            self.feed_state.feeds.close(&node);
+            self.feeds.close(&node);
         }
         if all < self.config.subscribers && of_domain < SUBSCRIBERS_PER_DOMAIN {
             return Ok(());
