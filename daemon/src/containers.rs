@@ -10,7 +10,7 @@ use daemon_files::{
 use daemon_host::{clock::Clock, host::AgentHandle};
 use driver::backend::Backend;
 use orchestrator::intent::Ability;
-use rear_proto::{Signer, gpu::Device, library};
+use rear_proto::{Signer, gpu::Device};
 use runtime::{
     ClusterError, Containers, ContainersConfig, DiskFloor, Event, Isolation, Kubernetes, KubernetesConfig, Library,
     Network, OutsideMeter, RelayConfig, TrialFailure, Verdict,

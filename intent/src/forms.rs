@@ -20,7 +20,13 @@ impl From<Image> for message::Image {
 impl Workload {
     /// Returns it as the replica with this name.
     pub(crate) fn deploy(self, name: String) -> Deployment {
-        message::Workload { name, ..self.into() }.into()
+        Self { name, ..self }.into()
+    }
+}
+
+impl From<Workload> for Deployment {
+    fn from(workload: Workload) -> Self {
+        message::Workload::from(workload).into()
     }
 }
 

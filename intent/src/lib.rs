@@ -345,7 +345,7 @@ impl Intent {
         // Only containers can use bought capacity, so it needs a provider that runs them.
         let capacity = self.capacity.map(|resources| {
             let workload = Workload::new(CAPACITY, Image::Oci(String::new()), resources);
-            (workload.deploy(CAPACITY.to_owned()), CAPACITY.to_owned(), 1)
+            (workload.into(), CAPACITY.to_owned(), 1)
         });
         let services = self.uses.iter().map(|service| (service.replica(), service.name.clone(), 1));
         replicas.chain(capacity).chain(services)

@@ -1,6 +1,5 @@
 //! Ports of workloads: their protocols, and the abilities that they demand from providers.
 
-use rear_proto::workload as message;
 use serde::{Deserialize, Serialize};
 
 use super::{

@@ -9,7 +9,7 @@ use rear_proto::{
         Attempt, Brief, COUNT_VARIABLE, INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, MAX_TASKS, NUMBER_PLACEHOLDER,
         SHARED_FOLDER_VARIABLE, TASK_VARIABLE, WORKER_PORT,
     },
-    workload::{self as message, Restart},
+    workload::Restart,
 };
 use serde::{Deserialize, Serialize};
 

@@ -4,7 +4,7 @@
 use manager_messages::{CLUSTER_PROPERTY, ClusterId};
 use rear_proto::{
     Selector,
-    selector::{Field, Filter, WordTest},
+    selector::{Field, Filter},
 };
 
 use crate::intent::Ability;

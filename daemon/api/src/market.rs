@@ -16,7 +16,7 @@ use daemon_views::{listings::Listing, page::Page, tables as view};
 use kernel::{Key, Quantity, Resources};
 use orchestrator::intent::Ability;
 use rear::offer::Offer;
-use rear_proto::{Code, Mode, Refusal, Selector, library};
+use rear_proto::{Code, Mode, Refusal, Selector};
 
 use super::{
     State,

@@ -70,8 +70,8 @@ fn provider_gets_complete_workload() {
         wall: Some(Span::secs(600)),
         reach: vec!["example.org:443".to_owned()],
     };
-    assert_eq!(sample().workloads[0].replica(1), message);
+    assert_eq!(message::Workload::from(sample().workloads[0].replica(1)), message);
     let container = sample().workloads[1].replica(2);
     assert_eq!(container.name, "db-2");
-    assert_eq!(container.image, message::Image::Oci("docker.io/library/nginx:1.27".to_owned()));
+    assert_eq!(*container.original(), message::Image::Oci("docker.io/library/nginx:1.27".to_owned()));
 }

@@ -3,7 +3,7 @@
 use kernel::{RequestId, Time};
 use manager_messages::Keep;
 use manager_messages::Program;
-use rear_proto::{local::Placement, workload::Image};
+use rear_proto::local::Placement;
 
 use super::state::{Replica, ReplicaData, Volumes};
 use crate::context::Context;

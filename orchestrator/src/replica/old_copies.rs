@@ -136,12 +136,12 @@ impl OldCopies {
 
     /// Returns the addresses of the old replica that serves until the one with this index does.
     pub(crate) fn endpoints(&self, index: usize) -> Option<&[Endpoint]> {
-        self.iter().find(|copy| copy.by == index).map(|replaced| &*replaced.endpoints)
+        self.iter().find(|copy| copy.by == index).map(|copy| &*copy.endpoints)
     }
 
     /// Returns whether an old replica runs until the one with this index does.
     pub(crate) fn serves_for(&self, index: usize) -> bool {
-        self.iter().any(|copy| copy.by == index && replaced.left.is_none())
+        self.iter().any(|copy| copy.by == index && copy.left.is_none())
     }
 
     /// Returns whether a replica asks for its ports while the one that it replaces must still serve them.

@@ -3,11 +3,7 @@
 use std::collections::BTreeMap;
 
 use manager_messages::DataPlace;
-use rear_proto::{
-    Code, Refusal,
-    local::Placement,
-    workload::{self as message, Status},
-};
+use rear_proto::{Code, Refusal, local::Placement, workload::Status};
 
 use super::{
     heirs::{Heirs, check_undivided, heirs},

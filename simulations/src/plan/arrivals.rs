@@ -9,7 +9,7 @@ use rear_proto::{
     membership::Role,
     pod::{Container, Mount, Pod, Volume, VolumeSource},
     price::Rate,
-    workload::{self, Restart},
+    workload::Restart,
 };
 
 use super::{Arrival, NodeNo, full_plan::FullPlan};

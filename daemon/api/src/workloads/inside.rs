@@ -28,8 +28,7 @@ use orchestrator::{
 use rear_proto::{
     Code, Refusal,
     local::Placement,
-    pod::{Pod, PodAction, PodAnswer, PodCall, PodCommand, PodRequest, Streams, Upgrade},
-    workload::Image,
+    pod::{PodAction, PodAnswer, PodCall, PodCommand, PodRequest, Streams, Upgrade},
 };
 use runtime::{COPIED, Stream, command_client};
 use schemars::JsonSchema;

@@ -5,11 +5,7 @@ use daemon_http::body::{Path, UrlQuery};
 use daemon_views::tables as view;
 use kernel::{IntentId, Span};
 use orchestrator::{Phase, view::LogPlace};
-use rear_proto::{
-    local::Placement,
-    pod::Pod,
-    workload::{Image, LogLine},
-};
+use rear_proto::{local::Placement, workload::LogLine};
 use schemars::JsonSchema;
 use serde::Deserialize;
 

@@ -9,7 +9,7 @@ use manager_messages::Program;
 use manager_messages::{ToRear, ToVfabric};
 use rear_proto::{
     local::Placement,
-    workload::{Cause, Image, Reason},
+    workload::{Cause, Reason},
 };
 
 use crate::{

@@ -2,7 +2,7 @@
 
 use kernel::RequestId;
 use manager_messages::{ClusterId, Keep, Together};
-use rear_proto::{Selector, workload::Image};
+use rear_proto::Selector;
 
 use crate::{
     context::Context,

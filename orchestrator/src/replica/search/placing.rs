@@ -211,7 +211,7 @@ impl ReplicaSet {
         let keep = self.keep(index, stop);
         self.set_aside(cx, index, keep);
         self.vacate(cx, index, keep);
-        self.stop_old_copies(cx, |copy| copy.by == index && replaced.left.is_some());
+        self.stop_old_copies(cx, |copy| copy.by == index && copy.left.is_some());
     }
 
     /// Releases a lost place without waiting for the workload to stop.

@@ -4,7 +4,7 @@ use kernel::{Resource, Resources, Span, Time};
 use manager_messages::Outlook;
 use rear_proto::{
     Code,
-    workload::{Cause, Image, Reason, Status},
+    workload::{Cause, Reason, Status},
 };
 
 use crate::{

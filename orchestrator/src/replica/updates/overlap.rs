@@ -90,7 +90,7 @@ impl ReplicaSet {
 
     /// Returns whether a replica replaces that of an older request, which may be stopping already.
     pub(crate) fn has_replaced(&self, index: usize, older: RequestId) -> bool {
-        self.old_copies.iter().any(|copy| copy.request == older && replaced.by == index)
+        self.old_copies.iter().any(|copy| copy.request == older && copy.by == index)
             || self.releases.iter().any(|release| release.request == older && release.replica == index)
     }
 

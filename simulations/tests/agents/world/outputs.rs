@@ -10,13 +10,16 @@ use orchestrator::{
 };
 use rear_proto::{
     Response,
-    workload::{Image, LogLine, Restart, Status, Workload},
+    workload::{Image, LogLine, Restart, Status},
 };
 use simulations::{
     plan::NodeNo,
     world::{OutputFilter, World as Engine},
 };
-use vfabric::messages::{Instance, RuntimeCommand, RuntimeEvent};
+use vfabric::{
+    Deployment,
+    messages::{Instance, RuntimeCommand, RuntimeEvent},
+};
 
 use super::{consumer_of, message_filter::MessageFilter};
 
@@ -80,9 +83,9 @@ impl OutputState {
     }
 
     /// Starts a workload. A job, which has no ports, prints the number of its run and succeeds after a moment.
-    fn start(&mut self, world: &mut Engine, node: NodeNo, instance: &Instance, workload: &Workload) {
+    fn start(&mut self, world: &mut Engine, node: NodeNo, instance: &Instance, workload: &Deployment) {
         // The engine runs databases and tasks, which alone have volumes, workers or arguments.
-        if workload.image.keeps_data() || workload.image.has_worker() || !workload.args.is_empty() {
+        if workload.keeps_data() || workload.has_worker() || !workload.args.is_empty() {
             return;
         }
         let Image::Wasm { digest, .. } = *workload.original() else {
