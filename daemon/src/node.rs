@@ -29,7 +29,7 @@ use daemon_jobs::Jobs;
 use daemon_library::Library;
 use daemon_volumes::{Copier, LateBackups, Providers};
 use driver::backend::Backend;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use kernel::{NodeId, Rng, Time};
 use ledger::{commit::CommitLog, row::Tables};
 use rear_proto::{Row, Signer, Table, flavour::Domain, membership::Role};
