@@ -125,7 +125,7 @@ async fn without_readable_tables_a_listing_needs_the_daemon() {
     node.stop().await.unwrap();
     fs::write(node.dir().join("tables/conf"), [1; 100]).unwrap();
     fs::write(node.dir().join("tables/db"), [1; 5000]).unwrap();
-    refused(&node.command(&["flavours"]).await.unwrap(), 3, &["no daemon is running"]);
+    refused(&node.command(&["flavours"]).await.unwrap(), 3, &["cannot read a stored copy", "no daemon is running"]);
 
     // Like those of an earlier release, repaired tables have no listings until the next start.
     node.expect(&["repair"]).await.unwrap();

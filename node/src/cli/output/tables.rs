@@ -122,10 +122,14 @@ pub(crate) async fn show_listing<T: Row + DeserializeOwned + 'static>(
     if !data.has_node().unwrap_or(false) {
         return Err(no_daemon);
     }
-    let json = daemon::stored_listing(data.path(), listing).ok_or(no_daemon)?;
+    let Some(json) = daemon::stored_listing(data.path(), listing) else {
+        return Err(NoDaemon(format!("cannot read a stored copy of this list, and {no_daemon}")).into());
+    };
     let rows = daemon::api::part_of_list::<T>(&json, args.state.clone(), args.limit.map(usize::from))
         .map_err(|refusal| anyhow::anyhow!(refusal.text()))?;
-    terminal::eprint_line("note: the daemon isn't running, so this is the state that it last stored");
+    terminal::eprint_line(
+        "note: the daemon isn't running, so this is the state that it last stored, which may be out of date",
+    );
     if global.json() {
         terminal::print_line(&serde_json::to_string_pretty(&rows)?)?;
     } else if !rows.is_empty() {
