@@ -61,7 +61,8 @@ def site(pytestconfig: pytest.Config) -> Iterator[Site]:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with ExitStack() as cleanup:
         # pytest's own folders have paths that are too long for sockets.
-        folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="conformance-")))
+        # Podman refuses a folder for its sockets whose path has more than 50 characters.
+        folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="conform-")))
         if pytestconfig.option.keep_servers:
             servers = Servers(KEPT_FOLDER, KEPT_NUMBER)
         else:
