@@ -149,6 +149,8 @@ class Cluster(Lender):
             (pod["metadata"]["namespace"], pod["metadata"]["name"], pod["spec"]["nodeName"])
             for pod in pods["items"]
             if any("/tombolo" not in it["image"] for it in pod["spec"]["containers"])
+            # A placeholder holds the part of a contract that the borrower's pods don't use.
+            and not pod["metadata"]["name"].startswith("room-")
         ]
 
     def kill_guests(self) -> None:
