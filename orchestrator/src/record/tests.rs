@@ -5,13 +5,16 @@
 use std::collections::BTreeMap;
 
 use kernel::{IntentId, Quantity, Span, Time};
-use rear_proto::{Table, record, workload::Status};
+use rear_proto::{Table, record, wire::codec, workload::Status};
 
 use super::*;
 use crate::{
     intent::{Component, Intent, Overlap, Protocol, Run, Schedule, Service, ServicePort, UsedService},
     intent_state::IntentState,
-    replica::{exit::ReplicaExit, set::TargetState},
+    replica::{
+        exit::{ExitRecord, ReplicaExit},
+        set::TargetState,
+    },
 };
 
 /// An intent that runs on another node, written by version 1.

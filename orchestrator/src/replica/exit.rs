@@ -1,7 +1,13 @@
-//! How a replica ended, and the phase that results.
+//! How a replica ended, in memory and in its stored row.
 
 use kernel::NodeId;
-use rear_proto::workload::{LogLine, Status};
+use rear_proto::{
+    Record,
+    record::stored,
+    wire::codec,
+    workload::{Cause, LogLine, Status},
+};
+use serde::{Deserialize, Serialize};
 
 use crate::view::Phase;
 
@@ -27,5 +33,42 @@ impl ReplicaExit {
             | Status::BackingOff { .. }
             | Status::Stopped => Phase::Failed,
         }
+    }
+}
+
+/// Row of a replica that has ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ExitRecord {
+    pub(crate) status: stored::Status,
+    pub(crate) node: Option<NodeId>,
+    pub(crate) lines: Vec<stored::LogLine>,
+    pub(crate) cause: Option<Cause>,
+}
+
+impl Record for ExitRecord {
+    const VERSION: u16 = 2;
+
+    fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
+        if version != 1 {
+            return Err(format!("unknown version {version}"));
+        }
+        let lacking = codec::encode(&None::<Cause>);
+        codec::decode(&[bytes, &lacking].concat()).map_err(|error| error.to_string())
+    }
+}
+
+impl From<ReplicaExit> for ExitRecord {
+    fn from(exit: ReplicaExit) -> Self {
+        let ReplicaExit { status, node, lines } = exit;
+        let cause = status.cause();
+        Self { status: status.into(), node, lines: lines.into_iter().map(Into::into).collect(), cause }
+    }
+}
+
+impl From<ExitRecord> for ReplicaExit {
+    fn from(record: ExitRecord) -> Self {
+        let ExitRecord { status, node, lines, cause } = record;
+        let status = Status::from(status).with_cause(cause).with_earlier_cause();
+        Self { status, node, lines: lines.into_iter().map(Into::into).collect() }
     }
 }

@@ -8,8 +8,11 @@ use rear_proto::{
     workload::{LogLine, Status},
 };
 
-use super::{exit::ReplicaExit, state::Replica};
-use crate::{context::Context, messages::Effect, record::ExitRecord};
+use super::{
+    exit::{ExitRecord, ReplicaExit},
+    state::Replica,
+};
+use crate::{context::Context, messages::Effect};
 
 /// Maximum number of bytes for the logs of all ended replicas together. Beyond that, the oldest intents keep only the last lines,
 /// and then none.
