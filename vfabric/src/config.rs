@@ -11,7 +11,8 @@ const LONGEST_GRACE: Span = Span::secs(600);
 const USUAL_GRACE: Span = Span::secs(10);
 /// The grace period of a pod that states none, as in Kubernetes.
 const POD_GRACE: Span = Span::secs(30);
-/// A guest's grace period if less than this is left of its notice. The machine is still free within five seconds of the deadline.
+/// The grace period of a borrower's workload when less than this is left of its notice. It is short enough for the
+/// machine to be free within five seconds of the notice's deadline.
 pub(crate) const SHORTEST_GUEST_GRACE: Span = Span::secs(3);
 
 kernel::settings! {
@@ -98,9 +99,14 @@ impl Config {
         if self.grace == LONGEST_GRACE { USUAL_GRACE } else { self.grace }
     }
 
-    /// Returns the longest grace period under a contract. A stop can't be cut short, so it must not outlast a later notice.
+    /// Returns the longest grace period under a contract with this notice period.
+    ///
+    /// A stop that has begun can't be cut short, so it must not take longer than a notice that is given meanwhile.
     pub(crate) fn longest_grace(&self, notice_period: Option<Span>) -> Span {
-        notice_period.map_or(self.grace, |period| period.max(SHORTEST_GUEST_GRACE).min(self.grace))
+        match notice_period {
+            Some(period) => period.max(SHORTEST_GUEST_GRACE).min(self.grace),
+            None => self.grace,
+        }
     }
 
     /// Returns the grace period of a workload, before its provider's limit applies.
@@ -117,18 +123,20 @@ impl Config {
         }
     }
 
-    /// Returns the longest pause between two checks of an unreachable provider. Each check counts for at most half a lease, so a
-    /// longer pause would be mistaken for this node's sleep.
+    /// Returns the longest pause between two checks of an unreachable provider.
+    ///
+    /// Each failed check adds at most half a lease to the provider's silence, in case this node has been asleep. After
+    /// a longer pause, part of the silence would be mistaken for such a sleep, and not be counted.
     pub(crate) fn longest_check_pause(&self) -> Span {
         self.lease.divided(2).minus(self.check_timeout()).max(self.first_retry)
     }
 
-    /// Returns the interval between checks of an open peering: several in a lease.
+    /// Returns the interval between checks of an open peering. There are at least three checks in each lease.
     pub(crate) fn check_interval(&self) -> Span {
         self.check_every.min(self.lease.divided(3))
     }
 
-    /// Returns the timeout of such a check.
+    /// Returns the timeout for a check of an open peering.
     pub(crate) fn check_timeout(&self) -> Span {
         self.answer_within.min(self.lease.divided(3)).max(Span::millis(10))
     }

@@ -1,6 +1,9 @@
-//! The part of the manager that uses capacity: it opens peerings with providers, and deploys and stops the orchestrator's replicas.
+//! The part of the manager that uses capacity: it opens peerings with providers, and deploys and stops the
+//! orchestrator's replicas.
 //!
-//! A replica on this node is handed to the [`Provider`](crate::Provider) directly, without a peering.
+//! A replica on this node is handed to the [`Provider`](crate::Provider) directly, without a peering. A replica's
+//! *place* is its [`Placement`]: an allocation of this node, or a contract with another node. The orchestrator
+//! identifies each replica by the id of its request for capacity, so a `request` usually stands for a replica.
 
 mod connecting;
 mod deploying;
@@ -62,7 +65,8 @@ impl Consumer {
 
     /// Returns whether the provider of a bought contract is known to be too old for streams to volumes.
     pub fn lacks_volume_streams(&self, contract: &ContractId) -> bool {
-        self.peerings.get(contract).and_then(|peering| peering.terms).is_some_and(|terms| !terms.serves_volumes)
+        let terms = self.peerings.get(contract).and_then(|peering| peering.terms);
+        terms.is_some_and(|terms| !terms.serves_volumes)
     }
 
     /// Returns where the replica of a request is deployed.
@@ -77,6 +81,8 @@ impl Consumer {
 
     /// Returns this node's replica with this name in a place.
     pub fn deployment_at(&self, on: Placement, workload: &str) -> Option<&Deployment> {
-        Some(&self.replicas.get(&self.request_at(on, workload)?)?.workload)
+        let request = self.request_at(on, workload)?;
+        let replica = self.replicas.get(&request)?;
+        Some(&replica.workload)
     }
 }

@@ -1,4 +1,5 @@
-//! What each handler of an input gets: the time, the effects so far, and the state that both parts of the manager share.
+//! What each handler of an input gets: the time, the effects so far, and the state that both parts of the manager
+//! share.
 
 use kernel::{ContractId, Digest, Rng, Span, Ticket, Time, Timers};
 use manager_messages::ToNetwork;

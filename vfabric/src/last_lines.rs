@@ -11,13 +11,13 @@ pub(crate) struct Part {
 }
 
 impl Part {
-    /// The end of the log, which a provider keeps for a consumer that asks after a restart: more than one screen, and enough for a
-    /// stack trace. Thousands of ended workloads fit in memory.
+    /// The end of the log, which a provider keeps for a consumer that asks after a restart. It is more than one screen
+    /// and enough for a stack trace, but so little that thousands of ended workloads fit in memory.
     pub(crate) const END: Self = Self { lines: 100, bytes: 16 << 10 };
     /// All lines that the provider's runtime still has, for the consumer.
     pub(crate) const ALL: Self = Self { lines: usize::MAX, bytes: 1 << 20 };
 
-    /// Returns this part of some lines.
+    /// Returns as many of the last `lines` as belong to this part.
     pub(crate) fn of(self, mut lines: Vec<LogLine>) -> Vec<LogLine> {
         LogLine::keep_last(&mut lines, self.lines, self.bytes);
         lines
@@ -75,8 +75,12 @@ impl TailReader {
 
     /// Returns the number of the first line to request.
     pub(crate) fn from(&self) -> u64 {
-        // No line has the greatest number, so the response has no lines, but the number of the next one.
-        self.range.map_or(u64::MAX, |(from, _)| from)
+        match self.range {
+            Some((from, _)) => from,
+            // Find the end of the log. No line has the greatest number, so the response has no lines, but it has the
+            // number of the next line.
+            None => u64::MAX,
+        }
     }
 
     /// Handles a response; returns whether to send another request.
@@ -86,7 +90,9 @@ impl TailReader {
             self.range = Some((next.saturating_sub(self.part.lines as u64), next));
             return next > 0;
         };
-        let is_last = lines.is_empty() || next <= from || next >= end || self.requests >= MAX_REQUESTS;
+
+        let made_no_progress = lines.is_empty() || next <= from;
+        let is_last = made_no_progress || next >= end || self.requests >= MAX_REQUESTS;
         self.lines.extend(lines);
         LogLine::keep_last(&mut self.lines, self.part.lines, self.part.bytes);
         self.range = Some((next, end));

@@ -1,5 +1,22 @@
 //! The Virtual Fabric Manager: peerings, virtual nodes, and the lifecycle of workloads at both ends of a contract.
 //!
+//! The *consumer* is the node that has bought a contract; the provider's code calls that node its *customer*. A
+//! *peering* is the session between the two nodes under one contract. A *replica* is a workload that the consumer wants
+//! to run, and an *instance* is that workload on the node that runs it.
+//!
+//! # Its part in the protocol
+//!
+//! This manager takes no part in LIST_FLAVOURS (see the crate `discovery`) or RESERVE_FLAVOUR (see `contract`): its
+//! work begins when RESERVE_FLAVOUR has produced a contract. It performs the steps that follow:
+//!
+//! | step | at the consumer | at the provider |
+//! |---|---|---|
+//! | ResourceRequest | `peer` in `consumer/connecting.rs` | `serve_open`, `looked_up` in `provider/serve.rs` |
+//! | ResourceOffer | `opened` in `consumer/connecting.rs` | `activated`, `send_offer` in `provider/serve.rs` |
+//! | Deploy | `deploy` in `consumer/deploying.rs` | `serve_deploy` in `provider/serve.rs` |
+//! | Status | `handle_provider_status` in `consumer/deploying.rs` | `report_status` in `provider/status_reports.rs` |
+//! | Undeploy | `undeploy` in `consumer/stopping.rs` | `serve_undeploy` in `provider/serve.rs` |
+//!
 //! ```text
 //!        consumer                                              provider
 //!  REAR ── Peer ──► peering ── ResourceRequest ──────────────► look-up in Contract ── Peered ──► REAR
@@ -15,12 +32,18 @@
 //! repeated, and carries a version that exposes outdated messages (`version_clock.rs`).
 //!
 //! This manager decides neither the end of a contract nor the purpose of a replica, and the only capacity that it
-//! counts is the use of a single partition. After a restart nothing runs here, because the runtime removes all
-//! instances, and other components restore almost all of the manager's state: Contract the contracts, REAR the
-//! peerings, the orchestrator the replicas. At a provider, the consumers request their peerings and workloads again
-//! as soon as they see the node again or receive its notice (`provider/restart_notices.rs`). The manager stores rows
-//! for one purpose: a workload that has ended, or that may run only once, must not start again after a restart
-//! (`provider/record.rs`, `provider/ended.rs`).
+//! counts is the use of a single *partition*: the resources of one contract.
+//!
+//! # Restarts
+//!
+//! After a restart, the manager tells the runtime to remove all instances, and other managers restore almost all of its
+//! state: Contract restores the contracts, REAR the peerings, and the orchestrator the replicas. A provider's consumers
+//! request their peerings and workloads again as soon as they see the node again or receive its restart notice
+//! (`provider/restart_notices.rs`). The manager's own rows keep a workload that has ended, or that may run only once,
+//! from starting again after a restart (`provider/record.rs`, `provider/ended.rs`). They also record the data that
+//! workloads have left on this node (`provider/dormant.rs`).
+//!
+//! # Files
 //!
 //! | file | contents |
 //! |---|---|

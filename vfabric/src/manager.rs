@@ -27,7 +27,8 @@ pub struct Manager {
     requests: PendingRequests,
 }
 
-/// The state that the context doesn't borrow.
+/// The consumer and the provider. They are grouped so that they can be borrowed while a `Context` borrows the
+/// manager's other fields.
 #[derive(Debug)]
 struct Parts {
     consumer: Consumer,
@@ -58,7 +59,8 @@ impl Manager {
         Err(RecordError { table: table.name(), why })
     }
 
-    /// Starts the manager: the runtime stops all instances, because nobody has requested any since the restart.
+    /// Starts the manager, and tells the runtime to stop all instances, because nobody has requested any since the
+    /// restart. `starts` is the number of times that this node has started.
     pub fn start(&mut self, _now: Time, starts: u32, out: &mut Vec<Effect>) {
         self.versions = VersionClock::begin(starts);
         out.push(Effect::Runtime(RuntimeCommand::Sweep { keep: Vec::new() }));
@@ -168,13 +170,13 @@ impl Parts {
             ToVfabric::Closed { contract } => {
                 consumer.forget_peering(cx, contract);
                 if let Some(allocation) = provider.forget_contract(cx, contract) {
-                    // REAR decides how much of it stays in the end.
+                    // Delete nothing here: REAR decides how much of the allocation's data stays in the end.
                     self.clear(cx, allocation, Keep::All);
                 }
             }
             ToVfabric::Received { ticket, contract, peer, message, trace } => {
-                if let Err(refusal) = self.handle_request(cx, ticket, contract, peer, Request::decode(*message), trace)
-                {
+                let request = Request::decode(*message);
+                if let Err(refusal) = self.handle_request(cx, ticket, contract, peer, request, trace) {
                     cx.respond(ticket, Response::Refused(refusal));
                 }
             }
@@ -197,7 +199,9 @@ impl Parts {
         trace: Trace,
     ) -> Result<(), Refusal> {
         let Self { consumer, provider } = self;
+        // Any request shows that the remote party is alive, even if the request is then refused.
         consumer.heard(cx, contract);
+
         match request {
             Request::Open { contract: _ } => provider.serve_open(cx, ticket, contract, peer, trace),
             Request::Deploy { workload, options, version } => {
@@ -216,7 +220,9 @@ impl Parts {
                 consumer.handle_restart_notice(cx, ticket, contract, version.map(|version| version.starts))?;
             }
             Request::Close => {
-                if !consumer.handle_close(cx, contract) {
+                // Either party may send a Close.
+                let is_consumer = consumer.handle_close(cx, contract);
+                if !is_consumer {
                     provider.serve_close(cx, contract);
                 }
                 cx.respond(ticket, Response::DONE);
@@ -249,7 +255,8 @@ impl Parts {
             RuntimeEvent::Missing { instance, digest } => provider.instance_missing(cx, replicas, &instance, digest),
             RuntimeEvent::Gone { instance, data } => {
                 let waiting = consumer.stopping_with_name(Placement::Local(instance.allocation), &instance.workload);
-                if provider.instance_gone(cx, consumer.replicas(), &instance, data, &waiting) {
+                let is_removed = provider.instance_gone(cx, consumer.replicas(), &instance, data, &waiting);
+                if is_removed {
                     consumer.handle_instance_end(cx, provider, &instance);
                     provider.continue_making_room(cx, consumer.replicas(), instance.allocation);
                 }

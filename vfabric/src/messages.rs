@@ -21,7 +21,7 @@ pub enum Input {
     Vacate {
         /// The allocation.
         allocation: AllocationId,
-        /// The notice that its guest has been given; `None` in a drain.
+        /// The notice that the allocation's borrower has been given; `None` if this node is being drained.
         notice: Option<Notice>,
     },
     // -- from the operator ------------------------------------------------------------------------------
@@ -45,7 +45,7 @@ pub enum Input {
         request: RequestId,
         /// The port's name.
         port: String,
-        /// Its local URL.
+        /// The URL at which the port can be reached on this machine.
         url: String,
     },
 }
@@ -140,13 +140,14 @@ pub enum RuntimeEvent {
         /// The digest of the component.
         digest: Digest,
     },
-    /// An instance is gone, and has released all its resources.
+    /// An instance has been removed, and has released all its resources.
     Gone {
         instance: Instance,
         /// The data that stays; `None` if there is none.
         data: Option<DataReport>,
     },
-    /// A held worker has no running task, and its customer has fetched the results or is away.
+    /// A worker that was told to start no tasks ([`RuntimeCommand::Hold`]) has no running task, and its customer has
+    /// fetched the results or is away.
     Held { instance: Instance },
     /// The end of the log of a stopped instance; it precedes `Gone`.
     LastLines { instance: Instance, lines: Vec<LogLine> },
@@ -156,7 +157,7 @@ pub enum RuntimeEvent {
     Stored { instances: Vec<Instance> },
     /// A stream to the volumes of an instance is about to open.
     VolumesOpened { instance: Instance, may_write: bool },
-    /// Such a stream has ended, or has failed to open.
+    /// A stream to the volumes of an instance has ended, or has failed to open.
     VolumesClosed { instance: Instance },
     /// Lines of an instance's log.
     LogsRead {
@@ -192,7 +193,8 @@ pub enum RuntimeCommand {
         abroad: bool,
         options: Box<PodOptions>,
     },
-    /// Restores the network of a guest that has outlived the previous run of this node, so that it can save its work. A `Stop` follows.
+    /// Restores the network of a borrower's workload whose containers have outlived the previous run of this node, so
+    /// that the workload can save its work. A `Stop` follows.
     Reconnect { instance: Instance, workload: Box<Deployment>, options: Box<PodOptions> },
     /// Changes the options of an instance, which keeps running.
     Adjust { instance: Instance, options: DataOptions },
@@ -206,14 +208,14 @@ pub enum RuntimeCommand {
     },
     /// Lets a held worker start tasks again.
     Resume { instance: Instance },
-    /// Ends the low priority of a guest, so that it can save its work in time.
+    /// Gives a borrower's workload the normal priority in place of its low one, so that it can save its work in time.
     RestorePriority { instance: Instance },
     /// Stops an instance: asks it to end, and kills it after the grace period.
     Stop {
         instance: Instance,
         /// The grace period.
         grace: Span,
-        /// The parts of it that stay, or the reason for deleting its data.
+        /// The parts of the instance that stay, or the reason for deleting its data.
         keep: Keep,
     },
     /// Reads lines of an instance's log.

@@ -11,7 +11,7 @@ use crate::{messages::Instance, wire::Response};
 #[derive(Debug, Default)]
 pub(crate) struct PendingRequests {
     open: BTreeMap<u64, Purpose>,
-    /// The latest number of a request or an inquiry.
+    /// The latest number given to a request, or to an *inquiry*: a question to Contract or to the runtime of this node.
     last: u64,
 }
 
@@ -22,6 +22,7 @@ pub(crate) enum Purpose {
     Deploying(RequestId),
     SendingComponent(RequestId),
     Undeploying(RequestId),
+    /// Reporting the status of an instance to its customer.
     Push(Instance),
     RestartNotice(ContractId),
     Logs(Ticket),
@@ -54,7 +55,8 @@ impl PendingRequests {
         matches!(self.open.get(&id), Some(Purpose::SendingComponent(_)))
     }
 
-    /// Returns the purpose of a request when its first response arrives, and forgets it.
+    /// Stops waiting for the response to a request, and returns the request's purpose; `None` if the request has had a
+    /// response already, or has been forgotten.
     pub(crate) fn take_purpose(&mut self, id: u64) -> Option<Purpose> {
         self.open.remove(&id)
     }
@@ -72,7 +74,7 @@ pub(crate) enum RequestResult {
     Answer(Response),
     /// The remote party refused.
     Refused(Refusal),
-    /// No response came; the refusal is this node's own.
+    /// No response came. The refusal was made by this node, to describe the failure.
     NoResponse(Refusal),
 }
 
@@ -87,7 +89,7 @@ impl From<Result<FabricResponseMessage, Refusal>> for RequestResult {
 }
 
 impl RequestResult {
-    /// Returns the refusal, or one for a response that does not match the request.
+    /// Converts a result that the caller didn't expect into a refusal. An answer counts as a malformed response.
     pub(crate) fn into_refusal(self) -> Refusal {
         match self {
             Self::Answer(..) => Refusal::new(Code::Malformed, "unexpected response type from the remote party"),

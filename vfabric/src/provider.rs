@@ -1,5 +1,15 @@
 //! The part of the manager that runs workloads on this node: those of its customers, and its own.
 //!
+//! The files of this part share these terms:
+//!
+//! - A *guest* is a borrower's workload under a contract that the provider may end early, by giving *notice*.
+//! - A *worker* is a workload that runs the tasks of a batch job, and a *slot* is an allocation that runs tasks.
+//! - A *collector* is a worker that runs no tasks, and only hands over the results that are left on this node.
+//! - A workload is *hosted* while this node runs it or answers for its result, and *dormant* when only its stored
+//!   record is left. A *survivor* is a dormant workload whose containers may have outlived a restart of this node.
+//! - To *vacate* an allocation is to stop its workloads while the contract still lasts. To *clear* it is to stop
+//!   whatever is left, so that REAR can use the capacity again.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `allocation.rs`, `hosted_data.rs` | the state of an allocation and its workloads |
@@ -11,7 +21,8 @@
 //! | `ended.rs`, `dormant.rs`, `record.rs` | what is stored about workloads that have ended or are stopped |
 //! | `views.rs` | the answers to queries |
 //!
-//! The status of one of this node's own workloads goes straight into the consumer's [`Replicas`](crate::replicas::Replicas).
+//! The status of one of this node's own workloads goes straight into the consumer's
+//! [`Replicas`](crate::replicas::Replicas).
 
 mod allocation;
 mod check;
@@ -64,9 +75,9 @@ pub struct Provider {
     /// Log requests that wait for the runtime.
     log_readers: BTreeMap<u64, Reader>,
     restart_notices: RestartNotices,
-    /// The allocations whose guests have to leave.
+    /// The notices of the allocations whose guests have to leave.
     notices: BTreeMap<AllocationId, Notice>,
-    /// The allocations that evictions concern.
+    /// For each allocation, the workloads that must not start there because of an eviction.
     bars: BTreeMap<AllocationId, Bars>,
     /// The instances that stop once their dependents have ended.
     queued_stops: BTreeMap<Instance, QueuedStop>,
@@ -95,7 +106,8 @@ impl Provider {
     }
 
     pub(crate) fn restore(&mut self, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
-        let dormant = Dormant::restored(rear_proto::record::decode(Table::Workloads, value)?);
+        let record = rear_proto::record::decode(Table::Workloads, value)?;
+        let dormant = Dormant::restored(record);
         self.dormant.insert(record::instance_of(key)?, dormant);
         Ok(())
     }
@@ -104,10 +116,12 @@ impl Provider {
         &mut self.restart_notices
     }
 
+    /// Returns the hosted workload of an instance.
     fn find(&self, instance: &Instance) -> Option<&HostedWorkload> {
         self.hosted_allocations.get(&instance.allocation)?.workloads.get(&instance.workload)
     }
 
+    /// Returns the hosted workload of an instance, to change it.
     fn hosted(&mut self, instance: &Instance) -> Option<&mut HostedWorkload> {
         self.hosted_allocations.get_mut(&instance.allocation)?.workloads.get_mut(&instance.workload)
     }

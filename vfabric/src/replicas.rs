@@ -1,4 +1,5 @@
-//! The replicas that the orchestrator wants to run, here or at remote parties, and what it has been told about them.
+//! The replicas that the orchestrator wants to run, here or at remote parties, and what the orchestrator has been told
+//! about them.
 
 use std::collections::BTreeMap;
 
@@ -32,22 +33,25 @@ pub(crate) struct Replica {
     pub(crate) on: Placement,
     pub(crate) workload: Box<Deployment>,
     pub(crate) options: DataOptions,
-    /// The state of its data last reported to the orchestrator.
+    /// The state of the replica's data, as last reported to the orchestrator.
     pub(crate) data: DataStatus,
     /// The status last reported to the orchestrator.
     pub(crate) status: Option<Status>,
     /// The version of the latest status that was accepted.
     pub(crate) status_version: Option<Epoch>,
-    /// The version of the decision to run it.
+    /// The version of the decision to run the replica. Every retry of the Deploy carries this same version.
     pub(crate) deploy_version: Epoch,
-    /// Whether the remote party, or the runtime here, has accepted it.
+    /// Whether the remote party, or the runtime here, has accepted the replica.
     pub(crate) accepted: bool,
+    /// Whether local ports have been requested for the replica.
     pub(crate) exposed: bool,
-    /// Whether another replica was still being stopped there at the last Deploy, and may have taken up the room.
+    /// Whether another replica was still being stopped in the same place at the last Deploy. If so, the provider may
+    /// have refused this replica only because the other one took up the room.
     pub(crate) room_may_free_up: bool,
     pub(crate) attempt: Tries,
+    /// How many times the replica's component has been sent to the provider for the current Deploy.
     pub(crate) shipments: u32,
-    /// Its last log lines, once it has ended.
+    /// The replica's last log lines, once it has ended.
     pub(crate) log: LogTail,
     /// The provider's number of starts at the last Deploy, after which the replica may have run there, and whether
     /// that provider remembers ended workloads across restarts.
@@ -96,9 +100,11 @@ impl Replicas {
         cx.timers.cancel(&Timer::Replica(request));
     }
 
-    /// Reports a replica as failed when no retry could help. It has no log lines.
+    /// Reports a replica as failed when no retry could help. The orchestrator gets an empty log for the replica.
     pub(crate) fn fail(&mut self, cx: &mut Context<'_>, request: RequestId, reason: Reason) {
+        // Counting the replica as accepted ends the retries of its Deploy.
         self.mark_accepted(cx, request);
+
         let Some(replica) = self.all.get_mut(&request) else { return };
         let status = Status::Failed { reason };
         if !replica.log.is_closed() && replica.status.as_ref() != Some(&status) {
@@ -114,26 +120,33 @@ impl Replicas {
         }
     }
 
-    /// Passes a new status on to the orchestrator. Returns whether it is the final one, after which the last lines must be read.
+    /// Passes a new status on to the orchestrator.
+    ///
+    /// Returns whether the status is final, in which case the replica's last log lines must be read.
     pub(crate) fn report_status(&mut self, cx: &mut Context<'_>, request: RequestId, status: Status) -> bool {
         let Some(replica) = self.all.get_mut(&request) else { return false };
+        // A provider of an earlier version names the cause of a failure only in the text.
         let status = status.with_earlier_cause();
         if replica.log.is_closed() || replica.status.as_ref() == Some(&status) {
             return false;
         }
+
         if status == Status::Running {
-            // The Deploy is repeated after a restart of the provider, which must not replace the containers.
+            // The Deploy is repeated after a restart of the provider, and that repetition must not replace the
+            // containers with newer images.
             replica.options.renews_images = false;
         }
         replica.status = Some(status.clone());
         cx.emit(Effect::Orchestrator(ToOrchestrator::Status { request, status: status.clone() }));
+
         if status.is_final() {
             replica.log = LogTail::Reading(TailReader::new(Part::ALL));
             self.mark_accepted(cx, request);
             return true;
         }
+
         let is_open_unready = replica.workload.pod().is_some_and(|pod| pod.open_unready);
-        let takes_connections = status == Status::Running || status == Status::Starting && is_open_unready;
+        let takes_connections = status == Status::Running || (status == Status::Starting && is_open_unready);
         if takes_connections && !replica.exposed {
             replica.exposed = true;
             replica.expose(cx, request, |_| true);
@@ -141,7 +154,8 @@ impl Replicas {
         false
     }
 
-    /// Sends the last lines of a replica to the orchestrator, as far as they are available. Nothing else will follow.
+    /// Sends a replica's last log lines to the orchestrator, as far as they are available. This is the last report on
+    /// the replica.
     pub(crate) fn report_last_lines(&mut self, cx: &mut Context<'_>, request: RequestId, lines: Vec<LogLine>) {
         let Some(replica) = self.all.get_mut(&request) else { return };
         replica.log = LogTail::Read(lines.clone());
@@ -152,11 +166,12 @@ impl Replicas {
 }
 
 impl Replica {
-    /// Opens local ports for the ports that `is_meant` selects by their names.
-    pub(crate) fn expose(&self, cx: &mut Context<'_>, request: RequestId, is_meant: impl Fn(&String) -> bool) {
-        for port in self.workload.ports.iter().filter(|port| is_meant(&port.name)) {
-            let (target, name, port) = (self.target(), port.name.clone(), port.port);
-            cx.emit(Effect::Expose { request, target, name, port });
+    /// Opens a local port for each of the replica's ports whose name `is_selected` accepts.
+    pub(crate) fn expose(&self, cx: &mut Context<'_>, request: RequestId, is_selected: impl Fn(&String) -> bool) {
+        for port in &self.workload.ports {
+            if is_selected(&port.name) {
+                cx.emit(Effect::Expose { request, target: self.target(), name: port.name.clone(), port: port.port });
+            }
         }
     }
 
@@ -186,12 +201,15 @@ impl Replica {
         }
     }
 
-    /// Tells the orchestrator what has changed about its data.
+    /// Tells the orchestrator what has changed about the replica's data.
     pub(crate) fn report_data(&mut self, cx: &mut Context<'_>, request: RequestId, data: DataStatus) {
         let DataStatus { state, used, capacities, warnings } = data;
-        if let Some(state) = state.filter(|state| self.data.state != Some(*state)) {
+        if let Some(state) = state
+            && self.data.state != Some(state)
+        {
             self.data.state = Some(state);
-            // The list tells which volumes aren't missing.
+            // Have the sizes reported again below, even if they are unchanged: their keys tell the orchestrator which
+            // volumes aren't missing.
             self.data.used.clear();
             self.data.capacities.clear();
             cx.emit(Effect::Orchestrator(ToOrchestrator::Volumes { request, state }));
@@ -210,7 +228,7 @@ impl Replica {
         }
     }
 
-    /// Returns the target of its ports.
+    /// Returns where the replica's local ports lead.
     pub(crate) fn target(&self) -> Target {
         let workload = self.workload.name.clone();
         match self.on {
@@ -220,14 +238,20 @@ impl Replica {
     }
 
     /// Returns whether the provider has restarted since the last Deploy, and would run this replica a second time.
-    /// `start_count` is the provider's present number of starts; `remembers`, whether it remembers ended workloads.
+    ///
+    /// `start_count` is the provider's present number of starts, and `remembers` is whether it remembers ended
+    /// workloads.
     pub(crate) fn would_run_again(&self, start_count: Option<u32>, remembers: bool) -> bool {
-        self.deployed_at_start
-            .is_some_and(|(before, remembered)| Some(before) != start_count && !(remembered && remembers))
+        let Some((earlier_start_count, remembered)) = self.deployed_at_start else { return false };
+        let has_restarted = Some(earlier_start_count) != start_count;
+        // The provider's version may have changed with the restart. The earlier run must have stored the workload, and
+        // the present run must read that record.
+        let knows_earlier_run = remembered && remembers;
+        has_restarted && !knows_earlier_run
     }
 }
 
-/// Tells the orchestrator how much a replica has left in its volumes, if its provider has measured that.
+/// Tells the orchestrator how many bytes a stopped replica has left in its volumes, if its provider has measured that.
 pub(crate) fn report_last_use(cx: &mut Context<'_>, request: RequestId, used: BTreeMap<String, u64>) {
     if !used.is_empty() {
         cx.emit(Effect::Orchestrator(ToOrchestrator::VolumeUse { request, used }));

@@ -1,15 +1,20 @@
-//! Divides the time for an application's shutdown among its ranks, which stop one after the other.
+//! Divides the time for an application's shutdown among its ranks.
+//!
+//! A *rank* is a group of workloads that stop at the same time. The ranks stop one after the other, lowest first, so a
+//! dependency has a higher rank than its dependents.
 
 use std::collections::BTreeMap;
 
 use kernel::Span;
 
-/// How long a dependency waits to see which dependents stop with it. The orders that one command causes arrive in any sequence.
+/// How long a dependency waits to see which of its dependents stop with it. One command stops several workloads, and
+/// the orders to stop them arrive in any sequence.
 pub(crate) const GATHERING: Span = Span::millis(50);
-/// How often a replica checks whether those that it waits for have ended. This adds little to the time that a container takes to stop.
+/// How often a replica checks whether the replicas that it waits for have ended. This adds little to the time that a
+/// container takes to stop.
 pub(crate) const ORDER_INTERVAL: Span = Span::millis(200);
 
-/// The time that each rank gets.
+/// The time that each rank gets to stop.
 #[derive(Debug)]
 pub(crate) struct Shutdown(BTreeMap<u8, Span>);
 
@@ -24,13 +29,19 @@ impl Shutdown {
         Self(ranks)
     }
 
-    /// Shortens it to fit. Ranks get equal shares, and those that need less leave the rest to the others.
+    /// Shortens the shutdown to fit into the time that is `left`. The ranks get equal shares, and a rank that needs
+    /// less than its share leaves the rest to the others.
     pub(crate) fn within(mut self, mut left: Span) -> Self {
+        // Serve the shortest times first, so that whatever they don't use is known when the longer ones get theirs.
         let mut times = Vec::from_iter(self.0.values_mut());
         times.sort();
-        for (sharing, time) in (1..=times.len() as u64).rev().zip(times) {
-            *time = left.divided(sharing).min(*time);
+
+        let mut ranks_left = times.len() as u64;
+        for time in times {
+            let share = left.divided(ranks_left);
+            *time = share.min(*time);
             left = left.minus(*time);
+            ranks_left -= 1;
         }
         self
     }

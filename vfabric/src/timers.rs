@@ -11,15 +11,15 @@ pub(crate) enum Timer {
     Peering(ContractId),
     /// Deploy a replica again.
     Replica(RequestId),
-    /// Undeploy a replica again, or give it up.
+    /// Send a replica's Undeploy again, or report the replica as unreachable.
     RetryUndeploy(RequestId),
     /// Report a replica's status to its customer again.
     Push(Instance),
     /// Tell a customer that this node has restarted.
     RestartNotice(ContractId),
-    /// Give up a log request without a response.
+    /// Give up the log request with this number, which has had no response.
     Logs(u64),
-    /// Answer a request for a log that has ended, without a line.
+    /// Send an empty response to a request that follows the log of an ended workload.
     EmptyLog {
         /// The number of the inquiry.
         inquiry: u64,
@@ -63,7 +63,7 @@ pub(crate) struct Tries {
 }
 
 impl Tries {
-    /// Notes a failure; returns the back-off before the next try.
+    /// Notes a failure, and returns the back-off before the next try.
     pub(crate) fn failed(&mut self, config: &Config, rng: &mut Rng) -> Span {
         self.pending = None;
         let wait = Backoff { first: config.first_retry, longest: config.longest_retry }.wait(self.failures);
@@ -85,7 +85,9 @@ mod tests {
 
     #[test]
     fn waits_double_up_to_the_longest() {
-        let (config, mut rng, mut attempt) = (Config::default(), Rng::from_number(1), Tries::default());
+        let config = Config::default();
+        let mut rng = Rng::from_number(1);
+        let mut attempt = Tries::default();
         let waits: Vec<_> = (0..100).map(|_| attempt.failed(&config, &mut rng)).collect();
         assert!(waits[0] >= Span::millis(187) && waits[0] <= Span::millis(313), "{waits:?}");
         assert!(waits[9..].iter().all(|wait| *wait >= Span::millis(11_250) && *wait <= Span::millis(18_750)));

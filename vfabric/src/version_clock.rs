@@ -29,9 +29,10 @@ mod tests {
 
     #[test]
     fn versions_grow_across_restarts() {
-        let mut first = VersionClock::begin(1);
-        let (a, b) = (first.next(), first.next());
-        let c = VersionClock::begin(2).next();
-        assert!(a < b && b < c);
+        let mut clock = VersionClock::begin(1);
+        let first = clock.next();
+        let second = clock.next();
+        let after_restart = VersionClock::begin(2).next();
+        assert!(first < second && second < after_restart);
     }
 }

@@ -10,7 +10,7 @@ use crate::messages::Instance;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeeringView {
     pub contract: ContractId,
-    /// Its allocation on this node.
+    /// The contract's allocation on this node.
     pub allocation: AllocationId,
     /// The other party.
     pub peer: NodeId,
@@ -22,15 +22,15 @@ pub struct PeeringView {
 /// The state of a peering.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PeeringState {
-    /// It is being opened.
+    /// The peering is being opened.
     Opening,
-    /// It is open, and workloads may run.
+    /// The peering is open, and workloads may run.
     Open,
-    /// It was open, and is being opened again.
+    /// The peering was open, and is being opened again.
     Reopening,
-    /// It is lost, but its contract has not ended yet.
+    /// The peering is lost, but its contract has not ended yet.
     Lost,
-    /// Its workloads are being stopped.
+    /// The peering's workloads are being stopped.
     Closing,
 }
 
@@ -50,10 +50,10 @@ pub struct WorkloadView {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostedVolume {
     pub instance: Instance,
-    /// Its key in the pod.
+    /// The key that identifies the volume in its pod.
     pub key: String,
     pub usage: VolumeUsage,
-    /// Whether its workload may be running.
+    /// Whether the volume's workload may be running.
     pub is_in_use: bool,
 }
 
@@ -94,7 +94,8 @@ pub enum ProgramState {
     Running,
     Restarting,
     Stopping,
-    /// It is from before this node restarted, and its owner hasn't deployed it again yet. Its containers may still be running.
+    /// The workload is from before this node restarted, and its owner hasn't deployed it again yet. Its containers may
+    /// still be running.
     Unknown,
 }
 

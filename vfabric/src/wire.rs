@@ -1,7 +1,8 @@
-//! The requests and responses in a contract's channel, and their encoding. No other file of this crate names an extension.
+//! The requests and responses in a contract's channel, and their encoding. No other file of this crate names an
+//! extension.
 //!
-//! The messages that nodes exchange are frozen, so most of their fields travel as numbered extensions. An earlier version leaves out
-//! those that it doesn't know.
+//! The messages that nodes exchange are frozen, so most of their fields travel as numbered extensions. A node of an
+//! earlier version leaves out the extensions that it doesn't know.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +22,8 @@ use serde::Serialize;
 
 use crate::data_status::DataStatus;
 
-// A report is written in the same way into a Status request and into a `Deployed` response.
+// `read_report` and `write_report` serve both the Status request and the `Deployed` response, so these extensions must
+// have the same numbers in both messages.
 const _: () = assert!(
     request::VERSION.number() == deployed::VERSION.number()
         && request::CAUSE.number() == deployed::CAUSE.number()
@@ -52,14 +54,14 @@ pub(crate) enum Request {
         from: u64,
         wait: Span,
     },
-    /// From the provider. `eviction` is its explanation, if its owner has evicted the workload.
+    /// From the provider. If the owner of the machine has evicted the workload, `eviction` is the explanation.
     Status {
         workload: String,
         report: Report,
         notice: Option<(Span, NoticeCause)>,
         eviction: Option<String>,
     },
-    /// From the provider, which has forgotten its peerings and workloads.
+    /// From the provider, which has restarted, and so has forgotten its peerings and workloads.
     Restarted {
         version: Option<Epoch>,
     },
@@ -103,18 +105,20 @@ pub(crate) struct Offer {
     pub(crate) terms: Terms,
 }
 
-/// What a provider can do under a contract. The default is that of the first version.
+/// What a provider can do under a contract. The default describes a provider of the first version of Tombolo.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Terms {
-    /// Whether it remembers ended workloads across its restarts.
+    /// Whether the provider remembers ended workloads across its restarts.
     pub(crate) remembers_ends: bool,
-    /// Whether it knows containers whose standard input stays open.
+    /// Whether the provider supports containers whose standard input stays open.
     pub(crate) knows_stdin: bool,
-    /// Whether it can give workloads their accounts at services.
+    /// Whether the provider can give workloads their accounts at services.
     pub(crate) gives_accounts: bool,
-    /// Whether it accepts streams to volumes.
+    /// Whether the provider accepts streams to volumes.
     pub(crate) serves_volumes: bool,
+    /// How the provider treats data after the contract; `None` if it keeps none.
     pub(crate) data: Option<DataTerms>,
+    /// The longest grace period that the provider gives a workload; `None` if it names no limit.
     pub(crate) longest_grace: Option<Span>,
 }
 
@@ -252,7 +256,8 @@ fn write_terms(to: &mut Extensions, terms: Terms) {
     }
 }
 
-/// Reads a report from a message whose extension for the state of the volumes is `state`.
+/// Reads a report from a message. `state` is the extension for the state of the volumes, which is the only part of a
+/// report that depends on the type of the message.
 fn read_report<M>(status: Status, state: Extension<M, VolumeState>, extensions: &Extensions) -> Report {
     let mut warnings = request::WARNINGS.read(extensions).unwrap_or_default();
     warnings.retain(|warning| is_printable(warning));
@@ -265,7 +270,7 @@ fn read_report<M>(status: Status, state: Extension<M, VolumeState>, extensions: 
     Report { status: status.read_cause(extensions), data, version: request::VERSION.read(extensions) }
 }
 
-/// Writes the extensions of a report, and returns the rest of it.
+/// Writes the extensions of a report, and returns the status, which travels in the message itself.
 fn write_report<M>(to: &mut Extensions, state: Extension<M, VolumeState>, report: Report) -> Status {
     let Report { status, data, version } = report;
     write(to, request::VERSION, version);
@@ -292,13 +297,14 @@ fn write<M, T>(to: &mut Extensions, extension: Extension<M, T>, value: Option<T>
     }
 }
 
+/// Writes a flag: an extension without a value, which is present if the flag is set.
 fn mark<M>(to: &mut Extensions, extension: Extension<M, ()>, is_set: bool) {
     if is_set {
         extension.write(to, &());
     }
 }
 
-/// Returns as many items as fit into an extension, if there are any.
+/// Returns as many of the first items as fit into an extension; `None` if that leaves no items.
 fn fitting<T: Serialize>(items: impl IntoIterator<Item = T>) -> Option<Vec<T>> {
     let mut items = Vec::from_iter(items);
     while codec::size(&items) > MAX_EXTENSION {

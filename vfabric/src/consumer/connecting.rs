@@ -8,9 +8,10 @@
 //!             ▼                                                                                         │
 //!            lost ◄──────────────────────── the provider refuses several times ─────────────────────────┘
 //! ```
-//! The provider is the other party of the contract. It may be a relay, and the remote party behind it may restart
-//! unnoticed. The remote party reports its restart (`provider/restart_notices.rs`); in case that message gets lost, an open
-//! peering is also requested again at intervals. When an offer shows that the remote party has restarted, this node
+//! The *provider* is the other party of the contract, and the *remote party* is the node that runs the workloads. The
+//! two differ if the provider is a relay, and then the remote party may restart unnoticed. The remote party therefore
+//! reports its restart (`provider/restart_notices.rs`). In case that message gets lost, an open peering is also
+//! *checked*: it is requested again at intervals. When an offer shows that the remote party has restarted, this node
 //! deploys its workloads there again.
 
 use kernel::{AllocationId, ContractId, NodeId, Span, Ticket};
@@ -49,6 +50,8 @@ impl Consumer {
                 Phase::Lost => {}
             }
         }
+
+        // If this replaces a lost peering, keep its latest version, so that outdated reports are still recognised.
         let latest_version = self.peerings.get(&contract).and_then(|peering| peering.latest_version);
         let phase = Phase::Opening(cx.now + self.config.open_within);
         self.peerings.insert(contract, Peering::new(allocation, provider, phase, latest_version, trace));
@@ -56,7 +59,10 @@ impl Consumer {
         self.request(cx, contract);
     }
 
-    /// Opens a peering from before a restart. Its workloads may still run, so a provider that doesn't respond is only silent.
+    /// Opens a peering that was open before this node restarted.
+    ///
+    /// The workloads under the contract may still be running, so there is no time limit: a provider that doesn't
+    /// respond is only reported as silent.
     pub(crate) fn peer_again(
         &mut self,
         cx: &mut Context<'_>,
@@ -73,8 +79,9 @@ impl Consumer {
 
     /// Returns the peering that a provider's request refers to.
     pub(super) fn peering_of(&self, contract: ContractId) -> Result<&Peering, Refusal> {
-        let unknown = || Refusal::new(Code::Closed, format!("contract {contract} is not active on this node"));
-        self.peerings.get(&contract).ok_or_else(unknown)
+        self.peerings
+            .get(&contract)
+            .ok_or_else(|| Refusal::new(Code::Closed, format!("contract {contract} is not active on this node")))
     }
 
     /// Sends the provider a request to open the peering.
@@ -83,6 +90,7 @@ impl Consumer {
         let is_check = matches!(peering.phase, Phase::Open);
         let timeout = if is_check { self.config.check_timeout() } else { self.config.answer_within };
         let Some((trace, deadline)) = peering.next_request(cx.now, timeout) else { return };
+
         cx.requests.forget(peering.attempt.pending);
         let id = cx.send(contract, Purpose::Peering(contract), Request::Open { contract }, deadline, trace);
         peering.attempt.pending = Some(id);
@@ -90,6 +98,7 @@ impl Consumer {
         cx.timers.set(Timer::Peering(contract), lost_at(cx.now, deadline));
     }
 
+    /// Handles a peering's timer: counts the pending request as lost, or sends the next request if none is pending.
     pub(crate) fn peering_due(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         let Some(peering) = self.peerings.get(&contract) else { return };
         let waiting = peering.attempt.pending;
@@ -113,8 +122,8 @@ impl Consumer {
                 self.handle_notice(cx, contract, offer.notice);
             }
             RequestResult::Refused(refusal) => {
-                let unknown = matches!(refusal.code(), Code::NotFound | Code::Closed);
-                self.peering_failed(cx, contract, refusal, unknown);
+                let contract_is_unknown = matches!(refusal.code(), Code::NotFound | Code::Closed);
+                self.peering_failed(cx, contract, refusal, contract_is_unknown);
             }
             // A provider that can't be reached has refused nothing: another route, or another moment, may work.
             RequestResult::NoResponse(refusal) if refusal.code() == Code::Unavailable => {
@@ -127,10 +136,12 @@ impl Consumer {
         }
     }
 
+    /// Handles the provider's offer, which confirms that the peering is open.
     fn opened(&mut self, cx: &mut Context<'_>, contract: ContractId, offer: &Offer) {
         self.heard(cx, contract);
         let Some(peering) = self.peerings.get_mut(&contract) else { return };
         peering.terms = Some(offer.terms);
+
         let effect = peering.handle_offer(offer.version.map(|version| version.starts));
         if effect == OfferEffect::First {
             let Peering { allocation, trace, .. } = *peering;
@@ -138,6 +149,8 @@ impl Consumer {
             cx.emit(Effect::Peered { allocation, contract, data: peering.data(), trace });
         }
         cx.timers.set(Timer::Peering(contract), cx.now + self.config.check_interval());
+
+        // The replicas have either been waiting for the peering, or the remote party may have forgotten them.
         if effect != OfferEffect::Unchanged {
             for request in self.replicas.on(Placement::Remote(contract)) {
                 self.send_remote_deploy(cx, request);
@@ -145,37 +158,54 @@ impl Consumer {
         }
     }
 
-    /// Handles a failed try; `unknown` means that the provider does not know the contract.
-    fn peering_failed(&mut self, cx: &mut Context<'_>, contract: ContractId, refusal: Refusal, unknown: bool) {
+    /// Handles a failed request for a peering: schedules another try, or gives the peering up.
+    ///
+    /// `contract_is_unknown` means that the provider has responded that it does not know the contract.
+    fn peering_failed(
+        &mut self,
+        cx: &mut Context<'_>,
+        contract: ContractId,
+        refusal: Refusal,
+        contract_is_unknown: bool,
+    ) {
         let Some(peering) = self.peerings.get_mut(&contract) else { return };
-        let retry = peering.attempt.failed(&self.config, cx.rng).max(refusal.retry_after.unwrap_or(Span::ZERO));
+        let backoff = peering.attempt.failed(&self.config, cx.rng);
+        let mut pause = backoff.max(refusal.retry_after.unwrap_or(Span::ZERO));
         if peering.phase == Phase::Lost {
             return;
         }
-        let is_open = !unknown && !matches!(peering.phase, Phase::Opening(_));
-        let retry = if is_open { retry.min(self.config.longest_check_pause()) } else { retry };
-        // A single failure means little. For a peering that is resuming, a report also ends the wait for the provider's terms.
-        let reports_early = peering.phase == Phase::Open && peering.attempt.failures > 1;
-        if is_open && let Some(lasts) = peering.silence.record_failure(cx.now, self.config.lease, reports_early) {
-            cx.emit(Effect::Rear(ToRear::Silent { allocation: peering.allocation, lasts }));
+
+        let was_open = !matches!(peering.phase, Phase::Opening(_));
+        if was_open && !contract_is_unknown {
+            pause = pause.min(self.config.longest_check_pause());
+
+            // Report silence before a whole lease has passed only after several failures, because a single failure
+            // means little. Never do so for a peering that is resuming: there, a report also ends the wait for the
+            // provider's terms.
+            let reports_early = peering.phase == Phase::Open && peering.attempt.failures > 1;
+            if let Some(lasts) = peering.silence.record_failure(cx.now, self.config.lease, reports_early) {
+                cx.emit(Effect::Rear(ToRear::Silent { allocation: peering.allocation, lasts }));
+            }
         }
-        if peering.record_failure(cx.now, retry, unknown) {
+
+        let is_lost = peering.record_failure(cx.now, pause, contract_is_unknown);
+        if is_lost {
             self.give_up(cx, contract, refusal);
         } else {
-            cx.timers.set(Timer::Peering(contract), cx.now + retry.min(self.config.longest_retry));
+            cx.timers.set(Timer::Peering(contract), cx.now + pause.min(self.config.longest_retry));
         }
     }
 
-    /// Notes a message of the remote party of a bought contract.
+    /// Notes that the remote party of a bought contract has sent a message, and so is no longer silent.
     pub(crate) fn heard(&mut self, cx: &mut Context<'_>, contract: ContractId) {
-        if let Some(peering) = self.peerings.get_mut(&contract)
-            && peering.silence.end()
-        {
+        let Some(peering) = self.peerings.get_mut(&contract) else { return };
+        let silence_was_reported = peering.silence.end();
+        if silence_was_reported {
             cx.emit(Effect::Rear(ToRear::Heard { allocation: peering.allocation }));
         }
     }
 
-    /// Gives up a peering; the end of its contract will follow.
+    /// Marks a peering as lost, and tells REAR. The entry stays until the contract ends, which follows.
     pub(crate) fn give_up(&mut self, cx: &mut Context<'_>, contract: ContractId, refusal: Refusal) {
         let Some(peering) = self.peerings.get_mut(&contract) else { return };
         cx.requests.forget(peering.attempt.pending.take());
@@ -200,18 +230,20 @@ impl Consumer {
         contract: ContractId,
         start_count: Option<u32>,
     ) -> Result<(), Refusal> {
-        let now = cx.now;
         let peering = self.peering_of(contract)?;
-        let known = peering.phase == Phase::Open && start_count.is_some() && peering.start_count == start_count;
-        let reopens = !known && peering.phase != Phase::Lost;
-        // Each notice causes a request, and another for each replica. The sender repeats it anyway, and must not set
-        // the pace.
-        if reopens && peering.restart_request_at.is_some_and(|at| now < at + self.config.first_retry) {
+        let restart_is_known =
+            peering.phase == Phase::Open && start_count.is_some() && peering.start_count == start_count;
+        let reopens = !restart_is_known && peering.phase != Phase::Lost;
+
+        // Limit the rate of notices: each one makes this node send a peering request and a Deploy for each replica, and
+        // the sender must not control how often that happens. A refused notice isn't lost, as the sender repeats it.
+        if reopens && peering.restart_request_at.is_some_and(|at| cx.now < at + self.config.first_retry) {
             return Err(Refusal::new(
                 Code::Overloaded,
                 "the same restart notification was already received a moment ago",
             ));
         }
+
         cx.respond(ticket, Response::DONE);
         if reopens {
             self.reopen_now(cx, contract);
@@ -219,7 +251,8 @@ impl Consumer {
         Ok(())
     }
 
-    /// Passes on the notice in a provider's message, if there is one.
+    /// Tells the orchestrator that the provider is taking its capacity back, if the provider's message has such a
+    /// notice: the time that is left, and the reason.
     pub(super) fn handle_notice(
         &self,
         cx: &mut Context<'_>,
@@ -236,7 +269,11 @@ impl Consumer {
     pub(crate) fn peer_up(&mut self, cx: &mut Context<'_>, node: NodeId) {
         let mut reopened = Vec::new();
         for (contract, peering) in &mut self.peerings {
-            if peering.provider == node && peering.reopen() {
+            if peering.provider != node {
+                continue;
+            }
+            let needs_request = peering.reopen();
+            if needs_request {
                 reopened.push(*contract);
             }
         }

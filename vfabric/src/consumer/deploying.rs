@@ -50,20 +50,26 @@ impl Consumer {
     ) {
         if let Some(replica) = self.replicas.get_mut(&request) {
             if replica.on == on && replica.workload == workload {
+                // `report_status` clears this option once the replica runs. A repeated Deploy must not set it again.
                 options.renews_images = replica.options.renews_images;
-                if std::mem::replace(&mut replica.options, options) != options && !replica.log.is_closed() {
+                let options_have_changed = replica.options != options;
+                replica.options = options;
+                if options_have_changed && !replica.log.is_closed() {
                     replica.deploy_version = cx.versions.next();
                     self.send_deploy(cx, provider, request);
                 }
                 self.deploy_again(cx, provider, request);
                 return;
             }
-            // It is wanted in another place or with other content: the old one stops, and the orchestrator does not
-            // wait for that.
-            let (before, name) = (replica.on, replica.workload.name.clone());
-            self.start_stopping(cx, provider, request, before, name, Keep::Wanted);
+
+            // The replica is wanted in another place or with other content. Stop the old instance. The orchestrator
+            // hasn't asked for that stop, and so doesn't wait for it.
+            let old_place = replica.on;
+            let old_name = replica.workload.name.clone();
+            self.start_stopping(cx, provider, request, old_place, old_name, Keep::Wanted);
             self.release_orchestrator(request);
         }
+
         if self.replicas.named(on, &workload.name).is_some() {
             let text =
                 format!("another replica named '{}' is already deployed on the same reserved capacity", workload.name);
@@ -72,7 +78,11 @@ impl Consumer {
             cx.emit(Effect::Orchestrator(ToOrchestrator::LastLines { request, lines: Vec::new() }));
             return;
         }
+
+        // A predecessor with the same name must stop before this replica can start, so it can't wait for its
+        // dependents any longer.
         self.send_queued_undeploys(cx, provider, on, Some(&workload.name));
+
         let latest_version = match on {
             Placement::Remote(contract) => self.peerings.get(&contract).and_then(|peering| peering.latest_version),
             Placement::Local(_) => None,
@@ -84,8 +94,11 @@ impl Consumer {
     /// Handles a repeated Deploy of the orchestrator: reports the status again, and retries a failed deployment.
     fn deploy_again(&mut self, cx: &mut Context<'_>, provider: &mut Provider, request: RequestId) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
+
+        // `report_data` only reports changes. Resetting what it has reported makes it report everything again.
         let data = std::mem::take(&mut replica.data);
         replica.report_data(cx, request, data);
+
         if replica.log.is_closed() {
             if let Some(status) = replica.status.clone() {
                 cx.emit(Effect::Orchestrator(ToOrchestrator::Status { request, status }));
@@ -95,8 +108,9 @@ impl Consumer {
             }
             return;
         }
-        let failed = matches!(replica.status, Some(Status::Failed { .. }));
-        if failed && replica.accepted {
+
+        let has_failed = matches!(replica.status, Some(Status::Failed { .. }));
+        if has_failed && replica.accepted {
             replica.status = None;
             replica.shipments = 0;
             self.send_deploy(cx, provider, request);
@@ -114,14 +128,15 @@ impl Consumer {
         }
     }
 
-    /// Does the same for a replica that is known to be on another node.
+    /// Like `send_deploy`, for a replica that is known to be on another node, and so needs no `Provider`.
     pub(super) fn send_remote_deploy(&mut self, cx: &mut Context<'_>, request: RequestId) {
         if let Some(Placement::Remote(contract)) = self.begin_deploy(cx, request) {
             self.deploy_under(cx, request, contract);
         }
     }
 
-    /// Returns the place of a replica, unless it has to wait or has ended.
+    /// Prepares a replica for a new Deploy, and returns its place. Returns `None` if no Deploy should be sent, because
+    /// the replica has to wait for a dependency or has ended.
     fn begin_deploy(&mut self, cx: &mut Context<'_>, request: RequestId) -> Option<Placement> {
         if self.awaits_dependency(request) {
             cx.timers.set(Timer::Replica(request), cx.now + ORDER_INTERVAL);
@@ -129,7 +144,7 @@ impl Consumer {
         }
         let replica = self.replicas.get_mut(&request)?;
         if replica.log.is_closed() {
-            // Only its last log lines may be missing.
+            // The replica has ended, and must not run again. Only its last log lines may still be missing.
             self.request_last_lines(cx, request);
             return None;
         }
@@ -138,14 +153,18 @@ impl Consumer {
         Some(replica.on)
     }
 
+    /// Sends a replica's Deploy to the remote party of a contract, if the peering is open.
     fn deploy_under(&mut self, cx: &mut Context<'_>, request: RequestId, contract: ContractId) {
         let Some(peering) = self.peerings.get(&contract) else {
-            return cx.timers.set(Timer::Replica(request), cx.now + self.config.open_within);
+            // REAR may be about to ask for the peering. If it hasn't by then, `replica_due` fails the replica.
+            cx.timers.set(Timer::Replica(request), cx.now + self.config.open_within);
+            return;
         };
-        // This goes on when the peering opens or the contract ends.
         if peering.phase != Phase::Open {
+            // No timer is needed: the replica is deployed when the peering opens, or forgotten when the contract ends.
             return;
         }
+
         let terms = peering.terms.unwrap_or_default();
         let start_count = peering.start_count;
         cx.emit(Effect::Orchestrator(ToOrchestrator::Terms {
@@ -158,18 +177,22 @@ impl Consumer {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
         let runs_once = replica.workload.restart == Restart::Never && !replica.options.resumes;
         if runs_once && replica.would_run_again(start_count, terms.remembers_ends) {
-            return self.replicas.fail(cx, request, Reason::new(Cause::Lost, RESTARTED));
+            self.replicas.fail(cx, request, Reason::new(Cause::Lost, RESTARTED));
+            return;
         }
         replica.room_may_free_up = room_may_free_up;
         replica.deployed_at_start = start_count.map(|start_count| (start_count, terms.remembers_ends));
 
         let mut workload = replica.workload.clone();
         if !terms.knows_stdin {
+            // A provider refuses a pod with a field that it doesn't know.
             *workload = workload.without_stdin();
         }
-        // A provider admits a number, for TCP and for UDP, and refuses a list that repeats one.
-        let mut numbers = BTreeSet::new();
-        workload.ports.retain(|port| numbers.insert(port.port));
+        // Send each port number once. A provider admits a number for both TCP and UDP, and refuses a list that repeats
+        // a number.
+        let mut port_numbers = BTreeSet::new();
+        workload.ports.retain(|port| port_numbers.insert(port.port));
+
         let deploy = Request::Deploy { workload, options: replica.options, version: Some(replica.deploy_version) };
         let deadline = self.config.answer_within;
         let id = cx.send(contract, Purpose::Deploying(request), deploy, deadline, Trace::None);
@@ -184,13 +207,15 @@ impl Consumer {
         cx.timers.set(Timer::Replica(request), lost_at(cx.now, deadline));
     }
 
-    /// Deploys again, or counts the pending request as lost.
+    /// Handles a replica's timer: counts the pending request as lost, or deploys again if no request is pending.
     pub(crate) fn replica_due(&mut self, cx: &mut Context<'_>, provider: &mut Provider, request: RequestId) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
         if replica.log.is_closed() {
             return self.last_lines_due(cx, request);
         }
+
         if let Some(lost) = replica.attempt.pending.take() {
+            // A component that didn't arrive doesn't count towards `MAX_SHIPMENTS`.
             if cx.requests.is_sending_component(lost) {
                 replica.shipments = replica.shipments.saturating_sub(1);
             }
@@ -198,6 +223,7 @@ impl Consumer {
             self.deploy_failed(cx, request, &Code::Timeout.into());
             return;
         }
+
         if let Placement::Remote(contract) = replica.on
             && !self.peerings.contains_key(&contract)
         {
@@ -212,7 +238,7 @@ impl Consumer {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
         let Placement::Remote(contract) = replica.on else { return };
         if matches!(result, RequestResult::Answer(Response::Missing(_))) {
-            // It has not been started yet.
+            // The provider couldn't start the replica without its component, so another Deploy can't run it twice.
             replica.deployed_at_start = None;
         }
         match result {
@@ -228,6 +254,7 @@ impl Consumer {
                 self.reopen_soon(cx, contract);
             }
             RequestResult::Refused(refusal) if refusal.code() == Code::TooLarge && replica.room_may_free_up => {
+                // The replica may fit once the other replica under this contract has stopped.
                 self.deploy_failed(cx, request, &refusal);
             }
             RequestResult::Refused(refusal) if !is_temporary(&refusal) => {
@@ -246,11 +273,12 @@ impl Consumer {
     /// Sends a missing component to the provider, and deploys again after that.
     fn send_component(&mut self, cx: &mut Context<'_>, request: RequestId, contract: ContractId, missing: Digest) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
-        // The provider gets only the component of this replica, even if it requests another.
-        let ours = replica.workload.needs() == Some(missing);
+        // The provider may only have the component of this replica, not any other that this node has.
+        let is_own_component = replica.workload.needs() == Some(missing);
         replica.shipments += 1;
-        if !ours || replica.shipments > MAX_SHIPMENTS {
-            let what = if ours { "keeps requesting the component" } else { "requested a different component" };
+        if !is_own_component || replica.shipments > MAX_SHIPMENTS {
+            let what =
+                if is_own_component { "keeps requesting the component" } else { "requested a different component" };
             self.replicas.fail(cx, request, Reason::new(Cause::NotStarted, format!("the provider {what}")));
             return;
         }
@@ -275,8 +303,8 @@ impl Consumer {
                     self.replicas.fail(cx, request, Reason::new(Cause::NotStarted, text));
                 }
                 _ => {
-                    // The component did not arrive, so this does not count against a provider that requests it
-                    // without end.
+                    // The component did not arrive, so this try doesn't count towards `MAX_SHIPMENTS`. That limit is
+                    // meant for a provider that keeps requesting a component which it has received.
                     if let Some(replica) = self.replicas.get_mut(&request) {
                         replica.shipments = replica.shipments.saturating_sub(1);
                     }
@@ -310,6 +338,7 @@ impl Consumer {
         let Some(request) = self.replicas.named(Placement::Remote(contract), workload) else {
             return Err(Refusal::new(Code::NotFound, "no such workload is deployed under this contract"));
         };
+
         self.handle_notice(cx, contract, notice);
         if let Some(text) = eviction {
             cx.emit(Effect::Orchestrator(ToOrchestrator::Evicted { request, refusal: Refusal::eviction(text) }));
@@ -319,7 +348,8 @@ impl Consumer {
         Ok(())
     }
 
-    /// Handles a provider's report on a replica, unless a later one was received before.
+    /// Handles a provider's report on a replica, unless a later report has arrived first. A report without a version is
+    /// always accepted.
     fn handle_report(&mut self, cx: &mut Context<'_>, request: RequestId, report: Report) {
         let Report { status, data, version } = report;
         let Some(replica) = self.replicas.get_mut(&request) else { return };
@@ -339,12 +369,14 @@ impl Consumer {
     }
 
     fn handle_status(&mut self, cx: &mut Context<'_>, request: RequestId, status: Status) {
-        if self.replicas.report_status(cx, request, status) {
+        let is_final = self.replicas.report_status(cx, request, status);
+        if is_final {
             self.request_last_lines(cx, request);
         }
     }
 
-    /// Counts a replica as failed for good, and reads its last lines. Its place is released after that.
+    /// Counts a replica as failed for good, and reads its last log lines. The replica's capacity is released after the
+    /// lines have been reported.
     pub(crate) fn end_replica(
         &mut self,
         cx: &mut Context<'_>,
@@ -354,16 +386,18 @@ impl Consumer {
     ) {
         let status = Status::Failed { reason };
         match self.replicas.get(&request).map(Replica::target) {
-            // The part of this node that hosts it reads the lines.
+            // For a replica on this node, it is the `Provider` that reads the lines.
             Some(Target::Here(instance)) => provider.instance_status(cx, &mut self.replicas, &instance, status),
-            Some(_) => self.handle_status(cx, request, status),
+            Some(Target::There { .. }) => self.handle_status(cx, request, status),
             None => {}
         }
     }
 
-    /// Opens other local ports for some ports of a replica.
+    /// Opens new local ports for the named ports of a replica that is already exposed.
     pub(crate) fn expose_again(&self, cx: &mut Context<'_>, request: RequestId, ports: &[String]) {
-        if let Some(replica) = self.replicas.get(&request).filter(|replica| replica.exposed) {
+        if let Some(replica) = self.replicas.get(&request)
+            && replica.exposed
+        {
             replica.expose(cx, request, |name| ports.contains(name));
         }
     }
@@ -385,8 +419,8 @@ impl Consumer {
         }
     }
 
-    /// Handles the end of an instance on this node: reports stopped replicas, and starts the one that waits for the
-    /// name.
+    /// Handles the end of an instance on this node: reports the replicas that were being stopped under its name, and
+    /// starts the replica that has been waiting for that name to become free.
     pub(crate) fn handle_instance_end(&mut self, cx: &mut Context<'_>, provider: &mut Provider, instance: &Instance) {
         let on = Placement::Local(instance.allocation);
         for request in self.stopping_with_name(on, &instance.workload) {
@@ -409,7 +443,8 @@ impl Consumer {
         }
     }
 
-    /// Forgets the replicas on an allocation of this node that is being cleared, and lets none of them wait for its dependents.
+    /// Forgets the replicas on an allocation of this node that is being cleared. Replicas that are being stopped there
+    /// no longer wait for their dependents.
     pub(crate) fn leave(&mut self, cx: &mut Context<'_>, provider: &mut Provider, allocation: AllocationId) {
         for request in self.replicas.on(Placement::Local(allocation)) {
             self.drop_replica(cx, request);
@@ -432,7 +467,7 @@ impl Consumer {
         let options = replica.options;
         match provider.host_own(cx, &mut self.replicas, request, allocation, workload, options) {
             Ok(true) => self.replicas.mark_accepted(cx, request),
-            // It goes on when the runtime reports the old instance as gone: see `handle_instance_end`.
+            // An old instance with this name is still stopping. `handle_instance_end` tries again when it is gone.
             Ok(false) => {}
             Err(refusal) => self.replicas.fail(cx, request, Reason::new(Cause::NotStarted, refusal.to_string())),
         }

@@ -1,4 +1,5 @@
-//! Fetches the log lines of this node's replicas: those that the operator asks for, and the last ones of a replica that has ended.
+//! Fetches the log lines of this node's replicas: the lines that the operator asks for, and the last lines of a replica
+//! that has ended.
 
 use kernel::{RequestId, Span, Ticket};
 use rear_proto::{Code, Refusal, Trace, local::Placement};
@@ -14,8 +15,8 @@ use crate::{
     wire::{Request, Response},
 };
 
-/// How many requests for the last lines may fail before this node gives up: the provider is gone or has lost them,
-/// and the contract should not cost anything any longer.
+/// How many requests for the last lines may fail before this node gives up. By then the provider is gone or has lost
+/// the lines, and waiting any longer would only prolong a contract that costs money.
 const TRIES: u32 = 3;
 
 impl Consumer {
@@ -34,7 +35,9 @@ impl Consumer {
             cx.emit(Effect::Respond { ticket, result: Err(refusal) });
             return;
         };
-        let (workload, wait) = (replica.workload.name.clone(), wait.min(self.config.longest_wait));
+
+        let workload = replica.workload.name.clone();
+        let wait = wait.min(self.config.longest_wait);
         match replica.on {
             Placement::Local(allocation) => {
                 provider.read_own_log(cx, ticket, Instance { allocation, workload }, from, wait);
@@ -67,26 +70,34 @@ impl Consumer {
     /// Requests the last lines of an ended replica from the provider.
     pub(crate) fn request_last_lines(&mut self, cx: &mut Context<'_>, request: RequestId) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
-        let (Placement::Remote(contract), LogTail::Reading(reading)) = (replica.on, &replica.log) else { return };
-        let message = Request::Logs { workload: replica.workload.name.clone(), from: reading.from(), wait: Span::ZERO };
+        let Placement::Remote(contract) = replica.on else { return };
+        let LogTail::Reading(reader) = &replica.log else { return };
+
+        let message = Request::Logs { workload: replica.workload.name.clone(), from: reader.from(), wait: Span::ZERO };
         cx.requests.forget(replica.attempt.pending.take());
         let deadline = self.config.answer_within;
         let id = cx.send(contract, Purpose::LastLines(request), message, deadline, Trace::None);
         self.set_pending(cx, request, id, deadline);
     }
 
+    /// Handles a provider's response to a request for the last lines: requests more lines, schedules another try, or
+    /// reports the lines that have been read.
     pub(crate) fn handle_last_lines_response(
         &mut self,
         cx: &mut Context<'_>,
         request: RequestId,
         result: RequestResult,
     ) {
-        let has_restarted = matches!(&result, RequestResult::Refused(refusal) if refusal.code() == Code::Closed);
+        let provider_has_restarted =
+            matches!(&result, RequestResult::Refused(refusal) if refusal.code() == Code::Closed);
         let Some(replica) = self.replicas.get_mut(&request) else { return };
-        let (Placement::Remote(contract), LogTail::Reading(reading)) = (replica.on, &mut replica.log) else { return };
-        let wait = match result {
+        let Placement::Remote(contract) = replica.on else { return };
+        let LogTail::Reading(reader) = &mut replica.log else { return };
+
+        let retry_pause = match result {
             RequestResult::Answer(Response::Logs { lines, next }) => {
-                if reading.take(lines, next) {
+                let has_more = reader.take(lines, next);
+                if has_more {
                     return self.request_last_lines(cx, request);
                 }
                 None
@@ -94,20 +105,21 @@ impl Consumer {
             // The provider has forgotten the replica: the lines are lost.
             RequestResult::Refused(refusal) if refusal.code() == Code::NotFound => None,
             RequestResult::Answer(..) | RequestResult::Refused(_) | RequestResult::NoResponse(_) => {
-                let wait = replica.attempt.failed(&self.config, cx.rng);
-                Some(wait).filter(|_| replica.attempt.failures < TRIES)
+                let pause = replica.attempt.failed(&self.config, cx.rng);
+                if replica.attempt.failures < TRIES { Some(pause) } else { None }
             }
         };
-        let Some(wait) = wait else {
+        let Some(retry_pause) = retry_pause else {
             let lines = replica.log.lines().to_vec();
             return self.replicas.report_last_lines(cx, request, lines);
         };
-        if has_restarted {
+
+        if provider_has_restarted {
             // `begin_deploy` retries as soon as the peering is open. The timer covers the case that it never opens.
             cx.timers.set(Timer::Replica(request), cx.now + self.config.longest_retry);
             self.reopen_soon(cx, contract);
         } else {
-            cx.timers.set(Timer::Replica(request), cx.now + wait);
+            cx.timers.set(Timer::Replica(request), cx.now + retry_pause);
         }
     }
 

@@ -20,7 +20,7 @@ pub(crate) struct Peering {
     pub(crate) latest_version: Option<Epoch>,
     /// The remote party's number of starts in its latest offer.
     pub(crate) start_count: Option<u32>,
-    /// The terms in its latest offer.
+    /// The terms in the remote party's latest offer.
     pub(crate) terms: Option<Terms>,
     /// When the peering was last requested because the remote party reported a restart.
     pub(crate) restart_request_at: Option<Time>,
@@ -32,10 +32,12 @@ pub(crate) struct Peering {
 /// For how long the remote party has not responded.
 #[derive(Debug, Default)]
 pub(crate) struct Silence {
-    /// When a request to it was last sent or failed; `None` if the latest one got a response.
+    /// The start of the time that hasn't been added to `lasts` yet: when the first unanswered request was sent, or when
+    /// the latest request failed. `None` if the latest request got a response.
     since: Option<Time>,
+    /// The length of the silence so far.
     pub(crate) lasts: Span,
-    /// Whether REAR knows of it.
+    /// Whether REAR has been told of the silence.
     is_reported: bool,
 }
 
@@ -45,15 +47,17 @@ kernel::rebase!(Silence: since);
 /// The state of a peering.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// The peering is requested until this time.
+    /// The peering is new, and is requested until this time.
     Opening(Time),
-    /// It was open before this node restarted, and is requested again; counts the refusals.
+    /// The peering was open before this node restarted, and is requested again. The number counts the refusals in a
+    /// row.
     Resuming(u32),
     /// The provider has made an offer.
     Open,
-    /// It was open, and is requested again; counts the refusals.
+    /// The peering was open, and is requested again because the provider may have forgotten it. The number counts the
+    /// refusals in a row.
     Reopening(u32),
-    /// It could not be opened, or the provider no longer knows it.
+    /// The peering could not be opened, or the provider no longer knows it.
     Lost,
 }
 
@@ -69,7 +73,7 @@ impl Rebase for Phase {
 /// The effect of an offer on the consumer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OfferEffect {
-    /// It is the first offer.
+    /// This is the first offer, which completes the peering.
     First,
     /// The remote party may have forgotten the workloads that it should run.
     AfterRestart,
@@ -78,7 +82,8 @@ pub(crate) enum OfferEffect {
 }
 
 impl Peering {
-    /// Makes a peering that is not open yet; `latest_version` came from the provider under an earlier one.
+    /// Makes a peering that is not open yet. `latest_version` is the latest version that the provider sent under an
+    /// earlier peering for the same contract.
     pub(crate) fn new(
         allocation: AllocationId,
         provider: NodeId,
@@ -114,31 +119,40 @@ impl Peering {
         }
     }
 
-    /// Handles an offer; `start_count` is the remote party's number of starts.
+    /// Marks the peering as open, and returns what the offer means for the consumer. `start_count` is the remote
+    /// party's number of starts.
     pub(crate) fn handle_offer(&mut self, start_count: Option<u32>) -> OfferEffect {
         self.attempt.succeeded();
-        let offer = match self.phase {
+        let effect = match self.phase {
             Phase::Opening(_) | Phase::Resuming(_) => OfferEffect::First,
+            // A remote party that sends no number of starts may have restarted before any offer.
             Phase::Open if start_count.is_some() && self.start_count == start_count => OfferEffect::Unchanged,
             Phase::Open | Phase::Reopening(_) | Phase::Lost => OfferEffect::AfterRestart,
         };
-        (self.phase, self.start_count) = (Phase::Open, start_count);
-        offer
+        self.phase = Phase::Open;
+        self.start_count = start_count;
+        effect
     }
 
-    /// Notes a failed try. `retry` is the back-off before the next; `unknown` means that the provider does not know
-    /// the contract. Returns whether the peering is lost.
-    pub(crate) fn record_failure(&mut self, now: Time, retry: Span, unknown: bool) -> bool {
-        if unknown && self.phase == Phase::Open {
+    /// Notes a failed try, and returns whether the peering is lost.
+    ///
+    /// `pause` is the back-off before the next try. `contract_is_unknown` means that the provider has responded that it
+    /// does not know the contract.
+    pub(crate) fn record_failure(&mut self, now: Time, pause: Span, contract_is_unknown: bool) -> bool {
+        if contract_is_unknown && self.phase == Phase::Open {
             self.phase = Phase::Reopening(0);
         }
         match &mut self.phase {
             // Perhaps only the connection is broken for a moment, so the peering stays open.
             Phase::Open => false,
-            Phase::Opening(until) => now + retry >= *until,
-            Phase::Resuming(refused) | Phase::Reopening(refused) => {
-                *refused = if unknown { *refused + 1 } else { 0 };
-                *refused >= REFUSALS
+            Phase::Opening(until) => now + pause >= *until,
+            Phase::Resuming(refusals) | Phase::Reopening(refusals) => {
+                if contract_is_unknown {
+                    *refusals += 1;
+                } else {
+                    *refusals = 0;
+                }
+                *refusals >= REFUSALS
             }
             Phase::Lost => true,
         }
@@ -165,13 +179,21 @@ impl Silence {
         self.since.get_or_insert(now);
     }
 
-    /// Notes that the remote party did not respond; returns for how long that has lasted, if it is `lease` or more, or a sixth of
-    /// that if it `reports_early`. This node may have been asleep since the request, so each one counts for half a lease at most.
+    /// Notes that the remote party did not respond. Returns the length of the silence if REAR should be told of it.
+    ///
+    /// A silence is reported once it has lasted for a `lease`, or for a sixth of a lease if `reports_early` is set, and
+    /// from then on after every failure.
     pub(crate) fn record_failure(&mut self, now: Time, lease: Span, reports_early: bool) -> Option<Span> {
+        // This node may have been asleep since it sent the request, so each request counts for half a lease at most.
         let since = self.since.replace(now).unwrap_or(now);
-        self.lasts = self.lasts.plus(now.since(since).min(lease.divided(2)));
-        self.is_reported |= self.lasts >= if reports_early { lease.divided(6) } else { lease };
-        self.is_reported.then_some(self.lasts)
+        let waited = now.since(since).min(lease.divided(2));
+        self.lasts = self.lasts.plus(waited);
+
+        let threshold = if reports_early { lease.divided(6) } else { lease };
+        if self.lasts >= threshold {
+            self.is_reported = true;
+        }
+        if self.is_reported { Some(self.lasts) } else { None }
     }
 
     /// Notes a message of the remote party; returns whether REAR must learn that the silence is over.
@@ -206,7 +228,9 @@ mod tests {
 
     #[test]
     fn silence_counts_only_the_time_in_which_this_node_was_awake() {
-        let (mut silence, lease, night) = (Silence::default(), Span::secs(60), 8 * 3_600_000);
+        let mut silence = Silence::default();
+        let lease = Span::secs(60);
+        let night = 8 * 3_600_000;
         silence.record_sent(Time(0));
         assert_eq!(silence.record_failure(Time(night), lease, false), None);
         assert_eq!(silence.record_failure(Time(night + 20_000), lease, false), None);
@@ -225,8 +249,9 @@ mod tests {
         );
         peering.handle_offer(Some(1));
         assert!((0..9).all(|_| !peering.record_failure(Time(0), Span::secs(1), false)));
+        let contract_is_unknown = [true, true, false, true, true, true];
         assert_eq!(
-            [true, true, false, true, true, true].map(|it| peering.record_failure(Time(0), Span::secs(1), it)),
+            contract_is_unknown.map(|is_unknown| peering.record_failure(Time(0), Span::secs(1), is_unknown)),
             [false, false, false, false, false, true]
         );
     }

@@ -1,7 +1,9 @@
-//! Stops replicas, here or at the remote party of a contract. The request is repeated until the replica has stopped,
+//! Stops replicas, here or at the remote party of a contract. The Undeploy is repeated until the replica has stopped,
 //! but the orchestrator waits only until the replica counts as unreachable.
 //!
-//! A dependency is only asked to stop when the dependents that stop with it have ended, wherever they run.
+//! A replica that others depend on is only asked to stop when the dependents that stop with it have ended, wherever
+//! they run. Until then, its Undeploy is *queued*. A replica's [`StopOrder`] gives its *rank* in the shutdown of its
+//! application: lower ranks stop first, so rank 0 waits for nobody.
 
 use kernel::{ContractId, RequestId, Span, Time};
 use manager_messages::{Keep, ToOrchestrator};
@@ -27,18 +29,18 @@ const BEYOND_GRACE: Span = Span::secs(5);
 pub(crate) struct StoppingReplica {
     on: Placement,
     workload: String,
-    /// The parts of it that stay.
+    /// The parts of the replica that stay.
     keep: Keep,
-    /// The version of the decision to stop it.
+    /// The version of the decision to stop the replica.
     undeploy_version: Epoch,
-    /// When it counts as unreachable.
+    /// When the replica counts as unreachable.
     until: Time,
-    /// Whether the orchestrator has stopped waiting for it. The requests go on, because a replica that keeps running
-    /// takes up room that another one may need.
+    /// Whether the orchestrator has stopped waiting for the replica. The requests go on, because a replica that keeps
+    /// running takes up room that another replica may need.
     reported: bool,
     attempt: Tries,
     order: Option<StopOrder>,
-    /// Set while it waits for its dependents: the time that it may then take to stop.
+    /// Set while the replica waits for its dependents: the time that it may take to stop once they have ended.
     queued: Option<Span>,
 }
 
@@ -58,7 +60,9 @@ impl Consumer {
         if self.stopping_replicas.get(&request).is_some_and(|replica| !replica.reported) {
             return;
         }
-        // An Undeploy names only the workload, so it would stop the replica of the request that has this name.
+
+        // If the name belongs to another request's replica, send nothing: an Undeploy carries only the workload's name,
+        // so it would stop that other replica.
         if self.replicas.named(on, &workload).is_some_and(|owner| owner != request) {
             self.drop_replica(cx, request);
             return cx.emit(Effect::Orchestrator(ToOrchestrator::Undeployed { request, is_confirmed: true }));
@@ -78,10 +82,13 @@ impl Consumer {
     ) {
         let timeout = self.expected_grace(request).plus(BEYOND_GRACE);
         let until = cx.now + timeout;
-        let order = self.replicas.get(&request).and_then(|it| it.options.stop_order);
-        let queued = order.is_some_and(|it| it.rank > 0).then_some(timeout);
+        let order = self.replicas.get(&request).and_then(|replica| replica.options.stop_order);
+        let may_have_dependents = order.is_some_and(|order| order.rank > 0);
+        let queued = if may_have_dependents { Some(timeout) } else { None };
+
         self.drop_replica(cx, request);
         self.forget_stopping(cx, request);
+
         let undeploy_version = cx.versions.next();
         let replica = StoppingReplica {
             on,
@@ -98,18 +105,22 @@ impl Consumer {
         self.send_undeploy(cx, provider, request);
     }
 
-    /// Returns the positions of the stopping replicas that the orchestrator is waiting for.
+    /// Returns the stop orders of the stopping replicas that the orchestrator is waiting for.
     fn stopping_orders(&self) -> impl Iterator<Item = StopOrder> {
-        self.stopping_replicas.values().filter(|it| !it.reported).filter_map(|it| it.order)
+        self.stopping_replicas.values().filter(|replica| !replica.reported).filter_map(|replica| replica.order)
     }
 
-    /// Returns whether a new replica would start beside a dependency that is about to go away, as during a restart.
+    /// Returns whether a new replica has to wait, because it would start beside a dependency that is about to go away.
+    /// That happens when an application is restarted.
     pub(super) fn awaits_dependency(&self, request: RequestId) -> bool {
-        let order = self.replicas.get(&request).filter(|it| it.status.is_none()).and_then(|it| it.options.stop_order);
-        order.is_some_and(|own| self.stopping_orders().any(|other| own.precedes(other)))
+        let Some(replica) = self.replicas.get(&request) else { return false };
+        let Some(order) = replica.options.stop_order else { return false };
+        let is_new = replica.status.is_none();
+        is_new && self.stopping_orders().any(|other| order.precedes(other))
     }
 
-    /// Stops the replicas in a place, or those with this name, without waiting any longer for their dependents.
+    /// Sends the queued Undeploys in a place without waiting any longer for the replicas' dependents. If a `name` is
+    /// given, only the replicas with that name are affected.
     pub(super) fn send_queued_undeploys(
         &mut self,
         cx: &mut Context<'_>,
@@ -117,12 +128,18 @@ impl Consumer {
         on: Placement,
         name: Option<&str>,
     ) {
-        let is_meant = |it: &StoppingReplica| it.on == on && name.is_none_or(|name| it.workload == name);
-        for request in Vec::from_iter(self.stopping_replicas.iter().filter(|(_, it)| is_meant(it)).map(|(id, _)| *id)) {
+        let requests: Vec<_> = self
+            .stopping_replicas
+            .iter()
+            .filter(|(_, replica)| replica.on == on && name.is_none_or(|name| replica.workload == name))
+            .map(|(request, _)| *request)
+            .collect();
+        for request in requests {
             self.send_queued_undeploy(cx, provider, request);
         }
     }
 
+    /// Sends a replica's Undeploy if it is queued. The replica's time to stop starts from now.
     fn send_queued_undeploy(&mut self, cx: &mut Context<'_>, provider: &mut Provider, request: RequestId) {
         let Some(replica) = self.stopping_replicas.get_mut(&request) else { return };
         let Some(timeout) = replica.queued.take() else { return };
@@ -130,22 +147,25 @@ impl Consumer {
         self.send_undeploy(cx, provider, request);
     }
 
-    /// Returns how long a replica may take to stop. A long grace period is worth waiting for only if its provider responds.
+    /// Returns how long a replica may take to stop.
     fn expected_grace(&self, request: RequestId) -> Span {
-        let granted = self.replicas.get(&request).and_then(|replica| {
-            let longest = match replica.on {
-                Placement::Local(_) => self.config.grace,
-                Placement::Remote(contract) => {
-                    self.peerings
-                        .get(&contract)
-                        .filter(|peering| peering.silence.lasts < self.config.lease)?
-                        .terms?
-                        .longest_grace?
-                }
-            };
-            Some(self.config.grace_of(&replica.workload, replica.options.lifetimes).min(longest))
-        });
-        granted.unwrap_or(Span::ZERO).max(self.config.usual_grace())
+        let usual = self.config.usual_grace();
+        let Some(replica) = self.replicas.get(&request) else { return usual };
+        let Some(longest) = self.longest_grace_at(replica.on) else { return usual };
+        let granted = self.config.grace_of(&replica.workload, replica.options.lifetimes).min(longest);
+        granted.max(usual)
+    }
+
+    /// Returns the longest grace period that a replica gets in a place; `None` if the provider hasn't named one, or is
+    /// silent.
+    fn longest_grace_at(&self, on: Placement) -> Option<Span> {
+        let Placement::Remote(contract) = on else { return Some(self.config.grace) };
+        let peering = self.peerings.get(&contract)?;
+        // A long grace period is worth waiting for only if the provider responds.
+        if peering.silence.lasts >= self.config.lease {
+            return None;
+        }
+        peering.terms?.longest_grace
     }
 
     /// Notes that the orchestrator does not wait for this replica to stop.
@@ -162,8 +182,10 @@ impl Consumer {
         if replica.queued.is_some() {
             return cx.timers.set(Timer::RetryUndeploy(request), cx.now + GATHERING);
         }
+
         let instance = Instance { allocation, workload: replica.workload.clone() };
-        if !provider.stop_here(cx, &instance, replica.keep) {
+        let is_stopping = provider.stop_here(cx, &instance, replica.keep);
+        if !is_stopping {
             self.report_stopped(cx, request, true);
         } else if cx.now < replica.until {
             cx.timers.set(Timer::RetryUndeploy(request), replica.until);
@@ -180,11 +202,12 @@ impl Consumer {
         if !self.peerings.contains_key(&contract) {
             return self.report_stopped(cx, request, false);
         }
+
         let version = Some(replica.undeploy_version);
         let undeploy = Request::Undeploy { workload: replica.workload.clone(), keep: replica.keep, version };
         let deadline = self.config.answer_within;
-        replica.attempt.pending =
-            Some(cx.send(contract, Purpose::Undeploying(request), undeploy, deadline, Trace::None));
+        let id = cx.send(contract, Purpose::Undeploying(request), undeploy, deadline, Trace::None);
+        replica.attempt.pending = Some(id);
         self.schedule_undeploy(cx, request, lost_at(cx.now, deadline));
     }
 
@@ -194,24 +217,26 @@ impl Consumer {
         request: RequestId,
         result: &RequestResult,
     ) {
-        let done = match result {
+        let is_done = match result {
             RequestResult::Answer(response) => {
                 if let Response::Done { used } = response {
                     report_last_use(cx, request, used.clone());
                 }
                 true
             }
-            // A provider that does not know the peering runs nothing of it. But once the peering is open again, a
-            // late Deploy could start the replica, so the Undeploy is repeated until it is accepted.
+            // A provider that does not know the peering runs none of its workloads. But once the peering is open again,
+            // a delayed Deploy could start the replica, so the Undeploy is repeated until the provider accepts it.
             RequestResult::Refused(refusal) if matches!(refusal.code(), Code::Closed | Code::NotFound) => {
                 self.handle_unknown_peering(cx, request)
             }
             RequestResult::Refused(refusal) => !is_temporary(refusal),
             RequestResult::NoResponse(_) => false,
         };
+
         let Some(replica) = self.stopping_replicas.get_mut(&request) else { return };
-        if done {
-            self.report_stopped(cx, request, matches!(result, RequestResult::Answer(..)));
+        if is_done {
+            let is_confirmed = matches!(result, RequestResult::Answer(..));
+            self.report_stopped(cx, request, is_confirmed);
         } else {
             let wait = replica.attempt.failed(&self.config, cx.rng);
             self.schedule_undeploy(cx, request, cx.now + wait);
@@ -219,11 +244,13 @@ impl Consumer {
     }
 
     /// Handles a provider that does not know the peering of a stopping replica: the orchestrator need not wait.
-    /// Returns whether the peering can't be opened again either.
+    ///
+    /// Returns whether the Undeploy needs no further try, because the peering can't be opened again.
     fn handle_unknown_peering(&mut self, cx: &mut Context<'_>, request: RequestId) -> bool {
         let Some(replica) = self.stopping_replicas.get_mut(&request) else { return true };
         let Placement::Remote(contract) = replica.on else { return true };
-        if !std::mem::replace(&mut replica.reported, true) {
+        if !replica.reported {
+            replica.reported = true;
             cx.emit(Effect::Orchestrator(ToOrchestrator::Undeployed { request, is_confirmed: false }));
         }
         self.reopen_soon(cx, contract);
@@ -237,14 +264,22 @@ impl Consumer {
         cx.timers.set(Timer::RetryUndeploy(request), at);
     }
 
+    /// Handles a stopping replica's timer: checks whether its dependents have ended, or repeats its Undeploy.
     pub(crate) fn undeploy_due(&mut self, cx: &mut Context<'_>, provider: &mut Provider, request: RequestId) {
         let Some(replica) = self.stopping_replicas.get_mut(&request) else { return };
-        if let Some(own) = replica.order.filter(|_| replica.queued.is_some()) {
-            if self.stopping_orders().any(|other| other.precedes(own)) {
-                return cx.timers.set(Timer::RetryUndeploy(request), cx.now + ORDER_INTERVAL);
+        if replica.queued.is_some()
+            && let Some(order) = replica.order
+        {
+            let dependent_is_stopping = self.stopping_orders().any(|other| other.precedes(order));
+            if dependent_is_stopping {
+                cx.timers.set(Timer::RetryUndeploy(request), cx.now + ORDER_INTERVAL);
+            } else {
+                self.send_queued_undeploy(cx, provider, request);
             }
-            return self.send_queued_undeploy(cx, provider, request);
+            return;
         }
+
+        // The orchestrator stops waiting at the time limit, but the Undeploy is still repeated.
         if cx.now >= replica.until && !replica.reported {
             replica.reported = true;
             cx.emit(Effect::Orchestrator(ToOrchestrator::Undeployed { request, is_confirmed: false }));
@@ -252,9 +287,11 @@ impl Consumer {
         self.send_undeploy(cx, provider, request);
     }
 
-    /// Reports to the orchestrator that a replica has stopped or can't be reached; `is_confirmed` if its provider has said so.
+    /// Forgets a stopping replica, and reports to the orchestrator that it has stopped or can't be reached.
+    /// `is_confirmed` means that the replica's provider has confirmed the stop.
     pub(crate) fn report_stopped(&mut self, cx: &mut Context<'_>, request: RequestId, is_confirmed: bool) {
-        if self.forget_stopping(cx, request) {
+        let orchestrator_is_waiting = self.forget_stopping(cx, request);
+        if orchestrator_is_waiting {
             cx.emit(Effect::Orchestrator(ToOrchestrator::Undeployed { request, is_confirmed }));
         }
     }
@@ -279,8 +316,11 @@ impl Consumer {
 
     /// Returns the requests of the stopping replicas with this name in one place.
     pub(crate) fn stopping_with_name(&self, on: Placement, workload: &str) -> Vec<RequestId> {
-        let is_same = |replica: &StoppingReplica| replica.on == on && replica.workload == workload;
-        self.stopping_replicas.iter().filter(|(_, replica)| is_same(replica)).map(|(request, _)| *request).collect()
+        self.stopping_replicas
+            .iter()
+            .filter(|(_, replica)| replica.on == on && replica.workload == workload)
+            .map(|(request, _)| *request)
+            .collect()
     }
 
     /// Returns the requests of the stopping replicas under a contract.

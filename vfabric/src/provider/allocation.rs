@@ -1,4 +1,7 @@
-//! A hosted allocation: its user, its workloads, and what depends on them alone.
+//! A hosted allocation: its user, its workloads, and the logic that needs no other state of the provider.
+//!
+//! A workload's *allowance* is the number of bytes that it may write beyond the storage that it has reserved. REAR
+//! limits the allowances on each allocation to its *room*.
 
 use std::collections::BTreeMap;
 
@@ -30,21 +33,21 @@ const MAX_UNDEPLOYED: usize = 64;
 pub(crate) struct HostedAllocation {
     pub(crate) user: AllocationUser,
     pub(crate) workloads: BTreeMap<String, HostedWorkload>,
-    /// Set while everything there must stop and nothing may start.
+    /// Set while all workloads on the allocation must stop and none may start.
     pub(crate) clearing: Option<ClearingState>,
-    /// Whether it starts no further task, because it may be another borrower's turn.
+    /// Whether the allocation starts no further task, because it may be another borrower's turn to use the capacity.
     pub(crate) is_yielding: bool,
-    /// Whether REAR knows that it runs tasks.
+    /// Whether REAR has been told that the allocation runs tasks.
     pub(crate) is_slot: bool,
-    /// Whether REAR expects it to leave no data behind.
+    /// Whether REAR expects the allocation to leave no data behind.
     pub(crate) is_stateless: bool,
-    /// The bytes that REAR was last told its workloads have.
+    /// The size of the workloads' data in bytes, as last reported to REAR.
     pub(crate) written: Option<u64>,
-    /// The most bytes that they may have beyond its storage.
+    /// The most bytes that the workloads may have beyond the allocation's storage.
     pub(crate) room: u64,
     pub(crate) spare_cpu: Option<SpareCpu>,
     pub(crate) budget: Option<StorageBudget>,
-    /// The use of that budget that REAR was last told.
+    /// The use of the storage budget, as last reported to REAR.
     pub(crate) occupied: Option<DiskUse>,
     /// The versions of the customer's Undeploys, by name. A Deploy with an earlier version comes too late.
     undeploy_versions: BTreeMap<String, Epoch>,
@@ -69,9 +72,9 @@ pub(crate) struct Tenant {
     pub(crate) partition: Resources,
     /// Whether its workloads run for another domain, which must not learn this node's identity.
     pub(crate) abroad: bool,
-    /// The notice period in its contract; `None` if that is firm.
+    /// The notice period in the contract; `None` if the contract is firm, so that its workloads can't be preempted.
     pub(crate) notice_period: Option<Span>,
-    /// What happens to its data after the contract.
+    /// What happens to the customer's data after the contract.
     pub(crate) terms: DataTerms,
     /// Whether REAR has activated the allocation.
     pub(crate) open: bool,
@@ -83,16 +86,18 @@ pub(crate) struct Tenant {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ClearingState {
     pub(crate) since: kernel::Time,
-    /// Whether it takes too long.
+    /// Whether the runtime has taken too long to remove the workloads.
     pub(crate) stuck: bool,
 }
 
 kernel::rebase!(ClearingState: since);
 
-/// The state of a worker that may start no task.
+/// The state of a *held* worker: one that has been told to start no further task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Hold {
+    /// The worker may still be running a task.
     Finishing,
+    /// The worker has no running task, and its customer has fetched the results or is away.
     Idle,
 }
 
@@ -100,34 +105,37 @@ pub(crate) enum Hold {
 #[derive(Debug)]
 pub(crate) struct HostedWorkload {
     pub(crate) workload: Box<Deployment>,
-    /// Its status; `None` until the runtime reports one.
+    /// The workload's status; `None` until the runtime reports one.
     pub(crate) status: Option<Status>,
-    /// When this node started it.
+    /// When this node started the workload.
     pub(crate) since: Option<kernel::Time>,
-    /// The version of its latest Deploy.
+    /// The version of the workload's latest Deploy.
     pub(crate) deploy_version: Option<Epoch>,
     /// Deploys that wait for the runtime's first report.
     pub(crate) waiting: Vec<Ticket>,
-    /// Set while it is being stopped: the Undeploys that wait for its end.
+    /// Set while the workload is being stopped: the Undeploys that wait for its end.
     pub(crate) stopping: Option<Vec<Ticket>>,
-    /// Whether it has been given time beyond its notice. That happens only once, however often this node restarts.
+    /// Whether the workload has been given time beyond its notice. That happens only once, however often this node
+    /// restarts.
     pub(crate) had_extra_time: bool,
-    /// The parts of it that stay after that.
+    /// The parts of the workload that stay after it has stopped.
     pub(crate) keep: Keep,
-    /// Whether its owner has given up its containers while it was stopping.
+    /// Whether the workload's owner has given up its containers while it was already stopping. The runtime then needs a
+    /// second order, to remove them.
     pub(crate) drops_containers: bool,
     pub(crate) data: HostedData,
     pub(crate) hold: Option<Hold>,
     /// Whether the customer has yet to confirm the latest status.
     pub(crate) unconfirmed: bool,
+    /// The tries to report the latest status to the customer.
     pub(crate) push: Tries,
-    /// The replica's request, if it is one of this node's own.
+    /// The replica's request, if the workload is one of this node's own.
     pub(crate) request: Option<kernel::RequestId>,
-    /// Its last log lines, once it has ended.
+    /// The workload's last log lines, once it has ended.
     pub(crate) log: LogTail,
-    /// Whether it has a stored row.
+    /// Whether the workload has a stored row.
     pub(crate) stored: bool,
-    /// Whether it ended before this node restarted, so that the runtime does not know it.
+    /// Whether the workload ended before this node restarted, so that the runtime does not know it.
     pub(crate) restored: bool,
 }
 
@@ -172,12 +180,12 @@ impl HostedAllocation {
         self.tenant()?.notice_period
     }
 
-    /// Returns the number of its workloads that may write beyond their storage.
+    /// Returns the number of workloads that may write beyond their reserved storage.
     pub(crate) fn with_allowance(&self) -> u64 {
         self.workloads.values().filter(|hosted| hosted.data.options.allowance > 0).count() as u64
     }
 
-    /// Returns the room of each of those workloads.
+    /// Returns the share of the allocation's room that each workload with an allowance gets.
     pub(crate) fn room_of_each(&self) -> u64 {
         self.room / self.with_allowance().max(1)
     }
@@ -188,6 +196,7 @@ impl HostedAllocation {
         for (name, hosted) in &mut self.workloads {
             let mut options = hosted.data.within(room, self.budget);
             options.spare_cpu = self.spare_cpu;
+
             let has_changed = hosted.data.granted.is_some_and(|granted| granted != options);
             if has_changed && hosted.stopping.is_none() {
                 hosted.data.granted = Some(options);
@@ -204,42 +213,45 @@ impl HostedAllocation {
         }
     }
 
-    /// Returns all workloads there, except the one with this name.
+    /// Returns all workloads on the allocation, except the one with this name.
     pub(crate) fn others<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Deployment> {
         self.workloads.iter().filter(move |(other, _)| *other != name).map(|(_, hosted)| &*hosted.workload)
     }
 
-    /// Notes the version of an Undeploy.
+    /// Notes the version of an Undeploy, so that a Deploy that it has overtaken can be refused.
     pub(crate) fn record_undeploy(&mut self, name: &str, version: Option<Epoch>) {
         let Some(version) = version else { return };
         let latest = self.undeploy_versions.entry(name.to_owned()).or_insert(version);
         *latest = version.max(*latest);
+
         if self.undeploy_versions.len() > MAX_UNDEPLOYED
-            && let Some(oldest) =
-                self.undeploy_versions.iter().min_by_key(|(_, version)| **version).map(|(name, _)| name.clone())
+            && let Some((oldest, _)) = self.undeploy_versions.iter().min_by_key(|(_, version)| **version)
         {
+            let oldest = oldest.clone();
             self.undeploy_versions.remove(&oldest);
         }
     }
 
     /// Returns whether a workload was undeployed after the Deploy with this version was sent.
     pub(crate) fn undeployed_since(&self, name: &str, version: Option<Epoch>) -> bool {
-        self.undeploy_versions.get(name).zip(version).is_some_and(|(undeployed, version)| version < *undeployed)
+        let Some(deploy_version) = version else { return false };
+        self.undeploy_versions.get(name).is_some_and(|undeploy_version| deploy_version < *undeploy_version)
     }
 }
 
 impl HostedWorkload {
-    /// Returns whether it may leave something that its customer can use again.
+    /// Returns whether the workload may leave something that its customer can use again: files, or an account.
     pub(crate) fn may_have_data(&self) -> bool {
         let HostedData { options, volumes, .. } = &self.data;
         options.lifetimes == Lifetimes::Docker || !volumes.is_empty() || declares_data(&self.workload)
     }
 
+    /// Returns whether the workload is a held worker that has finished its task.
     pub(crate) fn is_idle(&self) -> bool {
         self.hold == Some(Hold::Idle)
     }
 
-    /// Returns whether it must not be started a second time.
+    /// Returns whether the workload must not be started a second time.
     pub(crate) fn runs_once(&self) -> bool {
         self.workload.restart == Restart::Never && !self.data.options.resumes
     }
@@ -248,5 +260,5 @@ impl HostedWorkload {
 /// Adds a waiting request; if there are too many, removes and returns the oldest.
 pub(crate) fn push_waiting<T>(waiting: &mut Vec<T>, request: T) -> Option<T> {
     waiting.push(request);
-    (waiting.len() > MAX_WAITING).then(|| waiting.remove(0))
+    if waiting.len() > MAX_WAITING { Some(waiting.remove(0)) } else { None }
 }

@@ -1,10 +1,11 @@
-//! Follows the data of hosted workloads: which volumes exist, how much they have written, and how much more they may write.
+//! Follows the data of hosted workloads: which volumes exist, how much the workloads have written, and how much more
+//! they may write.
 
 use kernel::AllocationId;
 use manager_messages::{DiskUse, ToRear};
 use rear_proto::{
     burst::SpareCpu,
-    data::{DataOptions, DataReport, StorageBudget},
+    data::{DataOptions, DataReport, Lifetimes, StorageBudget},
 };
 
 use super::Provider;
@@ -14,7 +15,8 @@ use crate::{
     replicas::Replicas,
 };
 
-/// The change in an allocation's bytes that REAR hears of. Smaller ones aren't worth announcing its offer again.
+/// The smallest change in the size of an allocation's data that is reported to REAR. A smaller change isn't worth
+/// announcing REAR's offer again.
 const NOTABLE: u64 = 8 << 20;
 
 impl Provider {
@@ -26,29 +28,48 @@ impl Provider {
         instance: &Instance,
         report: DataReport,
     ) {
-        let Some(hosted) = self.hosted(instance).filter(|hosted| hosted.stopping.is_none()) else { return };
-        let changed = hosted.data.status.update(&report).then(|| hosted.data.status.clone());
-        let (request, has_status) = (hosted.request, hosted.status.is_some());
-        if hosted.data.note(report) {
+        let Some(hosted) = self.hosted(instance) else { return };
+        if hosted.stopping.is_some() {
+            return;
+        }
+
+        let is_news = hosted.data.status.update(&report);
+        let news = if is_news { Some(hosted.data.status.clone()) } else { None };
+        let own_request = hosted.request;
+        let has_status = hosted.status.is_some();
+
+        let volumes_have_changed = hosted.data.note(report);
+        if volumes_have_changed {
             self.store_instance(cx, instance);
         }
-        match (changed, request) {
-            (Some(data), Some(request)) => replicas.report_data(cx, request, data),
-            (Some(_), None) if has_status => self.report_status(cx, instance, false),
-            _ => {}
+
+        if let Some(data) = news {
+            if let Some(request) = own_request {
+                replicas.report_data(cx, request, data);
+            } else if has_status {
+                // A customer only learns about the data together with a status.
+                self.report_status(cx, instance, false);
+            }
         }
         self.report_written(cx, instance.allocation);
     }
 
     /// Takes the options of a repeated Deploy.
     pub(crate) fn change_options(&mut self, cx: &mut Context<'_>, instance: &Instance, options: DataOptions) {
-        let Some(hosted) = self.hosted(instance).filter(|hosted| !hosted.log.is_closed()) else { return };
+        let Some(hosted) = self.hosted(instance) else { return };
+        if hosted.log.is_closed() {
+            return;
+        }
+
+        // `lifetimes` and `resumes` decide whether the workload needs a row at all. The stop order and the application
+        // only have to be kept up to date in a row that exists.
         let before = std::mem::replace(&mut hosted.data.options, options);
-        if (before.lifetimes, before.resumes) != (options.lifetimes, options.resumes)
-            || hosted.stored && (before.stop_order, before.application) != (options.stop_order, options.application)
-        {
+        let may_need_row = before.lifetimes != options.lifetimes || before.resumes != options.resumes;
+        let details_have_changed = before.stop_order != options.stop_order || before.application != options.application;
+        if may_need_row || (hosted.stored && details_have_changed) {
             self.store_instance(cx, instance);
         }
+
         self.apply_options(cx, instance.allocation);
         self.report_stateless(cx, instance.allocation);
     }
@@ -65,30 +86,43 @@ impl Provider {
     pub(super) fn report_stateless(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         let has_leftovers = self.dormant.left_on(allocation).is_some();
         let Some(hosted) = self.hosted_allocations.get_mut(&allocation) else { return };
-        if hosted.notice_period().is_none() || hosted.partition().is_none_or(|it| it.storage.is_zero()) {
+        let is_preemptible = hosted.notice_period().is_some();
+        let has_storage = hosted.partition().is_some_and(|partition| !partition.storage.is_zero());
+        if !is_preemptible || !has_storage {
             return;
         }
+
         let keeps_data = hosted
             .workloads
             .values()
-            .any(|it| it.data.options.lifetimes == rear_proto::data::Lifetimes::Docker || it.workload.keeps_data());
-        let on = !hosted.is_slot && !has_leftovers && !keeps_data;
-        if std::mem::replace(&mut hosted.is_stateless, on) != on {
-            cx.emit(Effect::Rear(ToRear::Stateless { allocation, on }));
+            .any(|guest| guest.data.options.lifetimes == Lifetimes::Docker || guest.workload.keeps_data());
+        let is_stateless = !hosted.is_slot && !has_leftovers && !keeps_data;
+        if hosted.is_stateless != is_stateless {
+            hosted.is_stateless = is_stateless;
+            cx.emit(Effect::Rear(ToRear::Stateless { allocation, on: is_stateless }));
         }
     }
 
     /// Tells REAR how much an allocation has written, if it has a budget or may exceed its storage.
     pub(crate) fn report_written(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         self.report_occupied(cx, allocation);
-        let Some(hosted) = self.hosted_allocations.get(&allocation) else { return };
-        let stopped = self.dormant.left_on(allocation).map_or(0, |left| left.bytes);
-        let is_unreserved = hosted.partition().is_some_and(|it| stopped > it.storage.to_units());
-        if hosted.clearing.is_some() || hosted.written.is_none() && hosted.with_allowance() == 0 && !is_unreserved {
+
+        let Some(hosted) = self.hosted_allocations.get_mut(&allocation) else { return };
+        if hosted.clearing.is_some() {
             return;
         }
-        let Some(hosted) = self.hosted_allocations.get_mut(&allocation) else { return };
-        let bytes = hosted.workloads.values().map(|it| it.data.bytes).fold(stopped, u64::saturating_add);
+
+        // Data that stays within the reserved storage needs no report. Once REAR has had a figure, though, that figure
+        // must be kept up to date.
+        let stopped_bytes = self.dormant.left_on(allocation).map_or(0, |left| left.bytes);
+        let exceeds_storage = hosted.partition().is_some_and(|partition| stopped_bytes > partition.storage.to_units());
+        let needs_report = hosted.written.is_some() || hosted.with_allowance() > 0 || exceeds_storage;
+        if !needs_report {
+            return;
+        }
+
+        let sizes = hosted.workloads.values().map(|workload| workload.data.bytes);
+        let bytes = sizes.fold(stopped_bytes, u64::saturating_add);
         if hosted.written.is_none_or(|before| before.abs_diff(bytes) >= NOTABLE) {
             hosted.written = Some(bytes);
             cx.emit(Effect::Rear(ToRear::Written { allocation, bytes }));
@@ -121,23 +155,36 @@ impl Provider {
     ) {
         let Some(hosted) = self.hosted_allocations.get_mut(&allocation) else { return };
         hosted.budget = budget;
-        hosted.occupied = hosted.occupied.filter(|_| budget.is_some());
+        if budget.is_none() {
+            hosted.occupied = None;
+        }
         hosted.adjust(cx, allocation);
         self.report_occupied(cx, allocation);
     }
 
+    /// Tells REAR about any change in the disk use of an allocation that has a storage budget.
     fn report_occupied(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         let stopped = self.dormant.left_on(allocation).map_or(0, |left| left.bytes);
-        let Some(hosted) = self.hosted_allocations.get_mut(&allocation).filter(|it| it.budget.is_some()) else {
+        let Some(hosted) = self.hosted_allocations.get_mut(&allocation) else { return };
+        if hosted.budget.is_none() {
             return;
-        };
+        }
+
         let mut used = DiskUse { stopped, ..DiskUse::default() };
-        for data in hosted.workloads.values().map(|it| &it.data) {
-            let sum = if data.granted.is_some() { &mut used.running } else { &mut used.stopped };
-            *sum = sum.saturating_add(data.bytes);
+        for workload in hosted.workloads.values() {
+            let data = &workload.data;
+            let was_started = data.granted.is_some();
+            if was_started {
+                used.running = used.running.saturating_add(data.bytes);
+            } else {
+                used.stopped = used.stopped.saturating_add(data.bytes);
+            }
+            // Each workload reports the shared files of the whole budget, so these figures must not be added up.
             used.shared = used.shared.max(data.shared_bytes);
         }
-        if hosted.occupied.replace(used) != Some(used) {
+
+        if hosted.occupied != Some(used) {
+            hosted.occupied = Some(used);
             cx.emit(Effect::Rear(ToRear::Occupied { allocation, used }));
         }
     }

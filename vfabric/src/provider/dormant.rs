@@ -1,12 +1,13 @@
-//! Stored workloads that this node does not run: those whose data stays after their end, and those from before a restart.
+//! *Dormant* workloads, which this node has stored but does not run: workloads whose data stays after their end, and
+//! workloads from before a restart.
 //!
 //! ```text
 //!  stopped ── data or a result is left ──► dormant ──┬─ deployed again ──► runs with its data
 //!  restart ── has a row ─────────────────────▲       └─ `Clear` or Undeploy with a reason for deletion ──► removed
 //!  restore ── the runtime has unknown data ──┘
 //! ```
-//! A restarted node does not know whether the programs of such a workload still run, so it stops them before it reports their
-//! capacity as free.
+//! A restarted node does not know whether the programs of a dormant workload still run, so it stops them before it
+//! reports their capacity as free.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,10 +35,10 @@ use crate::{
 #[derive(Debug, Clone)]
 pub(crate) struct Dormant {
     pub(crate) record: WorkloadRecord,
-    /// The workload in the record.
+    /// The record's workload, in its decoded form.
     pub(crate) workload: Deployment,
-    /// Whether the runtime has removed its programs and measured its data, since the start of this node and the last stream to
-    /// its volumes.
+    /// Whether the runtime has removed the workload's programs and measured its data. That must have happened after
+    /// this node started, and after the last stream to the workload's volumes.
     is_down: bool,
 }
 
@@ -45,80 +46,92 @@ impl Dormant {
     /// Makes an entry of a row from before a restart.
     pub(crate) fn restored(mut record: WorkloadRecord) -> Self {
         let workload = Deployment::from(Workload::from(record.workload.clone()));
-        // Earlier versions have not stored this.
+        // The rows of earlier versions don't say whether the workload has data, so assume data of an unknown size.
         if record.data.is_none() && declares_data(&workload) {
             record.data = Some(0);
         }
         Self { record, workload, is_down: false }
     }
 
-    /// Makes an entry of a stopped workload and the data that the runtime still has of it; `None` if nothing has to stay.
+    /// Makes an entry of a stopped workload and the data that the runtime has `left` of it. Returns `None` if nothing
+    /// has to stay.
     pub(crate) fn stopped(mut hosted: HostedWorkload, left: Option<DataReport>) -> Option<Self> {
-        // Volumes that have disappeared must be missed at the next start.
+        // Keep the record even if the volumes have disappeared, so that the next start reports them as missing.
         let has_data = left.is_some() || !hosted.data.volumes.is_empty();
         hosted.data.note(left.unwrap_or_default());
         let record = hosted.last_record(has_data).reduced(hosted.keep)?;
         Some(Self { record, workload: *hosted.workload, is_down: true })
     }
 
-    /// Makes an entry of a workload that the runtime hasn't accepted, if there may be data from before.
+    /// Makes an entry of a workload that the runtime hasn't accepted. Returns `None` if the workload can't have data
+    /// from an earlier start.
     pub(crate) fn unstarted(hosted: HostedWorkload) -> Option<Self> {
         let record = hosted.last_record(hosted.may_have_data()).reduced(Keep::Wanted)?;
         Some(Self { record, workload: *hosted.workload, is_down: false })
     }
 
-    /// Returns whether it has files or an account that its owner hasn't given up. The tasks of a worker can run again.
+    /// Returns whether the workload has files or an account that its owner hasn't given up. A worker's results don't
+    /// count, because its tasks can run again.
     fn is_wanted(&self) -> bool {
         let has_files = !self.record.volumes.is_empty() || self.record.lifetimes == Lifetimes::Docker;
         let has_data = self.record.data.is_some() && (has_files || declares_data(&self.workload));
         has_data && self.record.keep() >= Keep::Wanted && !self.workload.has_worker()
     }
 
+    /// Returns the effect that stores the record.
     pub(crate) fn row(&self, instance: &Instance) -> Effect {
         Effect::Keep(Row::put(Table::Workloads, record::key(instance), &self.record))
     }
 
-    /// Returns whether a repeated Deploy must not start it again.
+    /// Returns whether a repeated Deploy must not start the workload again.
     pub(crate) fn has_ended(&self) -> bool {
         let WorkloadRecord { end, is_stopped, resumes, .. } = &self.record;
-        !is_stopped && (end.is_some() || self.workload.restart == Restart::Never && !resumes)
+        let runs_once = self.workload.restart == Restart::Never && !resumes;
+        !is_stopped && (end.is_some() || runs_once)
     }
 
-    /// Returns whether its containers may have outlived the previous run of this node.
+    /// Returns whether the workload's containers may have outlived the previous run of this node.
     pub(crate) fn may_run(&self) -> bool {
         let WorkloadRecord { end, lines, data, is_stopped, .. } = &self.record;
         let is_live_pod = end.is_none() && lines.is_empty() && self.workload.has_containers();
         !self.is_down && !is_stopped && (data.is_some() || is_live_pod)
     }
 
-    /// Returns the command that lets its containers reach their siblings again; `None` if it has no containers.
+    /// Returns the command that lets the workload's containers reach the other workloads of their application again;
+    /// `None` if the workload has no containers.
     fn reconnection(&self, instance: &Instance) -> Option<Effect> {
         let HostedWorkload { workload, data, .. } = self.clone().hosted();
+        if !workload.has_containers() {
+            return None;
+        }
+
         let mut options = Box::<PodOptions>::default();
         options.data = data.options;
         options.volumes = data.volumes;
         options.earlier_log = data.unread_log;
         options.is_guest = true;
         options.only_reconnects = true;
-        let is_pod = workload.has_containers();
-        is_pod.then(|| Effect::Runtime(RuntimeCommand::Reconnect { instance: instance.clone(), workload, options }))
+        Some(Effect::Runtime(RuntimeCommand::Reconnect { instance: instance.clone(), workload, options }))
     }
 
-    /// Returns the workload, to have it stopped.
+    /// Converts the entry into a hosted workload, so that it can be stopped like any other.
     pub(super) fn hosted(self) -> HostedWorkload {
-        let (keep, data) = (self.record.keep(), HostedData::restored(&self.record));
-        let WorkloadRecord { end, lines, cause, had_extra_time, .. } = self.record;
         let mut hosted = HostedWorkload::new(Box::new(self.workload));
+        hosted.stored = true;
+        hosted.keep = self.record.keep();
+        hosted.data = HostedData::restored(&self.record);
+
+        let WorkloadRecord { end, lines, cause, had_extra_time, .. } = self.record;
         hosted.had_extra_time = had_extra_time;
         if let Some(end) = end {
             hosted.status = Some(Status::from(end).with_cause(cause));
             hosted.log = LogTail::Read(lines.into_iter().map(Into::into).collect());
         }
-        (hosted.stored, hosted.keep, hosted.data) = (true, keep, data);
         hosted
     }
 
-    /// Returns a workload that was started before this node restarted, and must not run again.
+    /// Converts the entry of a workload that must not run again into a hosted workload with a final status, which is
+    /// then the answer to any repeated Deploy.
     fn ended(self) -> HostedWorkload {
         let mut hosted = HostedWorkload::new(Box::new(self.workload));
         hosted.status = Some(self.record.end_after_restart());
@@ -151,16 +164,22 @@ impl DormantWorkloads {
         self.0.iter()
     }
 
+    /// Returns the dormant workloads of an allocation.
     pub(super) fn on(&self, allocation: AllocationId) -> impl Iterator<Item = (&Instance, &Dormant)> {
         let first = Instance { allocation, workload: String::new() };
         self.0.range(first..).take_while(move |(instance, _)| instance.allocation == allocation)
     }
 
-    /// Starts to host an allocation, with those of its workloads that must not run again.
+    /// Makes the state of a newly hosted allocation, and moves the workloads that must not run again into it.
     pub(super) fn host(&mut self, allocation: AllocationId, user: AllocationUser) -> HostedAllocation {
+        let ended: Vec<_> = self
+            .on(allocation)
+            .filter(|(_, dormant)| dormant.has_ended())
+            .map(|(instance, _)| instance.clone())
+            .collect();
+
         let mut hosted = HostedAllocation::new(user);
-        let ended = self.on(allocation).filter(|(_, dormant)| dormant.has_ended());
-        for instance in Vec::from_iter(ended.map(|(instance, _)| instance.clone())) {
+        for instance in ended {
             if let Some(dormant) = self.0.remove(&instance) {
                 hosted.workloads.insert(instance.workload, dormant.ended());
             }
@@ -170,30 +189,39 @@ impl DormantWorkloads {
 
     /// Stores that an instance has data of an unknown size.
     fn adopt(&mut self, cx: &mut Context<'_>, instance: Instance) {
-        let known = self.0.remove(&instance).map(|dormant| WorkloadRecord { data: Some(0), ..dormant.record });
-        let dormant = Dormant::restored(known.unwrap_or_else(|| WorkloadRecord::unknown(instance.workload.clone())));
+        let record = match self.0.remove(&instance) {
+            Some(known) => WorkloadRecord { data: Some(0), ..known.record },
+            None => WorkloadRecord::unknown(instance.workload.clone()),
+        };
+        let dormant = Dormant::restored(record);
         cx.emit(dormant.row(&instance));
         self.0.insert(instance, dormant);
     }
 
     /// Notes that a stream may change the data of an instance, which must then be measured again.
     pub(super) fn expect_changes(&mut self, cx: &mut Context<'_>, instance: &Instance, may_write: bool) {
-        match self.0.get_mut(instance) {
-            Some(dormant) if dormant.record.data.is_some() => dormant.is_down = false,
-            _ if may_write => self.adopt(cx, instance.clone()),
-            _ => {}
+        if let Some(dormant) = self.0.get_mut(instance)
+            && dormant.record.data.is_some()
+        {
+            dormant.is_down = false;
+        } else if may_write {
+            // The stream may create the instance's first data.
+            self.adopt(cx, instance.clone());
         }
     }
 
-    /// Returns what the stopped workloads of an allocation have left.
+    /// Returns the data that the dormant workloads of an allocation have left; `None` if there are no such workloads.
     pub(super) fn left_on(&self, allocation: AllocationId) -> Option<LeftData> {
         let sizes = self.on(allocation).map(|(_, dormant)| dormant.record.data.unwrap_or_default());
         let bytes = sizes.reduce(u64::saturating_add)?;
         Some(LeftData { bytes, is_wanted: self.on(allocation).any(|(_, dormant)| dormant.is_wanted()) })
     }
 
-    /// Returns the storage that the data of an allocation's stopped workloads takes from a new workload. One that returns to its
-    /// own data always gets in, so that its owner can delete files.
+    /// Returns the storage that a new workload called `name` can't use, because the allocation's stopped workloads have
+    /// left data in it.
+    ///
+    /// Nothing is deducted for a workload that returns to its own data. Such a workload must always be able to start,
+    /// so that its owner can delete files.
     pub(super) fn data_beside(&self, allocation: AllocationId, name: &str) -> Resources {
         if self.on(allocation).any(|(instance, _)| instance.workload == name) {
             return Resources::default();
@@ -204,30 +232,42 @@ impl DormantWorkloads {
 }
 
 impl Provider {
-    /// Hosts a dormant workload again if the runtime has to remove something of it; returns whether it has. Otherwise its row
-    /// goes, or keeps only the data.
+    /// Prepares to stop a dormant workload, of which only the parts in `keep` may stay.
+    ///
+    /// If the runtime has to remove or measure something, the workload is hosted again, and this returns `true`.
+    /// Otherwise the workload's row is reduced to the parts that stay, or is deleted, and this returns `false`.
     pub(crate) fn wake_dormant(&mut self, cx: &mut Context<'_>, instance: &Instance, keep: Keep) -> bool {
         let Some(dormant) = self.dormant.remove(instance) else { return false };
-        let before = dormant.record.keep();
-        let drops_containers = dormant.record.lifetimes == Lifetimes::Docker && keep == Keep::Data && before > keep;
-        if dormant.may_run()
-            || dormant.record.data.is_some() && (keep.deletion().is_some() || drops_containers || !dormant.is_down)
-        {
-            if dormant.may_run()
+        let kept_so_far = dormant.record.keep();
+        let may_run = dormant.may_run();
+
+        let deletes_data = keep.deletion().is_some();
+        let drops_containers =
+            dormant.record.lifetimes == Lifetimes::Docker && keep == Keep::Data && kept_so_far > keep;
+        let needs_measuring = !dormant.is_down;
+        let data_needs_runtime = dormant.record.data.is_some() && (deletes_data || drops_containers || needs_measuring);
+
+        if may_run || data_needs_runtime {
+            // A guest that has outlived a restart has lost its network, but may need its dependencies to save its work.
+            if may_run
                 && dormant.record.stop_order.is_some()
                 && self.notices.contains_key(&instance.allocation)
                 && let Some(reconnection) = dormant.reconnection(instance)
             {
                 cx.emit(reconnection);
             }
-            let user = || HostedAllocation::new(AllocationUser::Own);
-            let hosted_allocation = self.hosted_allocations.entry(instance.allocation).or_insert_with(user);
+
+            let hosted_allocation = self
+                .hosted_allocations
+                .entry(instance.allocation)
+                .or_insert_with(|| HostedAllocation::new(AllocationUser::Own));
             hosted_allocation.workloads.insert(instance.workload.clone(), dormant.hosted());
             return true;
         }
+
         if let Some(record) = dormant.record.reduced(keep) {
             let dormant = Dormant { record, ..dormant };
-            if keep < before {
+            if keep < kept_so_far {
                 cx.emit(dormant.row(instance));
             }
             self.dormant.insert(instance.clone(), dormant);
@@ -237,16 +277,19 @@ impl Provider {
         false
     }
 
-    /// Keeps the data of those instances that this node has no row for, as after a restore from a backup.
+    /// Handles the runtime's list of instances with data. Keeps and records any data that this node's rows don't
+    /// mention, as happens after a restore from a backup.
     pub(crate) fn adopt_unknown(&mut self, cx: &mut Context<'_>, instances: Vec<Instance>) {
         let mut allocations = BTreeSet::new();
         for instance in instances {
-            if self.hosted(&instance).is_none() && self.dormant.get(&instance).is_none_or(|it| it.record.data.is_none())
-            {
+            let is_hosted = self.find(&instance).is_some();
+            let is_recorded = self.dormant.get(&instance).is_some_and(|dormant| dormant.record.data.is_some());
+            if !is_hosted && !is_recorded {
                 allocations.insert(instance.allocation);
                 self.dormant.adopt(cx, instance);
             }
         }
+
         for allocation in allocations {
             cx.emit(Effect::Rear(ToRear::DataFound { allocation }));
         }
@@ -259,9 +302,12 @@ impl Provider {
         cx.emit(Effect::Rear(ToRear::Cleared { allocation, left: self.dormant.left_on(allocation) }));
     }
 
-    /// Returns whether an allocation has data from before.
+    /// Returns whether any workload of an allocation has a stored row, and so may have data on this node.
     pub(crate) fn has_data(&self, allocation: AllocationId) -> bool {
-        let hosted = self.hosted_allocations.get(&allocation).into_iter().flat_map(|it| it.workloads.values());
-        self.dormant.on(allocation).next().is_some() || hosted.into_iter().any(|hosted| hosted.stored)
+        if self.dormant.on(allocation).next().is_some() {
+            return true;
+        }
+        let Some(hosted_allocation) = self.hosted_allocations.get(&allocation) else { return false };
+        hosted_allocation.workloads.values().any(|hosted| hosted.stored)
     }
 }

@@ -15,7 +15,7 @@ use rear_proto::{
 
 use super::{
     Provider,
-    allocation::{HostedAllocation, HostedWorkload},
+    allocation::HostedWorkload,
     hosted_data::HostedData,
     logs::Reader,
     record::{self, WorkloadRecord},
@@ -29,8 +29,10 @@ use crate::{
 };
 
 impl Provider {
-    /// Tells the runtime to start an instance. One that may run only once is stored first, so that a restart does not
-    /// repeat it; one with data and a guest's pod, so that this node still knows of them after a restart.
+    /// Tells the runtime to start an instance, after storing the instance if it needs a row.
+    ///
+    /// `within` limits all instances of the allocation together, and `abroad` means that the instance runs for another
+    /// domain.
     pub(crate) fn start_instance(
         &mut self,
         cx: &mut Context<'_>,
@@ -39,34 +41,54 @@ impl Provider {
         within: Resources,
         abroad: bool,
     ) {
-        let was_stored = self.dormant.get(&instance).is_some();
-        let since = self.dormant.get(&instance).filter(|it| it.may_run()).and_then(|it| it.record.since);
-        let before = self.dormant.remove(&instance).map(|it| HostedData::restored(&it.record)).unwrap_or_default();
+        // Take over what is known from an earlier start.
+        let dormant = self.dormant.remove(&instance);
+        let was_stored = dormant.is_some();
+        let mut running_since = None;
+        let mut earlier_data = HostedData::default();
+        if let Some(dormant) = dormant {
+            // Containers that have outlived a restart of this node keep their age.
+            if dormant.may_run() {
+                running_since = dormant.record.since;
+            }
+            earlier_data = HostedData::restored(&dormant.record);
+        }
+
         let allocation = instance.allocation;
-        let room = self.hosted_allocations.get(&allocation).map_or(0, |it| it.room);
-        let budget = self.budget_of(&instance);
-        // At a guest's priority, a collector would starve on a full machine.
-        let is_guest = self
-            .hosted_allocations
-            .get(&allocation)
-            .is_some_and(|it| it.notice_period().is_some() && !it.partition().is_some_and(|it| is_storage_only(&it)));
-        let notice_period = self.hosted_allocations.get(&allocation).and_then(HostedAllocation::notice_period);
+        let Some(hosted_allocation) = self.hosted_allocations.get(&allocation) else { return };
+        let room = hosted_allocation.room;
+        let budget = hosted_allocation.budget;
+        let notice_period = hosted_allocation.notice_period();
+        // A collector doesn't count as a guest: at a guest's low priority, it would starve on a full machine.
+        let is_collector = hosted_allocation.partition().is_some_and(|partition| is_storage_only(&partition));
+        let is_guest = notice_period.is_some() && !is_collector;
         let notice = notice_period.map(|period| self.config.longest_grace(Some(period)));
+
         let Some(hosted) = self.hosted(&instance) else { return };
-        hosted.since = since.or(Some(cx.now));
-        hosted.data = HostedData { options, status: DataStatus::default(), ..before };
-        let (workload, mut options) = (hosted.workload.clone(), Box::<PodOptions>::default());
-        options.data = *hosted.data.granted.insert(hosted.data.within(room, budget));
+        hosted.since = Some(running_since.unwrap_or(cx.now));
+        hosted.data = HostedData { options, status: DataStatus::default(), ..earlier_data };
+        let granted = hosted.data.within(room, budget);
+        hosted.data.granted = Some(granted);
+
+        let workload = hosted.workload.clone();
+        let mut options = Box::<PodOptions>::default();
+        options.data = granted;
         options.is_guest = is_guest;
         options.notice = notice;
         options.earlier_log.clone_from(&hosted.data.unread_log);
-        // A worker that has lost its results runs their tasks again.
+        // The runtime insists on the volumes that are listed here. A worker can do without its volumes: if it has lost
+        // its results, their tasks run again.
         if !workload.has_worker() {
             options.volumes.clone_from(&hosted.data.volumes);
         }
-        if hosted.runs_once() || hosted.may_have_data() || was_stored || is_guest && workload.has_containers() {
+
+        // A workload that may run only once is stored before it starts, so that a restart does not repeat it. A
+        // workload with data and a guest's pod are stored so that this node still knows of them after a restart.
+        let is_guest_pod = is_guest && workload.has_containers();
+        if hosted.runs_once() || hosted.may_have_data() || was_stored || is_guest_pod {
             self.store_instance(cx, &instance);
         }
+
         cx.emit(Effect::Runtime(RuntimeCommand::Start { instance, workload, within, abroad, options }));
         self.apply_options(cx, allocation);
     }
@@ -87,7 +109,7 @@ impl Provider {
         }
     }
 
-    /// Handles lines from the runtime.
+    /// Handles a piece of an ended instance's log from the runtime. After the last piece, stores and reports the lines.
     pub(crate) fn last_lines_read(
         &mut self,
         cx: &mut Context<'_>,
@@ -98,9 +120,11 @@ impl Provider {
     ) {
         let Some(hosted) = self.hosted(instance) else { return };
         let LogTail::Reading(reading) = &mut hosted.log else { return };
-        if reading.take(lines, next) {
+        let has_more = reading.take(lines, next);
+        if has_more {
             return self.read_last_lines_here(cx, instance);
         }
+
         let lines = hosted.log.lines().to_vec();
         hosted.log = LogTail::Read(lines.clone());
         let request = hosted.request;
@@ -112,25 +136,37 @@ impl Provider {
         }
     }
 
-    /// Keeps the end of the log of an instance that was stopped with its contract, for the owner's return.
+    /// Keeps the end of the log of an instance that was stopped because its contract ended, so that the owner can read
+    /// the lines when it returns.
     pub(crate) fn keep_unread_log(&mut self, instance: &Instance, lines: Vec<LogLine>) {
         let is_preempted = self.notices.contains_key(&instance.allocation);
-        let is_unread = |hosted: &&mut HostedWorkload| hosted.stopping.is_some() && hosted.keep == Keep::All;
-        let Some(hosted) = self.hosted(instance).filter(is_unread).filter(|_| !lines.is_empty()) else { return };
-        // It starts over under any contract, so nobody would come back for the log.
-        if is_preempted && !hosted.log.is_closed() && !hosted.runs_once() && !hosted.may_have_data() {
+        let Some(hosted) = self.hosted(instance) else { return };
+        let keeps_result = hosted.stopping.is_some() && hosted.keep == Keep::All;
+        if !keeps_result || lines.is_empty() {
             return;
         }
+
+        // A preempted workload without data or a result can start over under any contract, so nobody would come back
+        // for its log.
+        let has_ended = hosted.log.is_closed();
+        if is_preempted && !has_ended && !hosted.runs_once() && !hosted.may_have_data() {
+            return;
+        }
+
         hosted.data.unread_log = Part::END.of(lines);
-        if hosted.runs_once() && !hosted.log.is_closed() {
+        if hosted.runs_once() && !has_ended {
             let text = "its contract ended while it was running, and 'restart: never' prevents running it again";
             hosted.status = Some(Status::Failed { reason: Reason::new(Cause::Lost, text) });
         }
     }
 
-    /// Returns log lines of an instance that ended before this node restarted; the runtime does not have them.
+    /// Returns the stored log lines of an instance that ended before this node restarted, and the number of the next
+    /// line. Returns `None` for any other instance, whose lines the runtime has.
     pub(crate) fn lines_from_disk(&mut self, instance: &Instance, from: u64) -> Option<(Vec<LogLine>, u64)> {
-        let hosted = self.hosted(instance).filter(|hosted| hosted.restored)?;
+        let hosted = self.hosted(instance)?;
+        if !hosted.restored {
+            return None;
+        }
         Some(LogLine::read_from(hosted.log.lines(), from))
     }
 }
@@ -157,13 +193,15 @@ impl HostedWorkload {
         }
     }
 
-    /// Returns the record to store once the runtime no longer has its log.
+    /// Returns the record to store once the runtime has removed the workload, and with it the log.
     pub(crate) fn last_record(&self, has_data: bool) -> WorkloadRecord {
         let mut record = WorkloadRecord { since: None, ..self.record(has_data) };
+
+        // The unread log is only worth storing if the workload's owner has a reason to come back to this node.
         let workload = &self.workload;
         let is_job = workload.has_containers() && workload.restart != Restart::Always && workload.ports.is_empty();
-        // The owner of any other workload doesn't come back here.
-        if record.lines.is_empty() && (has_data || is_job || self.runs_once()) {
+        let owner_may_return = has_data || is_job || self.runs_once();
+        if record.lines.is_empty() && owner_may_return {
             record.lines = self.data.unread_log.iter().cloned().map(Into::into).collect();
         }
         record

@@ -1,4 +1,8 @@
-//! Tells customers that their workloads are evicted, and refuses to start those again.
+//! Tells customers that the owner of this machine has evicted their workloads, and refuses to start those workloads
+//! again.
+//!
+//! A workload that must not start is *barred*. An evicted workload may return under another contract, where it is
+//! recognised by its *fingerprint*: a hash of its name and its program.
 
 use kernel::{AllocationId, Key};
 use manager_messages::Deployment;
@@ -14,7 +18,7 @@ use crate::{context::Context, replicas::Replicas};
 /// The workloads that must not start on an allocation.
 #[derive(Debug, Default)]
 pub(super) struct Bars {
-    /// Set if the allocation itself is being evicted.
+    /// Set if the allocation itself is being evicted, which bars every workload.
     all: Option<Refusal>,
     /// Workloads that were evicted from other allocations, by their fingerprints.
     some: Vec<(Key, Refusal)>,
@@ -23,9 +27,10 @@ pub(super) struct Bars {
 impl Provider {
     /// Returns the values by which this node recognises an allocation's workloads under other contracts.
     pub fn fingerprints(&self, id: AllocationId) -> Vec<Key> {
-        let survivors = self.dormant.on(id).filter(|(_, dormant)| dormant.may_run());
-        let survivors = survivors.map(|(_, dormant)| fingerprint(&dormant.workload));
-        self.workloads_on(id).map(|(_, it)| fingerprint(&it.workload)).chain(survivors).collect()
+        let hosted = self.workloads_on(id).map(|(_, hosted)| &*hosted.workload);
+        let survivors =
+            self.dormant.on(id).filter(|(_, dormant)| dormant.may_run()).map(|(_, dormant)| &dormant.workload);
+        hosted.chain(survivors).map(fingerprint).collect()
     }
 
     /// Replaces the list of workloads that must not start on an allocation.
@@ -33,6 +38,7 @@ impl Provider {
         self.bars.entry(id).or_default().some = workloads;
     }
 
+    /// Bars all workloads from an allocation, and tells its customer of the eviction.
     pub(crate) fn announce_eviction(
         &mut self,
         cx: &mut Context<'_>,
@@ -40,16 +46,18 @@ impl Provider {
         id: AllocationId,
         refusal: Refusal,
     ) {
-        // Nothing would ever remove the entry of a mere hold.
+        // Add no entry for an allocation that is merely reserved and isn't hosted: nothing would ever remove the entry.
         if !self.hosted_allocations.contains_key(&id) {
             return;
         }
         let reason = Reason::new(Cause::Lost, refusal.text());
         self.bars.entry(id).or_default().all = Some(refusal);
-        for (instance, fails) in
-            Vec::from_iter(self.workloads_on(id).map(|(instance, it)| (instance, it.fails_if_stopped())))
-        {
-            if fails {
+
+        // From here on, every status report to the customer carries the eviction.
+        let workloads: Vec<_> =
+            self.workloads_on(id).map(|(instance, hosted)| (instance, hosted.fails_if_stopped())).collect();
+        for (instance, fails_if_stopped) in workloads {
+            if fails_if_stopped {
                 self.instance_status(cx, replicas, &instance, Status::Failed { reason: reason.clone() });
             } else {
                 self.report_status(cx, &instance, false);
@@ -62,18 +70,24 @@ impl Provider {
         self.bars.get(&id)?.all.as_ref()
     }
 
-    /// Returns the response to the Deploy of a workload that must not start.
+    /// Returns the refusal for a workload's Deploy if the workload is barred from an allocation.
     pub(super) fn bar(&self, id: AllocationId, workload: &Deployment) -> Option<Refusal> {
-        let Bars { all, some } = self.bars.get(&id)?;
-        // A final refusal would make the workload fail, whereas the end of its contract lets it move.
-        let until_the_end = all.clone().map(|refusal| refusal.retry_after(self.config.longest_retry));
+        let bars = self.bars.get(&id)?;
+        if let Some(refusal) = &bars.all {
+            // Make the refusal temporary. A final refusal would make the workload fail, whereas the end of its
+            // contract, which follows, lets it move to another provider.
+            return Some(refusal.clone().retry_after(self.config.longest_retry));
+        }
+
         let wanted = fingerprint(workload);
-        until_the_end.or_else(|| some.iter().find(|(key, _)| *key == wanted).map(|(_, refusal)| refusal.clone()))
+        let (_, refusal) = bars.some.iter().find(|(barred, _)| *barred == wanted)?;
+        Some(refusal.clone())
     }
 }
 
 fn fingerprint(workload: &Deployment) -> Key {
-    // The workers of a job have different names, but its key is in their pod.
+    // Leave out a worker's name, which differs between the workers of one job. The job's key, which is part of each
+    // worker's pod, identifies them.
     let name = if workload.has_worker() { "" } else { &workload.name };
     Key::derive("fingerprint", &[name.as_bytes(), &codec::encode(workload.original())])
 }

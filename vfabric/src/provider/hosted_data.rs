@@ -13,20 +13,22 @@ use crate::data_status::DataStatus;
 
 #[derive(Debug, Default)]
 pub(crate) struct HostedData {
-    /// The options of its latest Deploy.
+    /// The options of the workload's latest Deploy.
     pub(crate) options: DataOptions,
-    /// The options that the runtime has; `None` if it wasn't started in this run of the node.
+    /// The options that the runtime has been given; `None` if the workload wasn't started in this run of the node.
     pub(crate) granted: Option<DataOptions>,
-    /// All persistent volumes that it has had here. One that disappears stays in the list, so that it is missed.
+    /// All persistent volumes that the workload has had here. A volume that disappears stays in the list, so that it
+    /// is reported as missing.
     pub(crate) volumes: BTreeSet<String>,
-    /// Those that exist, by their keys.
+    /// The persistent volumes that exist, by their keys.
     pub(crate) usage: BTreeMap<String, VolumeRecord>,
-    /// What its owner is told.
+    /// What the workload's owner is told about the data.
     pub(crate) status: DataStatus,
     pub(crate) bytes: u64,
-    /// The bytes of all images and library files in its storage budget.
+    /// The bytes of all images and library files that count towards the workload's storage budget.
     pub(crate) shared_bytes: u64,
-    /// The last lines of a run that was stopped while its owner was away, until the runtime has them again.
+    /// The last log lines of a run that was stopped while the owner was away. They are kept until the next start has
+    /// handed them back to the runtime.
     pub(crate) unread_log: Vec<LogLine>,
 }
 
@@ -37,38 +39,46 @@ impl HostedData {
         options.resumes = record.resumes;
         options.stop_order = record.stop_order;
         options.application = record.application;
+
+        let state = if record.volumes.is_empty() { None } else { Some(VolumeState::Present) };
+        // The lines of a workload that has ended belong to its result. Any other lines are an unread log.
+        let unread_log =
+            if record.end.is_none() { record.lines.iter().cloned().map(Into::into).collect() } else { Vec::new() };
+
         Self {
             options,
             granted: None,
             volumes: record.volumes.clone(),
             usage: record.usage.clone(),
-            status: DataStatus {
-                state: (!record.volumes.is_empty()).then_some(VolumeState::Present),
-                ..DataStatus::default()
-            },
+            status: DataStatus { state, ..DataStatus::default() },
             bytes: record.data.unwrap_or_default(),
             shared_bytes: 0,
-            unread_log: record.lines.iter().filter(|_| record.end.is_none()).cloned().map(Into::into).collect(),
+            unread_log,
         }
     }
 
-    /// Takes a report of the runtime; returns whether it names other volumes than before.
+    /// Takes a report of the runtime, and returns whether the report names other volumes than the previous one.
     pub(crate) fn note(&mut self, report: DataReport) -> bool {
-        let known = self.volumes.len();
+        let known_volumes = self.volumes.len();
         self.volumes.extend(report.volumes);
+        let has_new_volumes = self.volumes.len() > known_volumes;
         self.bytes = report.bytes;
         self.shared_bytes = report.shared_bytes;
-        let are_same = report.usage.keys().eq(self.usage.keys());
-        let before = std::mem::take(&mut self.usage);
+
+        let has_same_keys = report.usage.keys().eq(self.usage.keys());
+        let earlier_usage = std::mem::take(&mut self.usage);
         for (key, usage) in report.usage {
-            // The runtime knows the sizes only while it has the pod.
-            let size = usage.size.or_else(|| before.get(&key)?.size);
+            // The runtime knows a volume's size limit only while it has the pod, so keep the last known limit.
+            let earlier_size = earlier_usage.get(&key).and_then(|volume| volume.size);
+            let size = usage.size.or(earlier_size);
             self.usage.insert(key, VolumeRecord { bytes: usage.bytes, size });
         }
-        self.volumes.len() > known || !are_same
+
+        has_new_volumes || !has_same_keys
     }
 
-    /// Returns the options with a budget, and an allowance of at most `room`.
+    /// Returns the options to give the runtime: the owner's options with a storage `budget`, and with an allowance of
+    /// at most `room` bytes.
     pub(crate) fn within(&self, room: u64, budget: Option<StorageBudget>) -> DataOptions {
         let mut options = self.options;
         options.allowance = options.allowance.min(room);

@@ -7,7 +7,7 @@ use kernel::{
 use manager_messages::{Deployment, Keep, ToRear};
 use rear_proto::{
     Code, Refusal, Row, Table,
-    data::{DataOptions, DataReport},
+    data::{DataOptions, DataReport, Lifetimes},
     workload::{Cause, Reason, Status},
 };
 
@@ -49,7 +49,8 @@ impl Provider {
             .hosted_allocations
             .entry(allocation)
             .or_insert_with(|| self.dormant.host(allocation, AllocationUser::Own));
-        if hosted_allocation.clearing.is_some() || hosted_allocation.contract().is_some() {
+        let is_sold = hosted_allocation.contract().is_some();
+        if hosted_allocation.clearing.is_some() || is_sold {
             let text = format!(
                 "cannot start the workload: the capacity reserved for it ({}) is no longer \
                 available to this node's own workloads",
@@ -57,6 +58,7 @@ impl Provider {
             );
             return Err(Refusal::new(Code::Closed, text));
         }
+
         if let Some(hosted) = hosted_allocation.workloads.get_mut(&instance.workload) {
             if hosted.stopping.is_some() {
                 return Ok(false);
@@ -68,8 +70,10 @@ impl Provider {
                 );
                 return Err(Refusal::new(Code::KeyReused, text));
             }
+
+            // The same workload is already running, or has ended. Tell the consumer what is known about it.
             hosted.request = Some(request);
-            let last = match &hosted.log {
+            let last_lines = match &hosted.log {
                 LogTail::Read(lines) => Some(lines.clone()),
                 LogTail::Open | LogTail::Reading(_) => None,
             };
@@ -80,11 +84,12 @@ impl Provider {
                 replicas.report_data(cx, request, data);
                 replicas.report_status(cx, request, status);
             }
-            if let Some(lines) = last {
+            if let Some(lines) = last_lines {
                 replicas.report_last_lines(cx, request, lines);
             }
             return Ok(true);
         }
+
         // REAR has reserved exactly the resources that the replica requested, and nothing else runs there.
         let within = workload.resources;
         let mut hosted = HostedWorkload::new(workload);
@@ -101,26 +106,39 @@ impl Provider {
             let text = format!("workload '{}' asks for a GPU, which only containers can use", workload.name);
             return Err(Refusal::new(Code::Malformed, text));
         }
-        // The daemon knows which services it offers.
+
+        // An account at a service needs no driver. Only the daemon knows which services it offers.
         if workload.is_account() || self.runs(runtime) {
             return Ok(());
         }
-        let runs = if self.config.runtimes.is_empty() { "none".into() } else { self.config.runtimes.join(", ") };
-        let text = format!("node {} cannot run {runtime} workloads (supported: {runs})", self.me.short());
+
+        let supported = if self.config.runtimes.is_empty() { "none".into() } else { self.config.runtimes.join(", ") };
+        let text = format!("node {} cannot run {runtime} workloads (supported: {supported})", self.me.short());
         Err(Refusal::new(Code::Unavailable, text))
     }
 
-    /// Stops an instance, or removes the data of a former one; returns whether there is anything to wait for.
+    /// Stops an instance, or removes the data of a dormant one.
+    ///
+    /// Returns whether the caller has to wait for the runtime to report the instance as gone.
     pub(crate) fn stop_here(&mut self, cx: &mut Context<'_>, instance: &Instance, keep: Keep) -> bool {
-        if self.hosted(instance).is_none() && !self.wake_dormant(cx, instance, keep) {
-            return false;
+        if self.find(instance).is_none() {
+            let needs_runtime = self.wake_dormant(cx, instance, keep);
+            if !needs_runtime {
+                return false;
+            }
         }
         let Some(hosted) = self.hosted(instance) else { return false };
         let may_run = hosted.keep == Keep::All && !hosted.log.is_closed();
-        let keeps_files =
-            hosted.data.options.lifetimes == rear_proto::data::Lifetimes::Docker && hosted.keep >= Keep::Wanted;
-        hosted.drops_containers |= hosted.stopping.is_some() && keeps_files && keep == Keep::Data;
+
+        // The stop that is under way may leave containers that the owner no longer wants. `instance_gone` then has them
+        // removed.
+        let keeps_containers = hosted.data.options.lifetimes == Lifetimes::Docker && hosted.keep >= Keep::Wanted;
+        if hosted.stopping.is_some() && keeps_containers && keep == Keep::Data {
+            hosted.drops_containers = true;
+        }
+        // A later order can only reduce the parts that stay.
         hosted.keep = hosted.keep.min(keep);
+
         if hosted.stopping.is_none() {
             hosted.stopping = Some(Vec::new());
             self.begin_stop(cx, instance, may_run);
@@ -141,16 +159,19 @@ impl Provider {
         if hosted.stopping.is_some() || hosted.log.is_closed() || hosted.status.as_ref() == Some(&status) {
             return;
         }
+
         hosted.status = Some(status.clone());
+        // The runtime's new log begins with these lines.
         hosted.data.unread_log.clear();
         let has_ended = status.is_final();
         // A worker ends by itself only when it has no tasks, and its customer is away.
         let is_idle = status == Status::Succeeded && hosted.request.is_none() && hosted.workload.has_worker();
         if has_ended {
-            // A consumer elsewhere reads the log itself.
+            // A consumer on another node reads the whole log itself, so only the end is kept for a customer.
             let part = if hosted.request.is_some() { Part::ALL } else { Part::END };
             hosted.log = LogTail::Reading(TailReader::new(part));
         }
+
         let request = hosted.request;
         let data = hosted.data.status.clone();
         let waiting = std::mem::take(&mut hosted.waiting);
@@ -165,6 +186,7 @@ impl Provider {
                 self.report_status(cx, instance, !waiting.is_empty());
             }
         }
+
         if has_ended {
             self.store_instance(cx, instance);
             self.read_last_lines_here(cx, instance);
@@ -187,9 +209,10 @@ impl Provider {
     ) {
         let Some(hosted) = self.hosted(instance) else { return };
         if hosted.stopping.is_some() {
-            // The runtime has yet to respond to the order to stop it.
+            // Keep the instance until the runtime has responded to the order to stop it.
             return;
         }
+
         let waiting = std::mem::take(&mut hosted.waiting);
         if let Some(request) = hosted.request {
             let text = format!("the component {digest} is not in this node's cache: submit it again");
@@ -202,9 +225,11 @@ impl Provider {
         self.continue_vacating(cx, replicas, instance.allocation);
     }
 
-    /// Handles the runtime's report that an instance is gone. `waiting` are this node's own replicas that wait for that.
+    /// Handles the runtime's report that an instance is gone. `waiting` are this node's own replicas that wait for the
+    /// instance to stop.
     ///
-    /// Returns whether the instance was removed. The caller then tells the consumer, and calls [`Self::continue_making_room`].
+    /// Returns whether the instance was removed. If so, the caller tells the consumer, and then calls
+    /// [`Self::continue_making_room`].
     pub(crate) fn instance_gone(
         &mut self,
         cx: &mut Context<'_>,
@@ -214,22 +239,26 @@ impl Provider {
         waiting: &[RequestId],
     ) -> bool {
         let Some(hosted) = self.hosted(instance) else { return false };
-        let removes_more = std::mem::take(&mut hosted.drops_containers) || hosted.keep.deletion().is_some();
-        if data.is_some() && hosted.stopping.is_some() && removes_more {
-            // The deletion was ordered while it was stopping.
+
+        let drops_containers = std::mem::take(&mut hosted.drops_containers);
+        let must_remove_more = drops_containers || hosted.keep.deletion().is_some();
+        if data.is_some() && hosted.stopping.is_some() && must_remove_more {
+            // The deletion was ordered while the instance was already stopping, so the runtime has kept too much.
             let instance = instance.clone();
             cx.emit(Effect::Runtime(RuntimeCommand::Stop { instance, grace: Span::ZERO, keep: hosted.keep }));
             return false;
         }
-        let Some(stopping) = hosted.stopping.take() else {
-            // Nobody stopped it, so its owner sees it as a failed replica. Before its first status, the report answers a repeated
-            // order to stop its predecessor.
+
+        let Some(undeploys) = hosted.stopping.take() else {
+            // Nobody has stopped this instance, so its owner sees it as a failed replica. That doesn't apply before the
+            // instance's first status: the report then answers a repeated order to stop a predecessor of the same name.
             if hosted.status.as_ref().is_some_and(|status| !status.has_ended()) {
                 let reason = Reason::new(Cause::Lost, "the runtime no longer has any record of the workload");
                 self.instance_status(cx, replicas, instance, Status::Failed { reason });
             }
             return false;
         };
+
         for ticket in std::mem::take(&mut hosted.waiting) {
             let text = format!("workload '{}' was stopped before it started", instance.workload);
             cx.refuse(ticket, Code::Closed, text);
@@ -238,14 +267,15 @@ impl Provider {
         for request in waiting {
             report_last_use(cx, *request, used.clone());
         }
-        for ticket in stopping {
+        for ticket in undeploys {
             cx.respond(ticket, Response::Done { used: used.clone() });
         }
+
         self.remove_hosted(cx, instance, |hosted| Dormant::stopped(hosted, data));
         true
     }
 
-    /// Removes an instance; `remains` returns what stays of it.
+    /// Removes a hosted instance. `remains` returns the dormant entry that takes its place, if anything has to stay.
     fn remove_hosted(
         &mut self,
         cx: &mut Context<'_>,
@@ -266,21 +296,26 @@ impl Provider {
                 None => {}
             }
         }
+
         self.continue_stops_after(cx, instance);
         self.expect_changes(cx, instance);
         self.report_written(cx, instance.allocation);
         self.remove_if_empty(cx, instance.allocation);
     }
 
-    /// Stops everything on an allocation, and then reports it to REAR as gone.
+    /// Clears an allocation: stops everything on it, and reports it to REAR once its workloads are gone.
     pub(crate) fn stop_and_report(&mut self, cx: &mut Context<'_>, allocation: AllocationId, keep: Keep) {
         end_vacating(cx, allocation);
-        for instance in Vec::from_iter(self.dormant.on(allocation).map(|(instance, _)| instance.clone())) {
+
+        // Dormant workloads come first, because stopping them may make the allocation hosted again.
+        let dormant: Vec<_> = self.dormant.on(allocation).map(|(instance, _)| instance.clone()).collect();
+        for instance in dormant {
             self.stop_here(cx, &instance, keep);
         }
+
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else {
-            // Nothing has started there since this node started: it is a virtual node, or a contract that was never
-            // used.
+            // Nothing has started on the allocation since this node started: it is a virtual node, or a contract that
+            // was never used.
             return self.report_cleared(cx, allocation);
         };
         if hosted_allocation.clearing.is_none() {
@@ -288,13 +323,19 @@ impl Provider {
             self.expect_clearing(cx, allocation);
             self.refuse_waiting(cx, allocation);
         }
+
         self.stop_all(cx, allocation, keep);
         self.remove_if_empty(cx, allocation);
     }
 
     /// Sets the time at which an allocation that is being cleared counts as stuck.
     pub(super) fn expect_clearing(&self, cx: &mut Context<'_>, id: AllocationId) {
-        let Some(allocation) = self.hosted_allocations.get(&id).filter(|it| it.clearing.is_some()) else { return };
+        let Some(allocation) = self.hosted_allocations.get(&id) else { return };
+        if allocation.clearing.is_none() {
+            return;
+        }
+
+        // `stuck_after` allows for the usual grace period. Add whatever a workload may take beyond that.
         let graces = allocation.workloads.values().map(|hosted| hosted.grace(&self.config));
         let beyond_usual = graces.max().unwrap_or(Span::ZERO).minus(self.config.usual_grace());
         cx.timers.set(Timer::Stuck(id), cx.now + self.config.stuck_after.plus(beyond_usual));
@@ -311,28 +352,32 @@ impl Provider {
     /// Removes an empty hosted allocation, if it is this node's own or is being cleared.
     fn remove_if_empty(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         let Some(hosted_allocation) = self.hosted_allocations.get(&allocation) else { return };
-        let own = matches!(hosted_allocation.user, AllocationUser::Own);
-        let is_empty = hosted_allocation.workloads.is_empty()
-            || hosted_allocation.clearing.is_some() && planted::is(Bug::SayGoneEarly);
-        if !is_empty || !(own || hosted_allocation.clearing.is_some()) {
+        let is_own = matches!(hosted_allocation.user, AllocationUser::Own);
+        let is_clearing = hosted_allocation.clearing.is_some();
+        let is_empty = hosted_allocation.workloads.is_empty() || (is_clearing && planted::is(Bug::SayGoneEarly));
+        // A customer's allocation is needed even while it is empty, because it represents the peering.
+        let is_removable = is_own || is_clearing;
+        if !is_empty || !is_removable {
             return;
         }
-        let cleared = hosted_allocation.clearing.is_some();
+
         if let Some(contract) = hosted_allocation.contract() {
             self.allocations.remove(&contract);
         }
         self.hosted_allocations.remove(&allocation);
         cx.timers.cancel(&Timer::Stuck(allocation));
-        if cleared {
+        if is_clearing {
             self.report_cleared(cx, allocation);
         }
     }
 
     /// Handles a runtime that takes too long: orders it again to stop the workloads, and marks them for the operator.
     pub(crate) fn stuck_due(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
-        if self.queued_stops.keys().any(|it| it.allocation == allocation) {
+        // The runtime isn't late if a workload still waits for its dependents, and so hasn't been told to stop yet.
+        if self.queued_stops.keys().any(|instance| instance.allocation == allocation) {
             return self.expect_clearing(cx, allocation);
         }
+
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return };
         let Some(clearing) = &mut hosted_allocation.clearing else { return };
         clearing.stuck = true;
@@ -352,9 +397,9 @@ impl Provider {
 }
 
 impl HostedWorkload {
-    /// Returns the time that it gets to stop.
+    /// Returns the time that the workload gets to stop.
     pub(super) fn grace(&self, config: &Config) -> Span {
-        // Whatever its task saved would be deleted.
+        // A worker whose data is being deleted needs no time: whatever its task saved would be deleted too.
         if self.keep.deletion().is_some() && self.workload.has_worker() {
             return Span::ZERO;
         }

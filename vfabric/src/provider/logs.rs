@@ -1,4 +1,7 @@
-//! Reads the logs of workloads on this node. A request that waits for a line blocks nothing else: it is one number in a table.
+//! Reads the logs of workloads on this node.
+//!
+//! A request may wait for the next line. That blocks nothing else, because a waiting request is only an entry in a
+//! table, under the number of its inquiry to the runtime.
 
 use kernel::{ContractId, Span, Ticket};
 use rear_proto::{Code, Refusal, workload::LogLine};
@@ -14,7 +17,7 @@ use crate::{
 
 /// Limit for the bytes of lines in one response: half of the limit for a frame.
 const MAX_LINES: usize = 512 << 10;
-/// The most bytes that a line takes up beside its text.
+/// The most bytes that an encoded line takes up in addition to its text.
 const LINE: usize = 32;
 
 /// The recipient of lines that the runtime reads.
@@ -26,6 +29,13 @@ pub(crate) enum Reader {
     Customer(Ticket, ContractId),
     /// This manager, for the last lines of an instance that has ended.
     LastLines(Instance),
+}
+
+impl Reader {
+    /// Returns whether the reader is the customer of this contract.
+    fn is_under(&self, contract: ContractId) -> bool {
+        matches!(self, Self::Customer(_, own_contract) if *own_contract == contract)
+    }
 }
 
 impl Provider {
@@ -44,6 +54,7 @@ impl Provider {
         }
     }
 
+    /// Asks the runtime for lines of an instance's log. `logs_read` passes them to the `reader`.
     pub(crate) fn read(&mut self, cx: &mut Context<'_>, reader: Reader, instance: Instance, from: u64, wait: Span) {
         let inquiry = cx.requests.number();
         self.log_readers.insert(inquiry, reader);
@@ -64,8 +75,10 @@ impl Provider {
         if self.hosted(&instance).is_none() {
             return Err(Refusal::new(Code::NotFound, "no such workload is running under this contract"));
         }
-        // The end of the log, if it ended before this node restarted and has no line for this response.
-        let end = match self.lines_from_disk(&instance, from) {
+
+        // The runtime doesn't have the log of a workload that ended before this node restarted, so such lines come from
+        // the stored row. If the row has none for this request, remember where the log ends.
+        let end_of_stored_log = match self.lines_from_disk(&instance, from) {
             Some((lines, next)) if !lines.is_empty() || wait == Span::ZERO => {
                 cx.respond(ticket, Response::Logs { lines, next });
                 return Ok(());
@@ -73,14 +86,16 @@ impl Provider {
             Some((_, next)) => Some(next),
             None => None,
         };
-        let following = |reader: &&Reader| matches!(reader, Reader::Customer(_, of) if *of == contract);
-        if self.log_readers.values().filter(following).count() >= self.config.followers_per_contract as usize {
+
+        let followers = self.log_readers.values().filter(|reader| reader.is_under(contract)).count();
+        if followers >= self.config.followers_per_contract as usize {
             let text = "too many log requests are pending under this contract";
             return Err(Refusal::new(Code::Overloaded, text).retry_after(Span::secs(1)));
         }
+
         let wait = wait.min(self.config.longest_wait);
         let reader = Reader::Customer(ticket, contract);
-        if let Some(next) = end {
+        if let Some(next) = end_of_stored_log {
             // No line will come. The response still waits, because a client that follows the log sends its next
             // request at once.
             let inquiry = cx.requests.number();
@@ -114,38 +129,38 @@ impl Provider {
 
     /// Refuses a customer's pending log requests when its contract has ended.
     pub(crate) fn forget_followers(&mut self, cx: &mut Context<'_>, contract: ContractId) {
-        self.log_readers.retain(|_, reader| match reader {
-            Reader::Customer(ticket, of) if *of == contract => {
-                cx.refuse(*ticket, Code::Closed, format!("contract {contract} has ended"));
-                false
+        for (_, reader) in self.log_readers.extract_if(.., |_, reader| reader.is_under(contract)) {
+            if let Reader::Customer(ticket, _) = reader {
+                cx.refuse(ticket, Code::Closed, format!("contract {contract} has ended"));
             }
-            Reader::Customer(..) | Reader::Own(_) | Reader::LastLines(_) => true,
-        });
+        }
     }
 }
 
-/// Keeps as many lines as fit into a response, and returns the number of the next line.
+/// Returns as many lines as fit into a response, and the number of the next line to request.
 fn cut(mut lines: Vec<LogLine>, next: u64) -> (Vec<LogLine>, u64) {
-    let mut left = MAX_LINES;
-    let fitting = lines.iter().take_while(|line| {
-        let takes = line.text.len() + LINE;
-        let fits = takes <= left;
-        left = left.saturating_sub(takes);
-        fits
-    });
-    let count = fitting.count();
+    let mut bytes_left = MAX_LINES;
+    let mut count = 0;
+    for line in &lines {
+        let size = line.text.len() + LINE;
+        if size > bytes_left {
+            break;
+        }
+        bytes_left -= size;
+        count += 1;
+    }
     if count == lines.len() {
         return (lines, next);
     }
-    // A single line is over the limit, so it is truncated.
-    let count = if count == 0 {
+
+    if count == 0 {
+        // The first line alone is over the limit. Truncate it, or the reader would never get past it.
         let first = &mut lines[0];
         let end = (0..=MAX_LINES - LINE).rev().find(|end| first.text.is_char_boundary(*end)).unwrap_or(0);
         first.text.truncate(end);
-        1
-    } else {
-        count
-    };
+        count = 1;
+    }
+
     let next = lines[count - 1].seq.saturating_add(1);
     lines.truncate(count);
     (lines, next)

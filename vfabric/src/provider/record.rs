@@ -19,35 +19,35 @@ use serde::{Deserialize, Serialize};
 
 use crate::messages::Instance;
 
-/// A workload that has ended, has data, may run only once and was started, or is a guest's pod.
+/// The row of a workload that has ended, has data, may run only once and was started, or is a guest's pod.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WorkloadRecord {
     /// The started workload. A Deploy with the same content is answered with `end`.
     pub(crate) workload: Workload,
-    /// How it ended; `None` if it was started and had not ended.
+    /// How the workload ended; `None` if it was started and had not ended.
     pub(crate) end: Option<Status>,
-    /// The last lines of its log.
+    /// The last lines of the workload's log.
     pub(crate) lines: Vec<LogLine>,
-    /// The cause of its end, if it has failed.
+    /// The cause of the workload's end, if it has failed.
     pub(crate) cause: Option<Cause>,
-    /// The bytes of its data on this node, as far as they are known; `None` if it has none.
+    /// The bytes of the workload's data on this node, as far as they are known; `None` if it has no data.
     pub(crate) data: Option<u64>,
-    /// Whether its consumer has stopped it, so that only its data matters.
+    /// Whether the consumer has stopped the workload, so that only its data matters.
     pub(crate) is_stopped: bool,
-    /// Whether its consumer has stopped it, but means to come back to its data.
+    /// Whether the consumer has stopped the workload, but means to come back to its data.
     pub(crate) is_paused: bool,
-    /// The persistent volumes that it has had, by the runtime's names for them.
+    /// The persistent volumes that the workload has had, by the runtime's names for them.
     pub(crate) volumes: BTreeSet<String>,
     pub(crate) lifetimes: Lifetimes,
-    /// Whether it runs again after a restart of this node, whatever its restart policy.
+    /// Whether the workload runs again after a restart of this node, whatever its restart policy.
     pub(crate) resumes: bool,
     /// The persistent volumes that exist, by their keys.
     pub(crate) usage: BTreeMap<String, VolumeRecord>,
     pub(crate) stop_order: Option<StopOrder>,
-    /// Whether it has been given time beyond its notice.
+    /// Whether the workload has been given time beyond its notice.
     pub(crate) had_extra_time: bool,
     pub(crate) application: Option<ApplicationName>,
-    /// When this node started it.
+    /// When this node started the workload.
     pub(crate) since: Option<Time>,
 }
 
@@ -62,6 +62,8 @@ impl Record for WorkloadRecord {
     const VERSION: u16 = 7;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
+        // Each version has only appended fields. These are the encoded defaults of the fields that versions 2 to 7
+        // added, so an old record is completed by appending the entries of all later versions.
         let added = [
             codec::encode(&None::<Cause>),
             codec::encode(&(None::<u64>, false)),
@@ -120,22 +122,23 @@ impl WorkloadRecord {
         }
     }
 
-    /// Returns the record with no more than these parts; `None` if nothing of it is left.
+    /// Returns the record reduced to the parts in `keep`; `None` if nothing is left that needs a record.
     pub(crate) fn reduced(self, keep: Keep) -> Option<Self> {
         let keep = keep.min(self.keep());
         let has_result = keep == Keep::All && (self.end.is_some() || !self.lines.is_empty());
         let has_data = keep.deletion().is_none() && self.data.is_some();
-        (has_data || has_result).then_some(Self {
-            is_stopped: keep != Keep::All,
-            is_paused: keep == Keep::Wanted,
-            ..self
-        })
+        if !has_data && !has_result {
+            return None;
+        }
+        Some(Self { is_stopped: keep != Keep::All, is_paused: keep == Keep::Wanted, ..self })
     }
 
     /// Returns how the workload ended, as seen after a restart of this node.
     pub(crate) fn end_after_restart(&self) -> workload::Status {
-        let unfinished = || workload::Status::Failed { reason: Reason::new(Cause::Lost, RESTARTED) };
-        self.end.clone().map_or_else(unfinished, |end| workload::Status::from(end).with_cause(self.cause))
+        match self.end.clone() {
+            Some(end) => workload::Status::from(end).with_cause(self.cause),
+            None => workload::Status::Failed { reason: Reason::new(Cause::Lost, RESTARTED) },
+        }
     }
 }
 
@@ -151,15 +154,17 @@ pub(crate) fn key(instance: &Instance) -> Vec<u8> {
 /// Parses a row's key.
 ///
 /// # Errors
-/// When it names no instance.
+/// When the key names no instance.
 pub(crate) fn instance_of(key: &[u8]) -> Result<Instance, RecordError> {
-    let damaged = || RecordError {
+    if let Some((allocation, name)) = key.split_first_chunk()
+        && let Ok(workload) = String::from_utf8(name.to_vec())
+    {
+        return Ok(Instance { allocation: AllocationId(*allocation), workload });
+    }
+    Err(RecordError {
         table: Table::Workloads.name(),
         why: format!("a row's key ({} bytes) is not an allocation id followed by a workload name", key.len()),
-    };
-    let (allocation, workload) = key.split_first_chunk().ok_or_else(damaged)?;
-    let workload = String::from_utf8(workload.to_vec()).map_err(|_| damaged())?;
-    Ok(Instance { allocation: AllocationId(*allocation), workload })
+    })
 }
 
 #[cfg(test)]

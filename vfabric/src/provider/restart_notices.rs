@@ -1,6 +1,8 @@
-//! A provider that has restarted knows no peerings. A consumer with a direct connection notices the restart; one
-//! behind a relay does not, and would find out only at its next check. So the provider tells each consumer through
-//! the contract's channel.
+//! Tells consumers that this node has restarted.
+//!
+//! A provider that has restarted knows no peerings. A consumer with a direct connection notices the restart, but a
+//! consumer behind a relay would find out only at its next check of the peering. So the provider sends each consumer a
+//! *restart notice* through the contract's channel.
 //!
 //! ```text
 //!  restart ─► notice after a delay, with retries ─┬─ the consumer confirms, or requests its peering ─► done
@@ -42,20 +44,23 @@ impl RestartNotices {
 
     pub(super) fn schedule(&mut self, cx: &mut Context<'_>, contract: ContractId, customer: NodeId) {
         self.notices.insert(contract, RestartNotice { customer, attempt: Tries::default() });
-        // Peers that see this node reconnect ask within this delay.
+        // Wait before the first notice. Consumers that see this node reconnect request their peerings within this
+        // delay, and then need no notice.
         self.delay(cx, contract);
     }
 
+    /// Handles a notice's timer: counts the pending request as lost, or sends the notice if no request is pending.
     pub(crate) fn due(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         let Some(notice) = self.notices.get_mut(&contract) else { return };
         if let Some(lost) = notice.attempt.pending.take() {
             cx.requests.forget(Some(lost));
             return self.delay(cx, contract);
         }
+
         let request = Request::Restarted { version: Some(cx.versions.next()) };
         let deadline = self.config.answer_within;
-        notice.attempt.pending =
-            Some(cx.send(contract, Purpose::RestartNotice(contract), request, deadline, Trace::None));
+        let id = cx.send(contract, Purpose::RestartNotice(contract), request, deadline, Trace::None);
+        notice.attempt.pending = Some(id);
         cx.timers.set(Timer::RestartNotice(contract), lost_at(cx.now, deadline));
     }
 
@@ -74,17 +79,18 @@ impl RestartNotices {
         cx.timers.set(Timer::RestartNotice(contract), cx.now + wait);
     }
 
-    /// Restarts the notices for a node that can be reached again: to itself, or to consumers behind it.
+    /// Starts the notices afresh that go to a node that can be reached again, or to consumers behind that node.
     pub(super) fn repeat(&mut self, cx: &mut Context<'_>, node: NodeId) {
         for (contract, notice) in self.notices.iter_mut().filter(|(_, notice)| notice.customer == node) {
             cx.requests.forget(notice.attempt.pending);
+            // Reset the back-off, so that the next try follows after the shortest delay.
             notice.attempt.succeeded();
             let wait = notice.attempt.failed(&self.config, cx.rng);
             cx.timers.set(Timer::RestartNotice(*contract), cx.now + wait);
         }
     }
 
-    /// Stops the notices for a contract, because the consumer knows or need not know.
+    /// Stops the notices for a contract, because the consumer knows of the restart or the contract has ended.
     pub(super) fn stop(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         if let Some(notice) = self.notices.remove(&contract) {
             cx.requests.forget(notice.attempt.pending);

@@ -2,6 +2,8 @@
 //!
 //! The sender is not trusted. Each request is checked and limited, and may arrive twice or in any order.
 
+use std::collections::BTreeMap;
+
 use kernel::{AllocationId, ContractId, NodeId, Quantity, Resources, Ticket};
 use manager_messages::{
     COLLECTOR_CPU, COLLECTOR_MEMORY, DataTerms, Deployment, FoundContract, Keep, ToContract, is_storage_only,
@@ -45,7 +47,8 @@ impl Provider {
         cx.emit(Effect::Contract(ToContract::LookUp { inquiry, contract, customer, trace }));
     }
 
-    /// Handles Contract's response to a look-up.
+    /// Handles Contract's response to a look-up: starts to host the contract's allocation, and answers the peering
+    /// request once REAR has activated that allocation.
     pub(crate) fn looked_up(&mut self, cx: &mut Context<'_>, inquiry: u64, found: Option<FoundContract>) {
         let Some(ContractLookup { ticket, contract, customer, trace }) = self.inquiries.remove(&inquiry) else {
             return;
@@ -56,22 +59,31 @@ impl Provider {
             return;
         };
         let FoundContract { id: _, allocation, customer, partition, abroad, notice: notice_period } = found;
+
+        // The offer will tell the customer that this node has restarted.
         self.restart_notices.stop(cx, contract);
-        let tenant = || {
-            let (terms, waiting) = (DataTerms::default(), Vec::new());
-            Box::new(Tenant { contract, customer, partition, abroad, notice_period, terms, open: false, waiting })
-        };
+
         // Each contract has one allocation, and each allocation one contract.
         if self.allocations.get(&contract).is_some_and(|other| *other != allocation) {
             cx.refuse(ticket, Code::Closed, format!("contract {contract} uses another allocation"));
             return;
         }
-        let known = self.hosted_allocations.contains_key(&allocation);
-        let hosted_allocation = self
-            .hosted_allocations
-            .entry(allocation)
-            .or_insert_with(|| self.dormant.host(allocation, AllocationUser::Tenant(tenant())));
-        let clearing = hosted_allocation.clearing.is_some();
+
+        let is_first_request = !self.hosted_allocations.contains_key(&allocation);
+        let hosted_allocation = self.hosted_allocations.entry(allocation).or_insert_with(|| {
+            let tenant = Tenant {
+                contract,
+                customer,
+                partition,
+                abroad,
+                notice_period,
+                terms: DataTerms::default(),
+                open: false,
+                waiting: Vec::new(),
+            };
+            self.dormant.host(allocation, AllocationUser::Tenant(Box::new(tenant)))
+        });
+        let is_clearing = hosted_allocation.clearing.is_some();
         let tenant = match &mut hosted_allocation.user {
             AllocationUser::Tenant(tenant) if tenant.contract == contract => tenant,
             AllocationUser::Tenant(_) | AllocationUser::Own => {
@@ -79,18 +91,21 @@ impl Provider {
                 return;
             }
         };
-        if clearing {
+        if is_clearing {
             cx.refuse(ticket, Code::Closed, format!("contract {contract} has ended"));
             return;
         }
+
         self.allocations.insert(contract, allocation);
         if tenant.open {
             return self.send_offer(cx, ticket, trace, allocation);
         }
+
+        // The request waits for `activated`. REAR activates the allocation in response to `Peered`.
         if let Some((displaced, _)) = push_waiting(&mut tenant.waiting, (ticket, trace)) {
             cx.refuse(displaced, Code::Overloaded, "replaced by a newer request");
         }
-        if !known {
+        if is_first_request {
             cx.emit(Effect::StepDone(trace, Action::ProviderTold));
             cx.emit(Effect::Peered { allocation, contract, data: None, trace });
         }
@@ -146,22 +161,20 @@ impl Provider {
         }
     }
 
-    /// Returns the allocation of an open peering.
+    /// Returns the allocation of a contract, or a refusal if the contract's peering isn't open.
     pub(crate) fn open_allocation(&self, contract: ContractId) -> Result<AllocationId, Refusal> {
-        let not_open = || {
-            let text =
-                format!("the connection (peering) for contract {contract} is not open; send ResourceRequest first");
-            Refusal::new(Code::Closed, text)
-        };
-        let allocation = self.allocations.get(&contract).ok_or_else(not_open)?;
-        match self.hosted_allocations.get(allocation) {
-            Some(HostedAllocation { user: AllocationUser::Tenant(tenant), clearing: None, .. }) if tenant.open => {
-                Ok(*allocation)
-            }
-            _ => Err(not_open()),
+        if let Some(allocation) = self.allocations.get(&contract)
+            && let Some(hosted_allocation) = self.hosted_allocations.get(allocation)
+            && hosted_allocation.clearing.is_none()
+            && hosted_allocation.tenant().is_some_and(|tenant| tenant.open)
+        {
+            return Ok(*allocation);
         }
+        let text = format!("the connection (peering) for contract {contract} is not open; send ResourceRequest first");
+        Err(Refusal::new(Code::Closed, text))
     }
 
+    /// Handles a customer's Deploy. The response to an accepted Deploy waits for the workload's first status.
     pub(crate) fn serve_deploy(
         &mut self,
         cx: &mut Context<'_>,
@@ -174,13 +187,15 @@ impl Provider {
         let allocation = self.open_allocation(contract)?;
         check::well_formed(&workload)?;
         self.check_runtime(&workload)?;
-        let (most, grace) = (self.config.workloads_per_contract, self.config.usual_grace());
+
+        let retry_pause = self.config.usual_grace().divided(10);
         let bar = self.bar(allocation, &workload);
-        let kept = self.dormant.data_beside(allocation, &workload.name);
+        let leftover_data = self.dormant.data_beside(allocation, &workload.name);
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return Ok(()) };
         let AllocationUser::Tenant(tenant) = &hosted_allocation.user else { return Ok(()) };
         let Tenant { mut partition, abroad, .. } = **tenant;
         let name = workload.name.clone();
+
         if partition.is_zero() {
             return Err(Refusal::new(
                 Code::TooLarge,
@@ -193,18 +208,18 @@ impl Provider {
                 format!("workload '{name}' was undeployed after this request was sent"),
             ));
         }
+
+        // A repeated Deploy starts nothing. It gets the current status, and may change the workload's options.
         if let Some(hosted) = hosted_allocation.workloads.get_mut(&name) {
             if hosted.stopping.is_some() {
                 let text = format!("workload '{name}' is being stopped");
-                return Err(Refusal::new(Code::Unavailable, text).retry_after(grace.divided(10)));
+                return Err(Refusal::new(Code::Unavailable, text).retry_after(retry_pause));
             }
-            // A consumer has left out the field `stdin` while this node didn't know it.
-            if hosted.workload != workload
-                && hosted.workload.clone().without_stdin() != workload.clone().without_stdin()
-            {
+            if !is_same_workload(&hosted.workload, &workload) {
                 let text = format!("a different workload named '{name}' is already running under this contract");
                 return Err(Refusal::new(Code::KeyReused, text));
             }
+
             hosted.deploy_version = hosted.deploy_version.max(version);
             let is_latest = hosted.deploy_version == version;
             let data = hosted.data.status.clone();
@@ -217,25 +232,39 @@ impl Provider {
             }
             return Ok(());
         }
+
+        // Evictions, notices and yielding only keep new workloads from starting. A workload whose containers may have
+        // outlived a restart of this node is taken over again.
         let instance = Instance { allocation, workload: name.clone() };
         let is_new = !self.dormant.get(&instance).is_some_and(Dormant::may_run);
-        if let Some(refusal) = bar.filter(|_| is_new) {
-            return Err(refusal);
+        if is_new {
+            if let Some(refusal) = bar {
+                return Err(refusal);
+            }
+            if self.notices.contains_key(&allocation) || hosted_allocation.is_yielding {
+                let refusal = Refusal::new(Code::Unavailable, "the provider needs this capacity for another workload");
+                return Err(refusal.retry_after(retry_pause));
+            }
         }
-        if is_new && (self.notices.contains_key(&allocation) || hosted_allocation.is_yielding) {
-            let refusal = Refusal::new(Code::Unavailable, "the provider needs this capacity for another workload");
-            return Err(refusal.retry_after(grace.divided(10)));
-        }
-        if is_storage_only(&partition) && workload.has_worker() && self.dormant.get(&instance).is_some() {
+
+        // A contract for storage alone can still run a collector, so that the customer can fetch its results.
+        let is_collector =
+            is_storage_only(&partition) && workload.has_worker() && self.dormant.get(&instance).is_some();
+        if is_collector {
             partition =
                 Resources { cpu: COLLECTOR_CPU, memory: COLLECTOR_MEMORY, pods: Quantity::units(1), ..partition };
         }
-        let free = partition.saturating_sub(&kept);
-        check::fits(&workload, hosted_allocation.others(&name), &free, most).map_err(|refusal| {
-            // Room will soon be free, so a retry is worthwhile.
-            let stopping = hosted_allocation.workloads.values().any(|hosted| hosted.stopping.is_some());
-            if stopping { refusal.retry_after(grace.divided(10)) } else { refusal }
-        })?;
+
+        let free = partition.saturating_sub(&leftover_data);
+        let others = hosted_allocation.others(&name);
+        if let Err(refusal) = check::fits(&workload, others, &free, self.config.workloads_per_contract) {
+            // If another workload is stopping, its room will soon be free, so a retry is worthwhile.
+            if hosted_allocation.workloads.values().any(|hosted| hosted.stopping.is_some()) {
+                return Err(refusal.retry_after(retry_pause));
+            }
+            return Err(refusal);
+        }
+
         let mut hosted = HostedWorkload::new(workload);
         hosted.deploy_version = version;
         hosted.waiting.push(ticket);
@@ -244,6 +273,7 @@ impl Provider {
         Ok(())
     }
 
+    /// Handles a customer's Undeploy. The response waits until the workload is gone.
     pub(crate) fn serve_undeploy(
         &mut self,
         cx: &mut Context<'_>,
@@ -256,24 +286,42 @@ impl Provider {
         let allocation = self.open_allocation(contract)?;
         let instance = Instance { allocation, workload: name.to_owned() };
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return Ok(()) };
-        let hosted = hosted_allocation.workloads.get(name);
+
         // A Deploy that was sent after this Undeploy, but arrived before it, stays in effect.
-        let overtaken = version.is_some() && hosted.is_some_and(|hosted| hosted.deploy_version > version);
-        if name.len() <= MAX_LABEL && !overtaken {
+        let hosted = hosted_allocation.workloads.get(name);
+        let is_overtaken = version.is_some() && hosted.is_some_and(|hosted| hosted.deploy_version > version);
+        if is_overtaken {
+            self.confirm_undeploy(cx, ticket, &instance);
+            return Ok(());
+        }
+
+        // No workload can have a longer name, so such a name isn't worth the memory.
+        if name.len() <= MAX_LABEL {
             hosted_allocation.record_undeploy(name, version);
         }
-        if overtaken || !self.stop_here(cx, &instance, keep) {
-            // The response to an earlier request may have been lost.
-            let usage = self.dormant.get(&instance).into_iter().flat_map(|it| &it.record.usage);
-            let used = usage.map(|(key, volume)| (key.clone(), volume.bytes)).collect();
-            cx.respond(ticket, Response::Done { used });
-        } else if let Some(stopping) = self.hosted(&instance).and_then(|hosted| hosted.stopping.as_mut()) {
-            add_waiting(cx, stopping, ticket);
+
+        let is_stopping = self.stop_here(cx, &instance, keep);
+        if !is_stopping {
+            self.confirm_undeploy(cx, ticket, &instance);
+        } else if let Some(hosted) = self.hosted(&instance)
+            && let Some(undeploys) = &mut hosted.stopping
+        {
+            add_waiting(cx, undeploys, ticket);
         }
         Ok(())
     }
 
-    /// Handles a customer's Close. The contract itself ends by RELEASE.
+    /// Responds to an Undeploy that has nothing to wait for.
+    fn confirm_undeploy(&self, cx: &mut Context<'_>, ticket: Ticket, instance: &Instance) {
+        // Repeat how much is left in the workload's volumes: the response to an earlier Undeploy may have been lost.
+        let used = match self.dormant.get(instance) {
+            Some(dormant) => dormant.record.usage.iter().map(|(key, volume)| (key.clone(), volume.bytes)).collect(),
+            None => BTreeMap::new(),
+        };
+        cx.respond(ticket, Response::Done { used });
+    }
+
+    /// Handles a customer's Close by stopping its workloads. The contract itself only ends with a RELEASE message.
     pub(crate) fn serve_close(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         if let Ok(allocation) = self.open_allocation(contract) {
             self.stop_all(cx, allocation, Keep::Wanted);
@@ -281,7 +329,14 @@ impl Provider {
     }
 }
 
-/// Lets a request wait, and refuses the oldest one if too many do.
+/// Returns whether a repeated Deploy asks for the workload that is already hosted.
+fn is_same_workload(hosted: &Deployment, requested: &Deployment) -> bool {
+    // Ignore the field `stdin`. The consumer has left it out of the first Deploy if this node was then running a
+    // version that didn't know the field.
+    hosted == requested || hosted.clone().without_stdin() == requested.clone().without_stdin()
+}
+
+/// Lets a request wait, and refuses the oldest waiting request if there are too many.
 fn add_waiting(cx: &mut Context<'_>, waiting: &mut Vec<Ticket>, ticket: Ticket) {
     if let Some(displaced) = push_waiting(waiting, ticket) {
         cx.refuse(displaced, Code::Overloaded, "replaced by a newer request");

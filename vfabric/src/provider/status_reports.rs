@@ -1,7 +1,7 @@
 //! Reports the status of a customer's workloads to the customer until the customer confirms it.
 //!
-//! Only the latest status matters: a new one is reported at once in place of the old one, and the version tells which
-//! of two messages that cross is the later one.
+//! Such a Status request is called a *push*. Only the latest status matters: a new status is pushed at once in place of
+//! the old one, and if two messages cross, their versions tell the customer which is the later.
 
 use kernel::{ContractId, NodeId, Ticket};
 use rear_proto::{Code, Refusal, Trace, workload::Status};
@@ -19,8 +19,8 @@ use crate::{
 impl Provider {
     /// Reports the new status of a customer's instance.
     ///
-    /// `replied` means that the response to its Deploy has just contained that status. It then needs no report unless
-    /// that response gets lost, so the report waits as long as a response may take.
+    /// `replied` means that the response to the instance's Deploy has just contained that status. The status then needs
+    /// no push unless that response gets lost, so the push waits as long as a response may take.
     pub(crate) fn report_status(&mut self, cx: &mut Context<'_>, instance: &Instance, replied: bool) {
         let at = cx.now + self.config.answer_within;
         let Some(hosted) = self.hosted(instance) else { return };
@@ -33,15 +33,19 @@ impl Provider {
         }
     }
 
+    /// Sends an instance's status to its customer, unless the customer has confirmed it or the instance is stopping.
     fn push(&mut self, cx: &mut Context<'_>, instance: &Instance) {
-        let Some(contract) = self.hosted_allocations.get(&instance.allocation).and_then(|it| it.contract()) else {
-            return;
-        };
+        let Some(contract) = self.contract_of(instance) else { return };
         let Some(hosted) = self.hosted(instance) else { return };
-        let (true, None, Some(status)) = (hosted.unconfirmed, &hosted.stopping, hosted.status.clone()) else { return };
-        let before = hosted.push.pending.take();
+        if !hosted.unconfirmed || hosted.stopping.is_some() {
+            return;
+        }
+        let Some(status) = hosted.status.clone() else { return };
         let data = hosted.data.status.clone();
-        cx.requests.forget(before);
+
+        // This push replaces any that is still pending.
+        cx.requests.forget(hosted.push.pending.take());
+
         let message = Request::Status {
             workload: instance.workload.clone(),
             report: Report { status, data, version: Some(cx.versions.next()) },
@@ -63,28 +67,31 @@ impl Provider {
         id: u64,
         result: RequestResult,
     ) {
-        let hosted = self
-            .hosted_allocations
-            .get_mut(&instance.allocation)
-            .and_then(|it| it.workloads.get_mut(&instance.workload));
-        let Some(hosted) = hosted.filter(|hosted| hosted.push.pending == Some(id)) else { return };
-        let again = match result {
+        let Some(hosted_allocation) = self.hosted_allocations.get_mut(&instance.allocation) else { return };
+        let Some(hosted) = hosted_allocation.workloads.get_mut(&instance.workload) else { return };
+        // The response to an earlier push doesn't confirm the latest status.
+        if hosted.push.pending != Some(id) {
+            return;
+        }
+
+        let needs_retry = match result {
             RequestResult::Answer(..) => false,
             // A customer that does not know the replica has restarted, and soon deploys all its replicas again.
             RequestResult::Refused(refusal) => !matches!(refusal.code(), Code::NotFound | Code::Closed),
             RequestResult::NoResponse(_) => true,
         };
-        let due = Timer::Push(instance.clone());
-        if again {
+        let timer = Timer::Push(instance.clone());
+        if needs_retry {
             let wait = hosted.push.failed(&self.config, cx.rng);
-            cx.timers.set(due, cx.now + wait);
+            cx.timers.set(timer, cx.now + wait);
         } else {
             hosted.unconfirmed = false;
             hosted.push.succeeded();
-            cx.timers.cancel(&due);
+            cx.timers.cancel(&timer);
         }
     }
 
+    /// Handles a push's timer: counts the pending push as lost, or sends the status if no push is pending.
     pub(crate) fn push_due(&mut self, cx: &mut Context<'_>, instance: &Instance) {
         let Some(hosted) = self.hosted(instance) else { return };
         match hosted.push.pending {
@@ -96,7 +103,7 @@ impl Provider {
         }
     }
 
-    /// Repeats everything that a customer hasn't confirmed, because it can be reached again.
+    /// Handles a customer that can be reached again: repeats every status and restart notice that it hasn't confirmed.
     pub(crate) fn peer_up(&mut self, cx: &mut Context<'_>, node: NodeId) {
         let mut instances = Vec::new();
         for (allocation, hosted) in &self.hosted_allocations {
@@ -110,7 +117,8 @@ impl Provider {
         self.restart_notices.repeat(cx, node);
     }
 
-    /// Tells the customer of a restored contract that this node has restarted, unless it has already opened its peering again.
+    /// Tells the customer of a restored contract that this node has restarted, unless the customer has already opened
+    /// its peering again.
     pub(crate) fn contract_restored(&mut self, cx: &mut Context<'_>, contract: ContractId, customer: NodeId) {
         if !self.allocations.contains_key(&contract) {
             self.restart_notices.schedule(cx, contract, customer);

@@ -1,6 +1,8 @@
-//! Holds back the tasks of a guest, so that its capacity becomes free without an interruption.
+//! Holds back the tasks of a guest, so that its capacity becomes free without interrupting a task.
 //!
-//! A worker is told to start no further task. Without a worker, each task has its own Deploy, which is refused.
+//! Borrowers take *turns* on a slot, which is an allocation that runs tasks. When it may be another borrower's turn,
+//! REAR tells the slot to *yield*. If the slot has a worker, the worker is *held*: it is told to start no further task.
+//! Without a worker, each task has its own Deploy, which is refused.
 
 use kernel::AllocationId;
 use manager_messages::{Purpose, ToRear};
@@ -21,9 +23,11 @@ impl Provider {
         if allocation.is_slot || allocation.contract().is_none() || hosted.status != Some(Status::Running) {
             return;
         }
+
         let is_slot = match hosted.workload.purpose() {
             Purpose::Worker { .. } => true,
-            // The customer can't tell a refused task from a lost one, so it must be able to repeat it.
+            // Yielding refuses the next task. The customer can't tell a refused task from a lost one, so only a task
+            // that may be repeated makes a slot.
             Purpose::Task => !hosted.runs_once(),
             Purpose::Other => false,
         };
@@ -33,10 +37,15 @@ impl Provider {
         }
     }
 
-    pub(crate) fn yield_turn(&mut self, cx: &mut Context<'_>, id: AllocationId, on: bool) {
-        // Until its first task or worker runs, a slot has had no turn. REAR asks again then.
-        let Some(allocation) = self.hosted_allocations.get_mut(&id).filter(|it| it.is_slot) else { return };
-        allocation.is_yielding = on;
+    /// Handles REAR's order to a slot to yield, or to carry on if `is_yielding` is false.
+    pub(crate) fn yield_turn(&mut self, cx: &mut Context<'_>, id: AllocationId, is_yielding: bool) {
+        let Some(allocation) = self.hosted_allocations.get_mut(&id) else { return };
+        // A slot has had no turn until its first task or worker runs. REAR asks again when `report_slot` reports that.
+        if !allocation.is_slot {
+            return;
+        }
+
+        allocation.is_yielding = is_yielding;
         self.update_holds(cx, id);
         self.report_yielded(cx, id);
     }
@@ -45,26 +54,43 @@ impl Provider {
     pub(super) fn update_holds(&mut self, cx: &mut Context<'_>, id: AllocationId) {
         let Some(allocation) = self.hosted_allocations.get_mut(&id) else { return };
         let notice = self.notices.get(&id);
-        let holds = allocation.is_yielding || notice.is_some();
-        let period = notice.map(|it| it.deadline.since(it.given)).or(allocation.notice_period());
-        let grace = period.map_or_else(|| self.config.usual_grace(), |period| period.divided(2));
+        let must_hold = allocation.is_yielding || notice.is_some();
+
+        // If a held worker is stopped, its task gets half of the notice to save its work: see `vacating.rs`.
+        let notice_period = match notice {
+            Some(notice) => Some(notice.deadline.since(notice.given)),
+            None => allocation.notice_period(),
+        };
+        let grace = match notice_period {
+            Some(period) => period.divided(2),
+            None => self.config.usual_grace(),
+        };
+
         for (name, hosted) in &mut allocation.workloads {
             let Purpose::Worker { key: Some(key) } = hosted.workload.purpose() else { continue };
-            if hosted.stopping.is_some() || hosted.hold.is_some() == holds {
+            let is_held = hosted.hold.is_some();
+            if hosted.stopping.is_some() || is_held == must_hold {
                 continue;
             }
+
             let instance = Instance { allocation: id, workload: name.clone() };
-            hosted.hold = holds.then_some(Hold::Finishing);
-            let command =
-                if holds { RuntimeCommand::Hold { instance, key, grace } } else { RuntimeCommand::Resume { instance } };
-            cx.emit(Effect::Runtime(command));
+            if must_hold {
+                hosted.hold = Some(Hold::Finishing);
+                cx.emit(Effect::Runtime(RuntimeCommand::Hold { instance, key, grace }));
+            } else {
+                hosted.hold = None;
+                cx.emit(Effect::Runtime(RuntimeCommand::Resume { instance }));
+            }
         }
     }
 
+    /// Handles the runtime's report that a held worker has finished its task.
     pub(crate) fn worker_held(&mut self, cx: &mut Context<'_>, replicas: &mut Replicas, instance: &Instance) {
-        let Some(hold @ Hold::Finishing) = self.hosted(instance).and_then(|it| it.hold.as_mut()) else { return };
-        *hold = Hold::Idle;
-        self.continue_making_room(cx, replicas, instance.allocation);
+        let Some(hosted) = self.hosted(instance) else { return };
+        if hosted.hold == Some(Hold::Finishing) {
+            hosted.hold = Some(Hold::Idle);
+            self.continue_making_room(cx, replicas, instance.allocation);
+        }
     }
 
     /// Goes on with yielding or vacating an allocation, after one of its workloads has ended or become idle.
@@ -75,12 +101,12 @@ impl Provider {
 
     /// Tells REAR if a yielding allocation has no task left.
     pub(super) fn report_yielded(&self, cx: &mut Context<'_>, id: AllocationId) {
-        let Some(allocation) =
-            self.hosted_allocations.get(&id).filter(|it| it.is_yielding && !self.notices.contains_key(&id))
-        else {
+        let Some(allocation) = self.hosted_allocations.get(&id) else { return };
+        // An allocation that has been given notice is reported by `report_vacated` instead.
+        if !allocation.is_yielding || self.notices.contains_key(&id) {
             return;
-        };
-        if allocation.workloads.values().all(|it| it.hold == Some(Hold::Idle)) {
+        }
+        if allocation.workloads.values().all(|hosted| hosted.is_idle()) {
             cx.emit(Effect::Rear(ToRear::Yielded { allocation: id }));
         }
     }

@@ -47,8 +47,11 @@ impl Provider {
     /// Returns the instance of a customer's workload under a contract, for streams to its ports.
     pub fn instance_of(&self, contract: &ContractId, workload: &str) -> Option<Instance> {
         let allocation = *self.allocations.get(contract)?;
-        let hosted = &self.hosted_allocations.get(&allocation)?.workloads;
-        hosted.contains_key(workload).then(|| Instance { allocation, workload: workload.to_owned() })
+        let hosted_allocation = self.hosted_allocations.get(&allocation)?;
+        if !hosted_allocation.workloads.contains_key(workload) {
+            return None;
+        }
+        Some(Instance { allocation, workload: workload.to_owned() })
     }
 
     /// Returns whether this node runs programs of a kind.
@@ -63,16 +66,20 @@ impl Provider {
 
     /// Returns all customers' instances on this node, each with its contract.
     pub fn customers_instances(&self) -> impl Iterator<Item = (ContractId, Instance)> {
-        let hosted = self.hosted_allocations.iter().filter_map(|(id, hosted)| Some((*id, hosted.contract()?, hosted)));
-        hosted.flat_map(|(allocation, contract, hosted)| {
-            let names = hosted.workloads.keys().cloned();
-            names.map(move |workload| (contract, Instance { allocation, workload }))
+        let sold = self.hosted_allocations.iter().filter_map(|(&allocation, hosted_allocation)| {
+            let contract = hosted_allocation.contract()?;
+            Some((contract, allocation))
+        });
+        sold.flat_map(|(contract, allocation)| {
+            self.workloads_on(allocation).map(move |(instance, _)| (contract, instance))
         })
     }
 
     /// Returns the instances that run here, and those that have left data or a result.
     pub fn stored(&self) -> impl Iterator<Item = Instance> {
-        self.workloads().map(|it| it.instance).chain(self.dormant.iter().map(|(instance, _)| instance.clone()))
+        let hosted = self.workloads().map(|workload| workload.instance);
+        let dormant = self.dormant.iter().map(|(instance, _)| instance.clone());
+        hosted.chain(dormant)
     }
 
     /// Returns the names of the workloads that have left data on an allocation.
@@ -83,21 +90,28 @@ impl Provider {
 
     /// Returns the instances on this node that have persistent volumes.
     pub fn with_data(&self) -> impl Iterator<Item = Instance> {
-        self.hosted_allocations.iter().flat_map(|(&allocation, hosted)| {
-            let with_data =
-                hosted.workloads.values().filter(|it| !it.data.volumes.is_empty() || it.workload.keeps_data());
-            with_data.map(move |hosted| Instance { allocation, workload: hosted.workload.name.clone() })
+        self.hosted_allocations.iter().flat_map(|(&allocation, hosted_allocation)| {
+            hosted_allocation
+                .workloads
+                .values()
+                .filter(|hosted| !hosted.data.volumes.is_empty() || hosted.workload.keeps_data())
+                .map(move |hosted| Instance { allocation, workload: hosted.workload.name.clone() })
         })
+    }
+
+    /// Returns the hosted workloads of all allocations.
+    pub(super) fn hosted_workloads(&self) -> impl Iterator<Item = (Instance, &HostedWorkload)> {
+        self.hosted_allocations.keys().flat_map(|allocation| self.workloads_on(*allocation))
     }
 
     /// Returns the persistent volumes on this node, as far as the runtime reports them one by one.
     pub fn volumes(&self) -> impl Iterator<Item = HostedVolume> {
-        let hosted = self.hosted_allocations.iter().flat_map(|(&allocation, hosted)| {
-            hosted.workloads.iter().map(move |(name, it)| {
-                (Instance { allocation, workload: name.clone() }, &it.data.usage, !it.log.is_closed())
-            })
+        let hosted = self.hosted_workloads().map(|(instance, hosted)| {
+            let is_in_use = !hosted.log.is_closed();
+            (instance, &hosted.data.usage, is_in_use)
         });
-        let dormant = self.dormant.iter().map(|(instance, it)| (instance.clone(), &it.record.usage, false));
+        let dormant = self.dormant.iter().map(|(instance, dormant)| (instance.clone(), &dormant.record.usage, false));
+
         hosted.chain(dormant).flat_map(|(instance, volumes, is_in_use)| {
             volumes.iter().map(move |(key, volume)| {
                 let mut usage = VolumeUsage::default();
@@ -119,42 +133,42 @@ impl Provider {
 
     /// Returns the workloads that may have files on this machine.
     pub fn occupants(&self) -> impl Iterator<Item = Occupant> {
-        let hosted = self.hosted_allocations.iter().flat_map(|(&allocation, all)| {
-            all.workloads.iter().map(move |(name, hosted)| Occupant {
-                instance: Instance { allocation, workload: name.clone() },
-                application: hosted.data.options.application,
-                bytes: hosted.data.bytes,
-            })
+        let hosted = self.hosted_workloads().map(|(instance, hosted)| Occupant {
+            instance,
+            application: hosted.data.options.application,
+            bytes: hosted.data.bytes,
         });
-        hosted.chain(self.dormant.iter().map(|(instance, it)| Occupant {
+        let dormant = self.dormant.iter().map(|(instance, dormant)| Occupant {
             instance: instance.clone(),
-            application: it.record.application,
-            bytes: it.record.data.unwrap_or_default(),
-        }))
+            application: dormant.record.application,
+            bytes: dormant.record.data.unwrap_or_default(),
+        });
+        hosted.chain(dormant)
     }
 
-    /// Returns the workloads that may be running here. An account at a service has no program.
+    /// Returns the workloads that may be running here. Accounts at services are left out, because they have no program.
     pub fn programs(&self) -> impl Iterator<Item = HostedProgram> {
-        let hosted = self.hosted_allocations.iter().flat_map(|(&allocation, all)| {
-            all.workloads.iter().filter_map(move |(name, hosted)| {
-                Some(HostedProgram {
-                    state: state_of(hosted)?,
-                    instance: Instance { allocation, workload: name.clone() },
-                    application: hosted.data.options.application,
-                    workload: (*hosted.workload).clone(),
-                    since: hosted.since,
-                })
+        let hosted = self.hosted_workloads().filter_map(|(instance, hosted)| {
+            let state = state_of(hosted)?;
+            Some(HostedProgram {
+                instance,
+                application: hosted.data.options.application,
+                workload: (*hosted.workload).clone(),
+                state,
+                since: hosted.since,
             })
         });
-        let earlier = self.dormant.iter().filter(|(_, it)| it.record.end.is_none() && it.may_run());
-        let earlier = earlier.map(|(instance, it)| HostedProgram {
+
+        let survivors = self.dormant.iter().filter(|(_, dormant)| dormant.record.end.is_none() && dormant.may_run());
+        let survivors = survivors.map(|(instance, dormant)| HostedProgram {
             instance: instance.clone(),
-            application: it.record.application,
-            workload: it.workload.clone(),
+            application: dormant.record.application,
+            workload: dormant.workload.clone(),
             state: ProgramState::Unknown,
-            since: it.record.since,
+            since: dormant.record.since,
         });
-        hosted.chain(earlier).filter(|it| !it.workload.is_account())
+
+        hosted.chain(survivors).filter(|program| !program.workload.is_account())
     }
 
     /// Returns the customer of an instance, and the partition of its contract; `None` for this node's own.
@@ -173,6 +187,7 @@ impl Provider {
     }
 }
 
+/// Returns the state of a workload's program; `None` if the workload has ended.
 const fn state_of(hosted: &HostedWorkload) -> Option<ProgramState> {
     match hosted.status {
         Some(Status::Succeeded | Status::Failed { .. } | Status::Stopped) => None,
