@@ -1,4 +1,7 @@
 //! Operator commands for zones, partner domains and federations.
+//!
+//! A *zone* is a set of this domain's nodes that it can share with partners, and a partner *registers* a shared zone in
+//! order to use it. A *planned* partner is a domain that the operator has named, but that needn't have been contacted.
 
 use std::sync::Arc;
 
@@ -52,8 +55,8 @@ pub enum OperatorCommand {
         /// Its address and API key.
         web: HttpPartner,
     },
-    /// Plan a partnership, with one of the two commands above, and register with the domain. If it is planned already, how
-    /// to reach it is replaced.
+    /// Plan a partnership with the inner command, a `Plan` or a `PlanHttp`, and register with the domain. If the domain
+    /// is planned already, its contact details are replaced.
     Add(Box<Self>),
     /// Replace the API key that this domain presents to an HTTP partner.
     SetKey {
@@ -125,7 +128,8 @@ pub enum OperatorCommand {
     UnshareAll(String),
     /// Stop sharing a zone with a partner.
     Unshare { zone: ZoneId, partner: String },
-    /// Share a zone with all members of a federation that are partners, also later ones. They register it without a command.
+    /// Share a zone with all present and future members of a federation that are partners. They register the zone
+    /// automatically.
     ShareWithFederation {
         zone: ZoneId,
         federation: FederationId,
@@ -143,18 +147,19 @@ pub enum OperatorCommand {
         zone: Zone,
         /// The borrower's local name; by default the zone's only borrower, or else a new one.
         to: Option<String>,
-        /// The amounts of the borrower's limit that change, in order. The others stay, and are unlimited at first.
+        /// Changes to the borrower's limit, which are applied in order. Other resources keep their limits, and are
+        /// unlimited in a new loan.
         limit: Vec<(Resource, Quantity)>,
         /// The lifetime of the invitation.
         ttl: Span,
     },
-    /// End a loan, even if the borrower uses the zone. The result lists its contracts there.
+    /// End a loan, even if the borrower uses the zone. The result lists the borrower's contracts in the zone.
     EndLoan {
         zone: ZoneId,
         /// The borrower's local name; by default the zone's only borrower.
         to: Option<String>,
     },
-    /// Register all zones that a partner shares, also later ones.
+    /// Register all zones that a partner shares, including the zones that it shares later.
     Borrow(String),
     /// Remove a borrower of this zone as a partner, and keep its loans for the next key that borrows under its name.
     ReplaceBorrower { zone: ZoneId, name: String },
@@ -166,7 +171,8 @@ pub enum OperatorCommand {
     FoundPool(String),
     /// Invite a domain to a pool. The response is an invitation, unless the domain has joined.
     InviteToPool { pool: FederationId, name: String, ttl: Span },
-    /// Free the name of a lab that has lost its key, so that it can be invited again, and propose to remove the old key.
+    /// Free the name of a lab that has lost its key, so that it can be invited again, and propose to remove the old
+    /// key.
     ReplaceInPool { pool: FederationId, name: String },
     /// Withdraw an unused invitation to a pool.
     UninviteFromPool { pool: FederationId, name: String },
@@ -223,7 +229,8 @@ pub enum FederationAction {
         /// How long members can vote.
         lasts: Span,
     },
-    /// Propose to remove a member of a pool whose node has vanished. That passes unless somebody objects within `lasts`.
+    /// Propose to remove a member of a pool whose node has vanished. The proposal passes unless somebody objects within
+    /// `lasts`.
     RemoveAbsent { pool: FederationId, member: DomainKey, lasts: Span },
     /// Vote on a proposal.
     Vote {

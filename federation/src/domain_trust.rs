@@ -1,9 +1,12 @@
 //! Domain trust: a domain's issuer list, its description and its removed nodes, which together decide the validity of
 //! certificates.
 //!
-//! The issuer list with the highest number is valid, and the description with the highest list and sequence numbers; in
-//! a tie, the smaller digest wins. Every removal that was validly signed counts. So nodes that have received the same
-//! messages, in any order, agree.
+//! The *issuer list* is signed by the domain's key, and names the nodes that may sign for the domain. One of these
+//! signs the *description* (a [`Descriptor`]), which lists the domain's supernodes and its removed nodes.
+//!
+//! The issuer list with the highest number is valid, and so is the description with the highest list and sequence
+//! numbers; in a tie, the smaller digest wins. Every removal that was validly signed counts. Nodes that have received
+//! the same messages, in any order, therefore agree.
 
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
@@ -27,14 +30,16 @@ pub(crate) struct DomainTrust {
     list: Signed<IssuerList>,
     /// The content of `list`.
     issuers: Arc<IssuerList>,
+    /// The newest description, with its content.
     descriptor: Option<(Signed<Descriptor>, Arc<Descriptor>)>,
+    /// The removed nodes, each with the time at which its removal can be forgotten.
     revoked: BTreeMap<NodeId, Time>,
 }
 
 /// The changes that a description made here.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct DescriptorChanges {
-    /// It is now the newest description.
+    /// Whether the description has become the newest one.
     pub(crate) adopted: bool,
     /// New removals, or removals with a later end.
     pub(crate) revoked: Vec<(NodeId, Time)>,
@@ -86,16 +91,17 @@ impl DomainTrust {
         &self.revoked
     }
 
-    /// Adds or extends a removal without verifying it. Returns whether anything has changed.
+    /// Adds or extends a removal without verifying it. Returns whether anything has changed, which is not the case if
+    /// the removal is known, or if too many are remembered already.
     pub(crate) fn revoke(&mut self, node: NodeId, until: Time) -> bool {
-        let is_news = match self.revoked.get(&node) {
-            Some(known) => *known < until,
+        let is_change = match self.revoked.get(&node) {
+            Some(known_until) => *known_until < until,
             None => self.revoked.len() < REMEMBERED,
         };
-        if is_news {
+        if is_change {
             self.revoked.insert(node, until);
         }
-        is_news
+        is_change
     }
 
     /// Returns the version of the domain's signed messages: the number of its issuer list, then the sequence number of
@@ -119,57 +125,62 @@ impl DomainTrust {
         self.revoked.remove(node);
     }
 
-    /// Adopts an issuer list if it is newer. Returns whether it was.
+    /// Adopts an issuer list if it is valid, and newer than the known one. Returns whether it was adopted.
     pub(crate) fn learn_list(&mut self, list: &Signed<IssuerList>, now: Time) -> bool {
         if *list == self.list {
             return false;
         }
         let Ok(issuers) = list.open(&NodeId(self.domain().key.0)) else { return false };
-        let rank = |issuers: &IssuerList, digest: Digest| (issuers.number, Reverse(digest));
-        if issuers.domain.key != self.domain().key
-            || issuers.expires <= now
-            || rank(issuers, list.digest()) <= rank(&self.issuers, self.list.digest())
-        {
+        if issuers.domain.key != self.domain().key || issuers.expires <= now {
             return false;
         }
+        let rank = (issuers.number, Reverse(list.digest()));
+        let known_rank = (self.issuers.number, Reverse(self.list.digest()));
+        if rank <= known_rank {
+            return false;
+        }
+
         let Some(issuers) = list.kept() else { return false };
         self.issuers = issuers;
         self.list = list.clone();
         true
     }
 
-    /// Accepts a description if an issuer on the list has signed it; the sender does not matter.
+    /// Applies a description if an issuer on the list has signed it, no matter which node has sent it.
     pub(crate) fn learn_descriptor(&mut self, signed: &Signed<Descriptor>, now: Time) -> DescriptorChanges {
-        let mut news = DescriptorChanges::default();
+        let mut changes = DescriptorChanges::default();
         if self.descriptor() == Some(signed) {
-            return news;
+            return changes;
         }
-        let Some(issuer) = signed.claimed().map(|claimed| claimed.issuer) else { return news };
+        let Some(issuer) = signed.claimed().map(|claimed| claimed.issuer) else { return changes };
         if !self.is_issuer(&issuer) {
-            return news;
+            return changes;
         }
-        let Ok(descriptor) = signed.open(&issuer) else { return news };
+        let Ok(descriptor) = signed.open(&issuer) else { return changes };
         // A description under a later issuer list can't be verified: that list may not include its issuer.
-        if descriptor.domain != self.domain().key
-            || descriptor.list > self.issuers.number
-            || descriptor.issuer != issuer
-        {
-            return news;
+        let needs_later_list = descriptor.list > self.issuers.number;
+        if descriptor.domain != self.domain().key || needs_later_list || descriptor.issuer != issuer {
+            return changes;
         }
+
+        // The removals count even if the description isn't the newest.
         for Revocation { node, until } in &descriptor.revoked {
-            if *until > now && !planted::is(Bug::IgnoreRemovals) && self.revoke(*node, *until) {
-                news.revoked.push((*node, *until));
+            if *until <= now || planted::is(Bug::IgnoreRemovals) {
+                continue;
+            }
+            if self.revoke(*node, *until) {
+                changes.revoked.push((*node, *until));
             }
         }
-        let rank = |descriptor: &Descriptor, digest: Digest| (descriptor.list, descriptor.sequence, Reverse(digest));
-        let newest = self.descriptor.as_ref().map(|(signed, known)| rank(known, signed.digest()));
-        if newest.is_none_or(|newest| rank(descriptor, signed.digest()) > newest)
-            && let Some(descriptor) = signed.kept()
-        {
+
+        let is_newest = self.descriptor.as_ref().is_none_or(|(known_signed, known)| {
+            descriptor_rank(descriptor, signed.digest()) > descriptor_rank(known, known_signed.digest())
+        });
+        if is_newest && let Some(descriptor) = signed.kept() {
             self.descriptor = Some((signed.clone(), descriptor));
-            news.adopted = true;
+            changes.adopted = true;
         }
-        news
+        changes
     }
 
     /// Verifies the certificate that a node presents, under the newest issuer list.
@@ -186,12 +197,15 @@ impl DomainTrust {
     /// Returns whether an issuer should sign a new description: there is none, it belongs to an older issuer list, or a
     /// removal is missing from it.
     pub(crate) fn is_outdated(&self, now: Time) -> bool {
-        let Some((_, descriptor)) = &self.descriptor else { return true };
-        let is_listed = |node: &NodeId, until: Time| {
-            descriptor.revoked.iter().any(|revocation| revocation.node == *node && revocation.until >= until)
-        };
-        let missing = self.revoked.iter().any(|(node, until)| *until > now && !is_listed(node, *until));
-        descriptor.list < self.issuers.number || (missing && descriptor.revoked.len() < MAX_REVOKED)
+        let Some(descriptor) = self.described() else { return true };
+        if descriptor.list < self.issuers.number {
+            return true;
+        }
+
+        let lacks_removal =
+            self.revoked.iter().any(|(node, until)| *until > now && !lists_removal(descriptor, node, *until));
+        // If the description is full, a new one couldn't hold all removals either.
+        lacks_removal && descriptor.revoked.len() < MAX_REVOKED
     }
 
     /// Signs a new description with the next sequence number and every removal that has not ended.
@@ -204,10 +218,12 @@ impl DomainTrust {
         now: Time,
         lifetime: Span,
     ) -> Option<Signed<Descriptor>> {
+        // Sequence numbers start again with each issuer list.
         let sequence = match &self.descriptor {
             Some((_, known)) if known.list == self.issuers.number => known.sequence.checked_add(1)?,
             Some(_) | None => 1,
         };
+
         let mut revoked: Vec<Revocation> = self
             .revoked
             .iter()
@@ -218,6 +234,7 @@ impl DomainTrust {
         revoked.sort_by_key(|revocation| (Reverse(revocation.until), revocation.node));
         revoked.truncate(MAX_REVOKED);
         revoked.sort();
+
         supernodes.truncate(MAX_SUPERNODES);
         let descriptor = Descriptor {
             domain: self.domain().key,
@@ -231,4 +248,14 @@ impl DomainTrust {
         };
         Some(Signed::new(descriptor, issuer))
     }
+}
+
+/// Returns the key that orders a domain's descriptions: the one with the greatest key is the newest.
+const fn descriptor_rank(descriptor: &Descriptor, digest: Digest) -> (u64, u64, Reverse<Digest>) {
+    (descriptor.list, descriptor.sequence, Reverse(digest))
+}
+
+/// Returns whether a description lists a node as removed until at least the given time.
+fn lists_removal(descriptor: &Descriptor, node: &NodeId, until: Time) -> bool {
+    descriptor.revoked.iter().any(|revocation| revocation.node == *node && revocation.until >= until)
 }

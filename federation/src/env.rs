@@ -1,4 +1,4 @@
-//! What every part needs in order to act: timers, random numbers, and requests to other nodes.
+//! What every part of the manager needs in order to act: timers, random numbers, and requests to other nodes.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -24,16 +24,17 @@ pub(crate) struct Env {
     /// The number of this node's run: higher after each restart.
     pub(crate) run: u32,
     config: Arc<Config>,
+    /// The requests that await a response, each with the node that was asked.
     pending_requests: BTreeMap<OutgoingRequestId, (NodeId, PendingRequest)>,
     next_request: u64,
 }
 
 impl Rebase for Env {
-    fn rebase(&mut self, set: &ClockCorrection) {
-        self.timers.rebase_except(set, Timer::is_expiry);
-        for (_, asked) in self.pending_requests.values_mut() {
-            if let PendingRequest::Ping(_, at) = asked {
-                at.rebase(set);
+    fn rebase(&mut self, correction: &ClockCorrection) {
+        self.timers.rebase_except(correction, Timer::is_expiry);
+        for (_, pending) in self.pending_requests.values_mut() {
+            if let PendingRequest::Ping(_, sent_at) = pending {
+                sent_at.rebase(correction);
             }
         }
     }
@@ -60,7 +61,7 @@ impl Env {
         Self { timers: Timers::default(), rng, run: 0, config, pending_requests: BTreeMap::new(), next_request: 0 }
     }
 
-    /// Sends a request.
+    /// Sends a request with the usual deadline, and remembers its purpose for when the response arrives.
     pub(crate) fn send_request(
         &mut self,
         cx: &mut Context<'_>,
@@ -71,16 +72,20 @@ impl Env {
         self.send_request_within(cx, pending, to, request, self.config.hello_deadline)
     }
 
-    /// Removes and returns the pending request that a response belongs to, if it comes from the node that was asked.
+    /// Removes the pending request that a response belongs to. Returns its purpose, unless the response comes from
+    /// another node than the one that was asked.
     pub(crate) fn take_request(&mut self, request_id: OutgoingRequestId, from: NodeId) -> Option<PendingRequest> {
         let pending = self.pending_requests.remove(&request_id);
         if self.pending_requests.is_empty() {
-            // An emptied map keeps its allocation, and an idle node has no pending requests.
+            // An emptied map keeps its allocation. Free it, since an idle node has no pending requests.
             self.pending_requests = BTreeMap::new();
         }
-        pending.filter(|(to, _)| *to == from).map(|(_, pending)| pending)
+
+        let (asked, purpose) = pending?;
+        if asked == from { Some(purpose) } else { None }
     }
 
+    /// Like [`Self::send_request`], but with the given deadline.
     pub(crate) fn send_request_within(
         &mut self,
         cx: &mut Context<'_>,

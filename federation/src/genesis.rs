@@ -1,8 +1,10 @@
-//! How nodes become members: `init --domain` founds a domain, `init --join` joins one. Pure functions over keys.
+//! How nodes become members: `init --domain` founds a domain, and `init --join` joins one.
+//!
+//! These are pure functions, which turn keys and messages into the rows that a new node starts with.
 //!
 //! ```text
-//!  found:  domain key, node key ──► rows of the first member, who is its issuer
-//!  join:   token ──► ask ──► (issuer) ──► joined ──► rows of a member
+//!  found:  domain key, node key ──► rows of the first member, which is the domain's issuer
+//!  join:   token ──► join_request ──► (issuer) ──► joined ──► rows of a member
 //! ```
 
 use kernel::{NodeId, Time};
@@ -74,8 +76,10 @@ pub fn found(
         expires: now + config.list_life,
         extensions: Extensions::new(),
     };
-    let certificate =
-        certificate(domain_key, node.id(), role, node, now, (now + config.certificate_life).min(list.expires));
+
+    // Nothing that an issuer signs may outlast the issuer list.
+    let certificate_expires = (now + config.certificate_life).min(list.expires);
+    let certificate = certificate(domain_key, node.id(), role, node, now, certificate_expires);
     let descriptor = Descriptor {
         domain: domain_key,
         list: 1,
@@ -90,6 +94,7 @@ pub fn found(
         expires: (now + config.descriptor_life).min(list.expires),
         extensions: Extensions::new(),
     };
+
     let credentials = Credentials { list: Signed::new(list, domain), certificate };
     vec![record::own(&credentials), record::descriptor(&Signed::new(descriptor, node)), record::secret(&secret)]
 }
@@ -111,35 +116,44 @@ pub fn join_request(token: &Token, node: NodeId, now: Time) -> Result<Request, J
 /// When the response does not prove membership with the role of the token, or contains an invalid description of the
 /// domain.
 pub fn joined(token: &Token, node: NodeId, joined: &Joined, now: Time) -> Result<Vec<Row>, JoinError> {
-    let name = || token.domain.name.clone();
+    let domain_name = &token.domain.name;
     let member = joined
         .credentials
         .verify(&token.domain.key, &node, now)
-        .map_err(|why| JoinError::Credentials { domain: name(), why })?;
+        .map_err(|why| JoinError::Credentials { domain: domain_name.clone(), why })?;
     if member.role != token.role {
         return Err(JoinError::Role { wanted: token.role, got: member.role });
     }
     let mut rows = vec![record::own(&joined.credentials)];
+
     if let Some(descriptor) = &joined.descriptor {
-        let mut trust = DomainTrust::new(&joined.credentials.list).ok_or_else(|| JoinError::Descriptor(name()))?;
-        let news = trust.learn_descriptor(descriptor, now);
-        if !news.adopted {
-            return Err(JoinError::Descriptor(name()));
+        let mut trust =
+            DomainTrust::new(&joined.credentials.list).ok_or_else(|| JoinError::Descriptor(domain_name.clone()))?;
+        let changes = trust.learn_descriptor(descriptor, now);
+        if !changes.adopted {
+            return Err(JoinError::Descriptor(domain_name.clone()));
         }
         rows.push(record::descriptor(descriptor));
-        rows.extend(news.revoked.iter().map(|(node, until)| record::revoked(node, Some(*until))));
+        rows.extend(changes.revoked.iter().map(|(node, until)| record::revoked(node, Some(*until))));
     }
     if let Some(secret) = secret_from(member.role, joined) {
         rows.push(record::secret(&secret));
     }
+
+    // The new member first connects to the issuer, and to the members that the issuer has named.
+    let mut first_contacts = vec![token.issuer.clone()];
     let others = joined.peers.iter().filter(|peer| peer.node != node && peer.node != token.issuer.node);
-    rows.push(record::peers(std::iter::once(&token.issuer).chain(others).cloned().collect()));
+    first_contacts.extend(others.cloned());
+    rows.push(record::peers(first_contacts));
     Ok(rows)
 }
 
 /// Returns the domain's secret from an issuer's response; only supernodes receive it.
 pub(crate) fn secret_from(role: Role, joined: &Joined) -> Option<DomainSecret> {
-    joined.get(SECRET).filter(|_| role == Role::Supernode).map(DomainSecret)
+    if role != Role::Supernode {
+        return None;
+    }
+    joined.get(SECRET).map(DomainSecret)
 }
 
 /// Signs a certificate.

@@ -1,11 +1,20 @@
-//! Decisions of federations of domains, and the membership and statute that result from them.
+//! The decisions of federations of domains, and the membership and the statute (the rules) that result from them.
+//!
+//! A domain, the *initiator*, makes a *proposal*. The proposal's *ballot* says which domains may vote (the *electors*)
+//! and how many of them must agree. The node that signed the proposal is its *teller*: it counts the votes, and signs
+//! the *decision*, which contains the proposal and the votes so that anybody can verify it. A proposal is identified by
+//! its digest, and a federation by the digest of the proposal to create it.
+//!
+//! Each proposal names its *parents*, the decisions that it builds on. Two decisions are *concurrent* if neither builds
+//! on the other, and then both are valid:
 //!
 //! ```text
-//!  create ──► add beta ──┬──► remove alpha ──┬──► …      each names the decisions that it builds on
-//!                        └──► add gamma  ────┘           two concurrent decisions are both valid
+//!  create ──► add beta ──┬──► remove alpha ──┬──► …
+//!                        └──► add gamma  ────┘
 //! ```
-//! All domains that have received the same decisions, in any order, derive the same membership: each applies decisions
-//! after those that they build on, and concurrent ones in the order of their proposals.
+//!
+//! All domains that have received the same decisions, in any order, derive the same membership: each domain applies a
+//! decision after its parents, and concurrent decisions in the order in which they were proposed.
 
 mod absence;
 mod decision_log;

@@ -1,4 +1,9 @@
 //! This node's own domain: its credentials, the other members, and the admission of new ones.
+//!
+//! The domain's key signs an *issuer list*, which names the *issuers*: the nodes that may sign for the domain. An
+//! issuer signs a *certificate* for each member, and the domain's *description*, which lists its supernodes and the
+//! nodes that were removed. A node's *credentials*, its proof of membership, are the issuer list and its own
+//! certificate.
 
 mod addresses;
 mod credentials;
@@ -54,7 +59,8 @@ pub struct OwnDomain {
     secret: Option<DomainSecret>,
     /// This node's own addresses.
     addresses: Vec<String>,
-    /// The outer addresses of the domain's other supernodes, as they have told them in this run; empty for those without any.
+    /// The outer addresses that the domain's other supernodes have reported since this node started. The list is empty
+    /// for a supernode that has reported that it has none.
     outer: BTreeMap<NodeId, Vec<String>>,
     /// Members to connect to first, as the issuer named them.
     bootstrap: Vec<Party>,
@@ -63,7 +69,9 @@ pub struct OwnDomain {
     name: String,
     /// The names of members.
     names: BTreeMap<NodeId, String>,
+    /// When this node last signed a description of the domain.
     last_described: Option<Time>,
+    /// The number of renewal requests so far, which makes each request go to the next issuer.
     renewals_tried: u64,
     restored: Restored,
 }

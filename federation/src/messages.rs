@@ -20,7 +20,7 @@ use crate::commands::{CommandContext, CommandResult, FederationAction, OperatorC
 /// The time of the present input, and its effects so far.
 pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
 
-/// The refusal for every request that is not allowed: the same text for every reason.
+/// Returns the refusal for a request that is not allowed. It is the same whatever the reason.
 pub(crate) fn not_a_member() -> Refusal {
     Code::NotAMember.into()
 }
@@ -31,7 +31,8 @@ pub(crate) fn not_a_member() -> Refusal {
 pub enum Input {
     /// A message from another manager of this node.
     Manager(ToFederation),
-    /// From Contract: the sale of an order is still unused after its firm time.
+    /// From Contract: the capacity that was sold for an order is still unused after its firm time, so later orders may
+    /// displace the sale.
     Unused { order: AllocationId, sale: UnusedSale },
     /// From Contract: the sale of this order is no longer unused, or has ended.
     NotUnused(AllocationId),
@@ -40,7 +41,7 @@ pub enum Input {
         /// The node and its addresses.
         party: Party,
     },
-    /// The first connection to a node has this address.
+    /// The IP address at the other end of the first connection to a node.
     PeerFrom { node: NodeId, address: core::net::IpAddr },
     /// The last connection to a node was closed.
     PeerDown { node: NodeId },
@@ -260,9 +261,9 @@ pub struct PartnerView {
     pub name: String,
     /// Its key, and its own name for itself.
     pub domain: Domain,
-    /// Whether it may use this domain's shared capacity, by this domain's decision.
+    /// This domain's decision on whether the partner may use its shared capacity.
     pub state: PartnerState,
-    /// Whether it lets this domain use its shared capacity, by its last report.
+    /// Whether the partner lets this domain use its shared capacity, according to its last report.
     pub grants_access: Option<bool>,
     /// When this node last heard from any of its supernodes.
     pub last_heard: Option<Time>,
@@ -276,7 +277,7 @@ pub struct PartnerView {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberView {
     pub node: NodeId,
-    /// Its name, for people, if it has told one.
+    /// Its name, for people, if it has reported one.
     pub name: Option<String>,
     pub role: Role,
     /// Its last known addresses.

@@ -1,7 +1,10 @@
-//! Partner domains: this domain's decisions about each, and each one's signed data about itself.
+//! Partner domains: this domain's decisions about each, and the data that each has signed about itself.
 //!
-//! Name and state follow the latest decision of any of this domain's operators; the partner's issuers and supernodes
-//! follow its own signatures. So supernodes that have received the same messages, in any order, agree.
+//! A partner's name and state follow the latest decision of any of this domain's operators. Its issuers and supernodes
+//! follow its own signatures. Supernodes that have received the same messages, in any order, therefore agree.
+//!
+//! A partner is *live* while it is active or suspended. The record of a removed partner is kept for a while, so that
+//! the removal reaches all supernodes of this domain.
 
 mod foreign_nodes;
 mod invitations;
@@ -33,7 +36,7 @@ use visitors::Visitors;
 
 /// How long a removed partner is remembered. A supernode that is offline for longer would bring the partner back.
 ///
-/// As long as the default lifetime of a certificate: a supernode that was itself removed has no valid one by then.
+/// This equals the default lifetime of a certificate: a supernode that was itself removed has no valid one by then.
 pub(crate) const REMEMBERED: Span = Span::secs(30 * 86_400);
 
 /// How far another supernode's decision may be dated in the future: a date far ahead would override all later
@@ -56,7 +59,7 @@ pub(crate) struct Partner {
     pub(crate) decided: (Time, NodeId),
     /// The partner's issuers, description and removals.
     pub(crate) trust: DomainTrust,
-    /// Whether it lets this domain use its shared capacity, by its last report to this node.
+    /// Whether the partner lets this domain use its shared capacity, according to its last report to this node.
     pub(crate) grants_access: Option<bool>,
     pub(crate) last_heard: Option<Time>,
 }
@@ -73,7 +76,7 @@ impl Partner {
         }
     }
 
-    /// Returns whether it is a partner, active or suspended, and not removed.
+    /// Returns whether the partner is active or suspended, as opposed to removed.
     pub(crate) fn is_live(&self) -> bool {
         match self.state {
             PartnerState::On | PartnerState::Suspended => true,
@@ -90,19 +93,25 @@ impl Partner {
         !self.trust.is_revoked(node) && self.trust.lists_supernode(node)
     }
 
-    /// Returns when a removed partner can be forgotten.
+    /// Returns the time of the last decision on the partner's name and state.
+    fn decided_at(&self) -> Time {
+        let (at, _) = self.decided;
+        at
+    }
+
+    /// Returns when a removed partner can be forgotten, or `None` for a live partner.
     pub(crate) fn ends(&self) -> Option<Time> {
-        (!self.is_live()).then(|| self.decided.0 + REMEMBERED)
+        if self.is_live() { None } else { Some(self.decided_at() + REMEMBERED) }
     }
 }
 
-/// Applies another domain's description, unless it is too long to pass on. Returns whether it contained news.
+/// Applies another domain's description, unless it is too long to pass on. Returns whether it has changed anything.
 fn learn_descriptor(trust: &mut DomainTrust, descriptor: &Signed<Descriptor>, now: Time) -> bool {
     if descriptor.bytes().len() > MAX_DESCRIPTOR {
         return false;
     }
-    let news = trust.learn_descriptor(descriptor, now);
-    news.adopted || !news.revoked.is_empty()
+    let changes = trust.learn_descriptor(descriptor, now);
+    changes.adopted || !changes.revoked.is_empty()
 }
 
 /// The partners, and the known nodes of other domains.
@@ -117,6 +126,7 @@ pub(crate) struct Partners {
     visitors: Visitors,
     /// Partners with changes that this domain's nodes have not received yet.
     unsent: BTreeSet<DomainKey>,
+    /// Limits how often those changes are sent.
     sharing: RoundLimit,
     /// Limits how often a partner domain may change its issuer list or description.
     news: RateLimit<DomainKey>,
@@ -158,13 +168,16 @@ impl Partners {
 
     /// Adjusts all times to the new clock. Returns the partners whose stored records change.
     ///
-    /// The time of a decision stays, since all supernodes order decisions by it. The exception is a time so far ahead
-    /// that no other supernode has accepted it: it would block all later decisions.
-    fn rebase_records(&mut self, set: &ClockCorrection) -> Vec<DomainKey> {
+    /// The time of a decision stays as it is, since all supernodes order decisions by it. The exception is a time so
+    /// far ahead that no other supernode has accepted it, which would block all later decisions.
+    fn rebase_records(&mut self, correction: &ClockCorrection) -> Vec<DomainKey> {
         let mut changed = Vec::new();
         for (domain, partner) in &mut self.by_domain {
-            partner.last_heard.rebase(set);
-            if partner.decided.0 > set.after + MAX_CLOCK_SKEW && set.rebase_changes(&mut partner.decided.0) {
+            partner.last_heard.rebase(correction);
+
+            let (decided_at, _) = &mut partner.decided;
+            let is_far_ahead = *decided_at > correction.after + MAX_CLOCK_SKEW;
+            if is_far_ahead && correction.rebase_changes(decided_at) {
                 changed.push(*domain);
             }
         }
@@ -211,46 +224,48 @@ impl Partners {
         self.live().any(|(domain, partner)| partner.name == name && Some(domain) != but)
     }
 
-    /// Returns the removed partner to forget for a new one, if that is necessary; `Err` if no partner was removed.
-    fn oldest_removed(&self, most: usize) -> Result<Option<DomainKey>, ()> {
-        if self.by_domain.len() < most {
-            return Ok(None);
-        }
+    /// Returns the partner that was removed longest ago.
+    fn oldest_removed(&self) -> Option<DomainKey> {
         let removed = self.by_domain.iter().filter(|(_, partner)| !partner.is_live());
-        let oldest = removed.min_by_key(|(domain, partner)| (partner.decided, **domain)).map(|(domain, _)| *domain);
-        oldest.map(Some).ok_or(())
+        removed.min_by_key(|(domain, partner)| (partner.decided, **domain)).map(|(domain, _)| *domain)
     }
 
-    /// Merges a record from another supernode of this domain. Returns the partner's domain if anything changed.
+    /// Merges a record from another supernode of this domain. Returns the partner's domain if anything has changed.
     ///
-    /// An unknown partner is added in any state; the caller has made space for it.
+    /// An unknown partner is added in any state. The caller must have made space for it.
     pub(crate) fn merge(&mut self, record: PartnerRecord, now: Time) -> Option<DomainKey> {
         let PartnerRecord { name, list, descriptor, state, decided } = record;
         let domain = list.claimed()?.domain.key;
-        if decided.0 > now + MAX_CLOCK_SKEW || list.bytes().len() > MAX_LIST {
+        let (decided_at, _) = decided;
+        if decided_at > now + MAX_CLOCK_SKEW || !is_short(&list) {
             return None;
         }
+
         let Some(known) = self.by_domain.get_mut(&domain) else {
             let mut trust = DomainTrust::new(&list)?;
             if let Some(descriptor) = &descriptor {
                 learn_descriptor(&mut trust, descriptor, now);
             }
             let partner = Partner { name, state, decided, trust, grants_access: None, last_heard: None };
+            // Don't bring back a removed partner that is due to be forgotten.
             if partner.ends().is_some_and(|ends| ends <= now) {
                 return None;
             }
             self.put(domain, partner);
             return Some(domain);
         };
-        let mut is_news = known.trust.learn_list(&list, now);
+
+        let mut has_changed = known.trust.learn_list(&list, now);
         if let Some(descriptor) = &descriptor {
-            is_news |= learn_descriptor(&mut known.trust, descriptor, now);
+            has_changed |= learn_descriptor(&mut known.trust, descriptor, now);
         }
         if decided > known.decided {
-            (known.name, known.state, known.decided) = (name, state, decided);
-            is_news = true;
+            known.name = name;
+            known.state = state;
+            known.decided = decided;
+            has_changed = true;
         }
-        is_news.then_some(domain)
+        if has_changed { Some(domain) } else { None }
     }
 }
 

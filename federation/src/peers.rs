@@ -1,4 +1,7 @@
 //! Connected nodes, and what the other managers have been told about each. This part decides nothing about membership.
+//!
+//! A *peer* is any connected node, even a stranger. It is *announced* once the other managers have been told, with
+//! [`Effect::MemberUp`], that it is a member, a partner's supernode or a catalogue.
 
 mod clocks;
 mod duplicates;
@@ -53,27 +56,29 @@ kernel::rebase!(Peers: duplicate);
 /// A connected node.
 #[derive(Debug, Default)]
 pub(crate) struct Peer {
-    /// Its addresses, as the transport reports them.
+    /// The peer's addresses, as the transport reports them.
     addresses: Addresses,
-    /// Its last announcement to the other managers; `None` before the first.
+    /// What the other managers were last told about the peer; `None` while it isn't announced.
     announced: Option<AnnouncedPeer>,
-    /// The HELLO that waits for its response.
+    /// This node's latest HELLO to the peer, while it waits for its response.
     hello: Option<OutgoingRequestId>,
-    /// Unanswered HELLOs in a row.
+    /// The number of HELLOs in a row that the peer hasn't answered.
     pub(crate) unanswered: u32,
-    /// The number of its run, by its HELLO.
+    /// The number of the peer's run, from its HELLO.
     run: Option<u32>,
-    /// Run and number of its latest HELLO, as sent.
+    /// The run and the sequence number of the peer's latest HELLO, as the bytes that it sent.
     last_hello: (Vec<u8>, Vec<u8>),
-    /// Whether it has received the members that this node knows.
+    /// Whether the peer has been sent the members that this node knows.
     sent_members: bool,
-    /// Whether it can read governance messages about networks, by its last MINUTES; `None` before the first.
+    /// Whether the peer can read governance messages about networks, according to its last MINUTES; `None` before its
+    /// first.
     pub(crate) knows_networks: Option<bool>,
-    /// PARTNERS messages in a row that it did not acknowledge.
+    /// The number of PARTNERS messages in a row that the peer hasn't acknowledged.
     pub(crate) unacknowledged: u32,
-    /// Difference between its clock and this node's, by its last HELLO.
+    /// The difference between the peer's clock and this node's, at its last HELLO.
     clock: Option<Offset>,
-    /// Other addresses that a peer last reported for it; this node has already looked there for a duplicate.
+    /// The other addresses that some node last reported for the peer. This node has already looked for a duplicate
+    /// there.
     checked_addresses: Option<Addresses>,
 }
 
@@ -102,7 +107,8 @@ impl Peers {
         self.by_node.keys().copied()
     }
 
-    /// Tells the other managers about a connected node, unless they know all of this. Returns the node if it has told them.
+    /// Tells the other managers about a connected node, unless they already know its addresses, role and realm. Returns
+    /// the node with its addresses if they were told.
     pub(crate) fn announce(
         &mut self,
         cx: &mut Context<'_>,
@@ -112,7 +118,7 @@ impl Peers {
         realm: Realm,
     ) -> Option<Party> {
         let peer = self.by_node.get_mut(&node)?;
-        // The source address of a connection can't be dialled; the addresses that the node reports can.
+        // Prefer the addresses that the node reports, because the source address of a connection can't be dialled.
         let addresses = if reported.is_empty() { &peer.addresses } else { reported };
         let current = AnnouncedPeer { addresses: Arc::clone(addresses), role, realm };
         if peer.announced.as_ref() == Some(&current) {
@@ -146,13 +152,14 @@ impl Peers {
         self.by_node.iter().filter(|(_, peer)| peer.announced.is_some()).map(|(node, _)| *node)
     }
 
+    /// Notes from a peer's MINUTES whether it runs a version that knows networks.
     pub(crate) fn record_version(&mut self, node: &NodeId, sync: &GovernanceSync) {
         if let Some(peer) = self.by_node.get_mut(node) {
             peer.knows_networks = Some(sync.has(KNOWS_NETWORKS));
         }
     }
 
-    /// Notes a connection. Returns whether the node had none.
+    /// Notes a connection to a node. Returns whether the node wasn't connected before.
     pub(crate) fn connect(&mut self, node: NodeId, addresses: Vec<String>) -> bool {
         let is_new = !self.is_connected(&node);
         let peer = self.by_node.entry(node).or_default();
@@ -166,6 +173,7 @@ impl Peers {
             cx.emit(Effect::Discovery(ToDiscovery::EndpointDown { node: *node }));
         }
         let was_connected = self.by_node.remove(node).is_some();
+        // The node may have been the one with the wrong clock.
         if self.clock_trouble.is_some() {
             self.find_clock_trouble();
         }
@@ -197,7 +205,7 @@ impl Peers {
     }
 }
 
-/// Drops empty and overlong addresses of a node, and all above the limit.
+/// Drops a node's empty and overlong addresses, and keeps at most [`MAX_ADDRESSES`] of the others.
 pub(crate) fn limit_addresses(mut addresses: Vec<String>) -> Vec<String> {
     addresses.retain(|address| address.len() <= MAX_WORD && !address.is_empty());
     addresses.truncate(MAX_ADDRESSES);

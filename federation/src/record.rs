@@ -23,11 +23,15 @@ use crate::{
     quota_use::QuotaUse,
 };
 
-/// Keys of table `membership`.
+// Keys in the table `membership`.
+
+/// Key of this node's proof of membership.
 pub(crate) const OWN: &[u8] = b"own";
+/// Key of the domain's newest description.
 pub(crate) const DESCRIPTOR: &[u8] = b"descriptor";
+/// Key of the members to connect to first.
 pub(crate) const PEERS: &[u8] = b"peers";
-/// The secret that the domain's supernodes share.
+/// Key of the secret that the domain's supernodes share.
 pub(crate) const SECRET: &[u8] = b"secret";
 /// Prefix for the id of a removed node.
 pub(crate) const REVOKED: &[u8] = b"revoked/";
@@ -37,17 +41,25 @@ pub(crate) const USER_LIMIT: &[u8] = b"user-limit/";
 pub(crate) const LAPSED: &[u8] = b"lapsed/";
 /// Prefix for the id of an issuer that has a roster.
 pub(crate) const ROSTER: &[u8] = b"roster/";
-/// Keys of table `partners`: prefixes for a partner's domain, for the digest of an invitation's secret, and for a
-/// partner's supernode.
+
+// Keys in the table `partners`.
+
+/// Prefix for the key of a partner's domain.
 pub(crate) const PARTNER: &[u8] = b"partner/";
+/// Prefix for the digest of an invitation's secret.
 pub(crate) const INVITATION: &[u8] = b"invite/";
+/// Prefix for the id of a partner's supernode.
 pub(crate) const FOREIGN: &[u8] = b"node/";
 
-/// Keys of table `interconnect`: this domain's description, and prefixes for a zone, for a partner's domain, and for
-/// the allocation that an order asked for.
+// Keys in the table `interconnect`.
+
+/// Key of this domain's description as an operator.
 pub(crate) const FEDERATOR: &[u8] = b"self";
+/// Prefix for the id of a zone.
 pub(crate) const ZONE: &[u8] = b"zone/";
+/// Prefix for the key of the partner that a link leads to.
 pub(crate) const PARTNER_LINK: &[u8] = b"edge/";
+/// Prefix for the id of the allocation that an order asked for.
 pub(crate) const QUOTA_USE: &[u8] = b"stake/";
 /// Key of the zones that are shared with federations.
 pub(crate) const FEDERATION_SHARES: &[u8] = b"federation-shares";
@@ -55,18 +67,19 @@ pub(crate) const FEDERATION_SHARES: &[u8] = b"federation-shares";
 pub(crate) const FORMER_SHARES: &[u8] = b"former-shares";
 /// Key of the admissions to pools that aren't decided yet.
 pub(crate) const ADMISSIONS: &[u8] = b"admissions";
-/// Prefix for the first key of a loan that has moved to another key.
+/// Prefix for the first domain key of a borrower whose loan has moved to another key.
 pub(crate) const SUCCESSION: &[u8] = b"succession/";
-/// Prefix for a partner's supernode and a month.
+/// Prefix for the id of a partner's supernode and a month, under which the receipts for that month are stored.
 pub(crate) const RECEIPTS: &[u8] = b"receipts/";
 
 /// Prefix for the id of a forgotten federation.
 pub(crate) const FORGOTTEN: &[u8] = b"forgotten/";
 
-/// Prefixes for another supernode of the domain whose zones are replicated here, for one of its partner links, and for
-/// a supernode that this node has replaced.
+/// Prefix for the id of another supernode of the domain, whose zones are replicated here.
 pub(crate) const REPLICA: &[u8] = b"kept/";
+/// Prefix for the id of another supernode of the domain, followed by the key of a partner that it manages.
 pub(crate) const REPLICATED_LINK: &[u8] = b"keptdealing/";
+/// Prefix for the id of a supernode that this node has replaced.
 pub(crate) const FENCE: &[u8] = b"fence/";
 
 /// The zones and partners that another supernode manages, without the partner links.
@@ -173,7 +186,7 @@ pub(crate) fn lapsed(node: &NodeId, user: Option<UserName>) -> Row {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct PartnerLinkRecord {
     pub(crate) link: PartnerLink,
-    /// The partner's name as it was written when it was planned, if that differs from the local name.
+    /// The partner's name as the operator wrote it when planning the partner, if that differs from the local name.
     pub(crate) written_name: Option<String>,
     /// The certificates of a partner that speaks HTTP.
     pub(crate) certificates: Option<Certificates>,
@@ -183,14 +196,18 @@ pub(crate) struct PartnerLinkRecord {
 
 impl PartnerLinkRecord {
     pub(crate) fn new(link: &PartnerLink) -> Self {
-        let certificates = link.web().map(|web| web.certificates.clone());
-        let (written_name, planned_description) = (link.written_name.clone(), link.planned_description.clone());
-        Self { link: link.clone(), written_name, certificates, planned_description }
+        Self {
+            link: link.clone(),
+            written_name: link.written_name.clone(),
+            certificates: link.web().map(|web| web.certificates.clone()),
+            planned_description: link.planned_description.clone(),
+        }
     }
 
     pub(crate) fn into_link(self) -> PartnerLink {
         let mut link = self.link;
-        (link.written_name, link.planned_description) = (self.written_name, self.planned_description);
+        link.written_name = self.written_name;
+        link.planned_description = self.planned_description;
         if let Some(web) = &mut link.web {
             web.certificates = self.certificates.unwrap_or_default();
         }
@@ -256,6 +273,7 @@ pub fn owner_role<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Option<Role> {
     certified(rows, |certificate| certificate.role)
 }
 
+/// Finds the last proof of membership among the rows, and reads a value from its certificate, without verifying it.
 fn certified<'a, T>(rows: impl IntoIterator<Item = &'a Row>, read: impl FnOnce(&Certificate) -> T) -> Option<T> {
     let own = rows.into_iter().filter(|row| row.table == Table::Membership && row.key == OWN).last()?;
     let record: OwnRecord = decode(Table::Membership, own.value.as_deref()?).ok()?;
@@ -274,7 +292,7 @@ pub(crate) struct PeersRecord {
     pub(crate) peers: Vec<Party>,
 }
 
-/// A node that was removed.
+/// A node that was removed, with the time until which the removal is remembered.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct RevokedRecord {
     pub(crate) until: Time,
@@ -323,9 +341,10 @@ pub(crate) struct InvitationRecord {
 pub(crate) enum Grant {
     Nothing,
     Loan(LoanTerms),
-    /// Its admission to a pool.
+    /// The domain's admission to this pool.
     Pool(FederationId),
-    /// This domain as a borrower: the invitation is the reply to one of that domain, which couldn't be reached.
+    /// The invitation is this domain's reply to an invitation of the given domain, which couldn't be reached. When that
+    /// domain accepts, this domain borrows from it or joins its pool.
     Reply(DomainKey),
 }
 
@@ -495,7 +514,8 @@ mod tests {
 
     #[test]
     fn owner_is_read_from_proof_of_membership() {
-        let (domain, node) = (Signer::from_secret(&[1; 32]), Signer::from_secret(&[2; 32]));
+        let domain = Signer::from_secret(&[1; 32]);
+        let node = Signer::from_secret(&[2; 32]);
         let found = |node: &Signer| {
             genesis::found("alpha", &domain, node, Role::Node, Time(1), &Config::default(), DomainSecret([3; 32]))
         };

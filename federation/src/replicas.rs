@@ -1,18 +1,24 @@
-//! Replication between the domain's supernodes. Each partner is managed by one supernode, which alone counts the
-//! partner's quota use. The others show its zones, refer partners to it, and can take its place.
+//! Replication between the domain's supernodes.
+//!
+//! Each partner is managed by one supernode, its *home*, which alone counts the partner's use of its quotas. The home
+//! sends its zones and partner links to the domain's other supernodes in KEEPING requests. They keep this *replica* in
+//! order to show the zones, to refer partners to the home, and to take the home's place if it is removed from the
+//! domain.
 //!
 //! ```text
-//!  managing supernode ── KEEPING ──► another: shows the zones, names the managing one
-//!  managing supernode is removed from the domain ──► take over ──► a zone opens again when every node in it has heard of the removal
+//!  home ── KEEPING ──► another supernode: shows the zones, and names the home
+//!  home is removed ──► take over ──► a zone opens again when every node in it has heard of the removal
 //! ```
-//! Nodes that know of the removal have ended all contracts with the old supernode, so no capacity is granted twice.
+//!
+//! Until then, the zone is *fenced*. Nodes that know of the removal have ended all contracts with the old supernode, so
+//! no capacity is granted twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{DomainKey, NodeId, Resources};
 use manager_messages::{OpenZone, ZoneTerms};
 use rear_proto::{
-    Code, Refusal, Signed,
+    Code, Epoch, Refusal, Signed,
     flavour::Party,
     membership::Descriptor,
     operator::{ManagedState, Nodes, PartnerLinkState, Zone, ZoneId, ZoneResponse},
@@ -25,11 +31,11 @@ use crate::{
     record::{self, FenceRecord, ReplicaRecord, ReplicatedLinkRecord},
 };
 
-/// The zones and partner links of the domain's other supernodes, as those have sent them.
+/// The zones and partner links of the domain's other supernodes, as those supernodes have sent them.
 #[derive(Debug, Default)]
 pub(crate) struct Replicas {
     by_supernode: BTreeMap<NodeId, Replica>,
-    /// Fences: removed supernodes that this one has replaced, each with the members that know of the removal.
+    /// The removed supernodes that this node has replaced, each with the members that know of the removal.
     fences: BTreeMap<NodeId, BTreeSet<NodeId>>,
 }
 
@@ -67,33 +73,37 @@ impl Replicas {
             return Err(not_a_member());
         }
         let known = self.by_supernode.get(&from);
+
+        // A request only has the links to some partners, and requests can overtake each other. Keep the latest version
+        // of each link, whichever request it comes in.
         let mut links = known.map(|known| known.links.clone()).unwrap_or_default();
-        let is_later = known.is_none_or(|known| known.state.number <= state.number);
         for link in &state.dealings {
-            let numbers = |state: &PartnerLinkState| {
-                let certificates = HttpPartner::replicated(&state.ours).map(|web| web.certificates.changes());
-                (state.ours.number, state.theirs.as_ref().map(|theirs| theirs.number), certificates)
-            };
-            if links.get(&link.partner).is_none_or(|known| numbers(known) <= numbers(link)) {
+            if links.get(&link.partner).is_none_or(|known| link_version(known) <= link_version(link)) {
                 links.insert(link.partner, link.clone());
             }
         }
-        let mut state = if is_later { state } else { known.map_or(state, |known| known.state.clone()) };
+
+        let mut state = match known {
+            Some(known) if known.state.number > state.number => known.state.clone(),
+            Some(_) | None => state,
+        };
+        // The links are stored in rows of their own.
         state.dealings.clear();
         links.retain(|partner, _| state.partners.contains(partner));
-        let replica = Replica { state, links };
-        let before = self.by_supernode.get(&from).map(|known| &known.links);
-        let known_link = |partner: &DomainKey| before.and_then(|before| before.get(partner));
-        for (partner, link) in replica.links.iter().filter(|(partner, link)| known_link(partner) != Some(*link)) {
-            cx.emit(Effect::Keep(record::replicated_link(&from, partner, Some(link))));
+
+        for (partner, link) in &links {
+            let known_link = known.and_then(|known| known.links.get(partner));
+            if known_link != Some(link) {
+                cx.emit(Effect::Keep(record::replicated_link(&from, partner, Some(link))));
+            }
         }
-        for partner in
-            before.into_iter().flat_map(BTreeMap::keys).filter(|partner| !replica.links.contains_key(*partner))
-        {
-            cx.emit(Effect::Keep(record::replicated_link(&from, partner, None)));
+        if let Some(known) = known {
+            for partner in known.links.keys().filter(|partner| !links.contains_key(*partner)) {
+                cx.emit(Effect::Keep(record::replicated_link(&from, partner, None)));
+            }
         }
-        cx.emit(Effect::Keep(record::replica(&from, Some(&ReplicaRecord { state: replica.state.clone() }))));
-        self.by_supernode.insert(from, replica);
+        cx.emit(Effect::Keep(record::replica(&from, Some(&ReplicaRecord { state: state.clone() }))));
+        self.by_supernode.insert(from, Replica { state, links });
         Ok(())
     }
 
@@ -107,26 +117,26 @@ impl Replicas {
             let addresses =
                 own_domain.outer_addresses_of(supernode).unwrap_or_else(|| own_domain.described_addresses(supernode));
             let supernode = Party { node: *supernode, addresses };
+
             for zone in &replica.state.zones {
-                let granted = replica.links.values().filter_map(|link| {
-                    let is_wanted = link.theirs.as_ref().is_some_and(|theirs| theirs.wants.contains_key(&zone.info.id));
-                    let Some(ZoneResponse::Granted { grant, .. }) = link.ours.grants.get(&zone.info.id) else {
-                        return None;
-                    };
-                    let is_shared = link.ours.shares.contains_key(&zone.info.id);
-                    let left = grant.quota.limit;
+                let mut viewers: BTreeMap<DomainKey, ZoneTerms> = BTreeMap::new();
+                for link in replica.links.values() {
+                    let Some(limit) = granted_limit(link, &zone.info.id) else { continue };
                     // Only the managing supernode knows how much of a guarantee is used, and it checks each order.
-                    let terms = || ZoneTerms {
+                    let terms = ZoneTerms {
                         supernode: Some(supernode.clone()),
-                        left,
+                        left: limit,
                         guaranteed_left: Resources::default(),
                     };
-                    (is_wanted && is_shared).then(|| (link.partner, terms()))
-                });
-                let viewers: BTreeMap<DomainKey, ZoneTerms> = granted.collect();
+                    viewers.insert(link.partner, terms);
+                }
                 if !viewers.is_empty() {
-                    let (id, nodes) = (zone.info.id.clone(), zone.nodes.clone());
-                    open.push(OpenZone { id, nodes, viewers, is_guarded: false });
+                    open.push(OpenZone {
+                        id: zone.info.id.clone(),
+                        nodes: zone.nodes.clone(),
+                        viewers,
+                        is_guarded: false,
+                    });
                 }
             }
         }
@@ -135,8 +145,9 @@ impl Replicas {
 
     /// Returns the other supernode that manages a zone with this name, if there is one.
     pub(crate) fn supernode_of_zone(&self, own_domain: &OwnDomain, zone: &ZoneId) -> Option<NodeId> {
-        let has_zone = |replica: &Replica| replica.state.zones.iter().any(|known| known.info.id == *zone);
-        self.valid(own_domain).find(|(_, replica)| has_zone(replica)).map(|(supernode, _)| *supernode)
+        self.valid(own_domain)
+            .find(|(_, replica)| replica.state.zones.iter().any(|known| known.info.id == *zone))
+            .map(|(supernode, _)| *supernode)
     }
 
     /// Returns the other supernode that manages a partner, if there is one.
@@ -153,13 +164,12 @@ impl Replicas {
         interconnect: &Interconnect,
         partner: &DomainKey,
     ) -> Result<(), Refusal> {
-        match self.supernode_of(own_domain, partner).filter(|_| interconnect.link(partner).is_none()) {
-            None => Ok(()),
-            Some(supernode) => {
-                let text = format!("another supernode manages this partner: run the command on {supernode}");
-                Err(Refusal::new(Code::Unavailable, text))
-            }
+        let is_managed_here = interconnect.link(partner).is_some();
+        if !is_managed_here && let Some(supernode) = self.supernode_of(own_domain, partner) {
+            let text = format!("another supernode manages this partner: run the command on {supernode}");
+            return Err(Refusal::new(Code::Unavailable, text));
         }
+        Ok(())
     }
 
     /// Returns the domain's zones that other supernodes manage, each with that supernode.
@@ -179,7 +189,8 @@ impl Replicas {
         self.by_supernode.iter().filter(|(supernode, _)| !own_domain.is_revoked(supernode))
     }
 
-    /// Hands over the replica of a removed supernode, and fences that supernode's zones.
+    /// Removes and returns the replica of a removed supernode, so that this node can take over its zones and partners.
+    /// The zones are fenced until their nodes know of the removal.
     pub(crate) fn release(
         &mut self,
         cx: &mut Context<'_>,
@@ -199,38 +210,49 @@ impl Replicas {
             );
             return Err(Refusal::new(Code::Closed, text));
         }
-        let Replica { state, links } = self.by_supernode.remove(&supernode).ok_or(Code::NotFound)?;
+
+        let replica = self.by_supernode.remove(&supernode).ok_or(Code::NotFound)?;
         cx.emit(Effect::Keep(record::replica(&supernode, None)));
-        cx.emit_all(links.keys().map(|partner| Effect::Keep(record::replicated_link(&supernode, partner, None))));
+        for partner in replica.links.keys() {
+            cx.emit(Effect::Keep(record::replicated_link(&supernode, partner, None)));
+        }
         cx.emit(Effect::Keep(record::fence(&supernode, Some(&FenceRecord {}))));
         self.fences.insert(supernode, BTreeSet::new());
-        Ok(Replica { state, links })
+        Ok(replica)
     }
 
-    /// Checks whether the description that a member knows contains the removal of a replaced supernode. Returns whether
-    /// that is new.
+    /// Notes which removals of replaced supernodes the member `from` knows of, according to the description that it has
+    /// sent. Returns whether that member wasn't known to have heard of one of them before.
     pub(crate) fn update_fences(&mut self, from: NodeId, descriptor: &Signed<Descriptor>) -> bool {
-        let Some(descriptor) = descriptor.claimed().filter(|_| !self.fences.is_empty()) else { return false };
-        let mut is_news = false;
+        let Some(descriptor) = descriptor.claimed() else { return false };
+        let mut has_changed = false;
         for (supernode, informed) in &mut self.fences {
             if descriptor.revoked.iter().any(|revocation| revocation.node == *supernode) {
-                is_news |= informed.insert(from);
+                has_changed |= informed.insert(from);
             }
         }
-        is_news
+        has_changed
     }
 
     /// Returns whether a node in a zone may still have contracts with a replaced supernode.
     pub(crate) fn is_fenced(&self, own_domain: &OwnDomain, nodes: &Nodes) -> bool {
-        let is_inside = |node: &NodeId| match nodes {
-            Nodes::Listed(nodes) => nodes.contains(node),
-            // It is not certain which nodes have the label.
-            Nodes::Labelled { .. } => true,
-        };
-        let members = || own_domain.members().iter().map(|(node, _)| *node).filter(|node| !own_domain.is_revoked(node));
-        // A removal is remembered until all older certificates have expired; after that the fence is not needed.
-        let mut fences = self.fences.iter().filter(|(supernode, _)| own_domain.is_revoked(supernode));
-        fences.any(|(_, informed)| members().any(|node| is_inside(&node) && !informed.contains(&node)))
+        for (supernode, informed) in &self.fences {
+            // A removal is remembered until all older certificates have expired. After that, the fence is not needed.
+            if !own_domain.is_revoked(supernode) {
+                continue;
+            }
+            for (node, _) in own_domain.members().iter() {
+                let may_be_in_zone = match nodes {
+                    Nodes::Listed(listed) => listed.contains(node),
+                    // It is not certain which nodes have the label, so every member counts.
+                    Nodes::Labelled { .. } => true,
+                };
+                if may_be_in_zone && !own_domain.is_revoked(node) && !informed.contains(node) {
+                    return true;
+                }
+            }
+        }
+        false
     }
 
     pub(crate) fn restore(&mut self, key: &[u8], value: &[u8]) -> Result<(), rear_proto::RecordError> {
@@ -252,4 +274,24 @@ impl Replicas {
         }
         Ok(())
     }
+}
+
+/// Returns the key that orders the versions of a partner link: the number of this domain's statement, the number of the
+/// partner's statement, and how often the certificates of an HTTP partner have changed.
+fn link_version(link: &PartnerLinkState) -> (Epoch, Option<Epoch>, Option<u64>) {
+    let their_number = link.theirs.as_ref().map(|theirs| theirs.number);
+    let certificate_changes = HttpPartner::replicated(&link.ours).map(|web| web.certificates.changes());
+    (link.ours.number, their_number, certificate_changes)
+}
+
+/// Returns a partner's limit in a zone, if the partner may use the zone: this domain shares it, the partner wants it,
+/// and that request has been granted.
+fn granted_limit(link: &PartnerLinkState, zone: &ZoneId) -> Option<Resources> {
+    let is_shared = link.ours.shares.contains_key(zone);
+    let is_wanted = link.theirs.as_ref().is_some_and(|theirs| theirs.wants.contains_key(zone));
+    if !is_shared || !is_wanted {
+        return None;
+    }
+    let Some(ZoneResponse::Granted { grant, .. }) = link.ours.grants.get(zone) else { return None };
+    Some(grant.quota.limit)
 }

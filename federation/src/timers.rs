@@ -7,7 +7,7 @@ use kernel::{Digest, DomainKey, NodeId, Span, Time, Timers};
 pub(crate) enum Timer {
     /// Repeat the HELLO to this node.
     Hello(NodeId),
-    /// Pass on news in HELLOs.
+    /// Pass on changes to the domain in HELLOs.
     SendNews,
     /// Renew this node's certificate.
     Renew,
@@ -15,7 +15,7 @@ pub(crate) enum Timer {
     RenewDescription,
     /// Check the members whose certificates expire.
     MembersEnd,
-    /// Forget the removal of this node.
+    /// Forget that the given node was removed.
     RevocationEnds(NodeId),
     /// Forget this token.
     TokenEnds(Digest),
@@ -27,15 +27,15 @@ pub(crate) enum Timer {
     InvitationEnds(Digest),
     /// Forget this removed partner.
     PartnerEnds(DomainKey),
-    /// Send news of partners to this domain's nodes.
+    /// Send the changed partners to this domain's nodes.
     Share,
-    /// Repeat the partners to this node.
+    /// Send all partners again to the given member, which hasn't acknowledged them.
     ShareWith(NodeId),
     /// Repeat this domain's statement to this partner.
     Statement(DomainKey),
     /// Send news to this partner, which uses HTTP.
     Notify(DomainKey),
-    /// Send the zones and partners that this supernode manages to another one of the domain.
+    /// Send the zones and partners that this supernode manages to another supernode of the domain.
     Replicate(NodeId),
     /// Answer operators who have waited long enough for a partner.
     Waiting,
@@ -49,12 +49,13 @@ pub(crate) enum Timer {
     Pools,
     /// Ask this member of a pool to become a partner.
     Meet(DomainKey),
-    /// Sign the usage with partners.
+    /// Exchange signed sums of the usage with partners.
     Sign,
 }
 
 impl Timer {
-    /// Returns whether the time is an expiry that other nodes know too. Such times stay when the clock is set.
+    /// Returns whether the timer is for an expiry that other nodes know too. Such a timer keeps its time when this
+    /// node's clock is corrected, whereas the others move with the clock.
     pub(crate) const fn is_expiry(&self) -> bool {
         match self {
             Self::RevocationEnds(_)
@@ -120,10 +121,12 @@ pub(crate) struct RoundLimit {
 kernel::rebase!(RoundLimit: last);
 
 impl RoundLimit {
-    /// Returns whether a round may start now. If the last one was too recent, schedules the next.
+    /// Returns whether a round may start now. If the last one was less than `every` ago, sets the timer `next` instead.
     pub(crate) fn begin(&mut self, now: Time, every: Span, next: Timer, timers: &mut Timers<Timer>) -> bool {
-        if let Some(at) = self.last.map(|last| last + every).filter(|at| *at > now) {
-            timers.set(next, at);
+        if let Some(last) = self.last
+            && last + every > now
+        {
+            timers.set(next, last + every);
             return false;
         }
         self.last = Some(now);
@@ -138,7 +141,8 @@ mod tests {
 
     #[test]
     fn rounds_keep_their_minimum_distance() {
-        let (mut rounds, mut timers) = (RoundLimit::default(), Timers::default());
+        let mut rounds = RoundLimit::default();
+        let mut timers = Timers::default();
         let mut begin = |at| rounds.begin(Time(at), Span(10), Timer::SendNews, &mut timers);
         assert_eq!([begin(1), begin(2), begin(10)], [true, false, false]);
         assert_eq!(timers.due(Time(11)), Some(Timer::SendNews));

@@ -1,6 +1,7 @@
 //! Changes to federations: the operator's actions, messages from peers, and the counting of votes.
 //!
-//! Each returns its changes, since a decision also affects partners and zones. The manager applies them.
+//! Each of these operations returns its changes for the manager to apply, since a decision also affects partners and
+//! zones.
 
 use kernel::{Digest, DomainKey, FederationId, Time};
 use manager_messages::ToContract;
@@ -24,13 +25,16 @@ use crate::{
 
 /// The result of an operator's action, with its consequences.
 pub(crate) struct ActionOutcome {
+    /// The digest of the proposal that the action made or voted on, or the id of the federation that it deleted.
     pub(crate) result: Result<Digest, Refusal>,
     pub(crate) changed: GovernanceChanges,
+    /// Set if the action has deleted a federation, whose parties must be told.
     pub(crate) deleted: Option<Deletion>,
 }
 
 impl Federations {
-    /// Signs an operator's action. Even one that fails may have changes, which the caller must apply.
+    /// Signs and carries out an operator's action. Even an action that fails may have made changes, which the caller
+    /// must apply.
     pub(crate) fn act(
         &mut self,
         env: &mut Env,
@@ -45,9 +49,9 @@ impl Federations {
             partners.check_versions(peers, members)?;
         }
         let nonce = env.rng.bytes();
-        let (Some(trust), Some(governance)) = (own_domain.trust(), &mut self.governance) else {
-            return Err(not_a_member());
-        };
+        let trust = own_domain.trust().ok_or_else(not_a_member)?;
+        let governance = self.governance.as_mut().ok_or_else(not_a_member)?;
+
         let by = ActingIssuer { domain, signer: own_domain.signer(), list: trust.list() };
         let mut changed = GovernanceChanges::default();
         let mut deleted = None;
@@ -62,10 +66,13 @@ impl Federations {
                 governance.vote(now, &by, &proposal, decision, remark, &mut changed).map(|()| proposal)
             }
             FederationAction::Delete(federation) => {
+                // The parties are unknown once the federation is deleted.
                 let parties = governance.parties(&federation);
-                let done = governance.delete(now, &federation, &mut changed);
-                deleted = done.is_ok().then_some((federation, parties));
-                done.map(|()| Digest(federation.0))
+                let result = governance.delete(now, &federation, &mut changed);
+                if result.is_ok() {
+                    deleted = Some((federation, parties));
+                }
+                result.map(|()| Digest(federation.0))
             }
         };
         Ok(ActionOutcome { result, changed, deleted })
@@ -80,7 +87,7 @@ impl Federations {
         changed
     }
 
-    /// Stores changed messages, and notes the new ones for the next round.
+    /// Stores the changes to the governance state, and notes the new messages for the next round of syncing.
     pub(crate) fn store_changes(&mut self, cx: &mut Context<'_>, changed: &GovernanceChanges) {
         let GovernanceChanges { messages, obsolete, forgotten } = changed;
         for (federation, forgotten) in forgotten {
@@ -91,7 +98,7 @@ impl Federations {
         }
         for (federation, message) in messages {
             let id = message.id();
-            // Some messages are obsolete as soon as they arrive.
+            // A message can be obsolete as soon as it arrives, such as the vote that decides its proposal.
             if !obsolete.contains(&(*federation, id)) {
                 cx.emit(Effect::Keep(record::governance_message(federation, &id, Some(message))));
             }
@@ -99,32 +106,28 @@ impl Federations {
         }
     }
 
-    /// Ends all contracts between this domain and others, if one was removed from a federation with immediate effect.
+    /// Ends contracts if one of the new `messages` removes a domain from a federation with immediate effect.
+    ///
+    /// If another domain was removed, this affects the contracts with that domain. If this domain was removed, it
+    /// affects the contracts with all partners. In both cases, contracts only end if new ones are forbidden too.
     pub(crate) fn end_contracts(
         &self,
         cx: &mut Context<'_>,
         partners: &Partners,
         messages: &[(FederationId, GovernanceMessage)],
     ) {
-        let me = self.domain;
         for (_, message) in messages {
-            let GovernanceMessage::Decided(decision) = message else { continue };
-            let Some(decision) = decision.claimed().filter(|decision| decision.outcome == Outcome::Passed) else {
-                continue;
-            };
-            let Some(Change::RemoveMember { member, at_once: true }) =
-                decision.proposal.claimed().map(|proposal| &proposal.purpose)
-            else {
-                continue;
-            };
-            let is_over = |domain: &DomainKey| {
-                (domain == member || Some(*member) == me) && self.business_ban(partners, domain).is_some()
-            };
-            let nodes = partners.foreign().iter().filter(|(_, foreign)| is_over(&foreign.domain));
-            cx.emit_all(nodes.map(|(node, _)| Effect::Contract(ToContract::MemberGone { node: *node })));
+            let Some(removed) = removed_at_once(message) else { continue };
+            for (node, foreign) in partners.foreign().iter() {
+                let is_affected = foreign.domain == removed || self.domain == Some(removed);
+                if is_affected && self.business_ban(partners, &foreign.domain).is_some() {
+                    cx.emit(Effect::Contract(ToContract::MemberGone { node: *node }));
+                }
+            }
         }
     }
 
+    /// Sets the timer for the next time that an open proposal needs attention, or cancels it if there is none.
     pub(crate) fn next_count(&self, env: &mut Env, own_domain: &OwnDomain, now: Time) {
         match self.governance.as_ref().and_then(|governance| governance.due(now, &own_domain.me())) {
             Some(due) => env.timers.set_later(Timer::Count, now, due),
@@ -143,7 +146,9 @@ impl Federations {
         let mut changed = GovernanceChanges::default();
         let connected =
             self.sync_peers(peers, own_domain, partners, cx.now).into_iter().map(|(_, domain)| domain).collect();
-        if let (Some(trust), Some(governance)) = (own_domain.trust(), &mut self.governance) {
+        if let Some(trust) = own_domain.trust()
+            && let Some(governance) = &mut self.governance
+        {
             let by = ActingIssuer { domain: trust.domain().key, signer: own_domain.signer(), list: trust.list() };
             governance.cast_silent_votes(cx.now, &by, &mut changed);
             governance.watch_absent_members(cx.now, &own_domain.me(), &connected);
@@ -152,7 +157,8 @@ impl Federations {
         changed
     }
 
-    /// Adds messages from a peer and counts the votes. Returns the changes, and whether any message was new.
+    /// Adds messages from a peer and counts the votes. Returns the changes, and whether any of the peer's messages was
+    /// new. Returns `None` if there are no messages, or if this node is not a supernode.
     pub(crate) fn receive(
         &mut self,
         own_domain: &OwnDomain,
@@ -160,14 +166,31 @@ impl Federations {
         now: Time,
         messages: Vec<GovernanceMessage>,
     ) -> Option<(GovernanceChanges, bool)> {
-        let governance = self.governance.as_mut().filter(|_| !messages.is_empty())?;
+        if messages.is_empty() {
+            return None;
+        }
+        let governance = self.governance.as_mut()?;
+
+        // Proposals and votes that were signed under a partner's outdated issuer list must be refused.
         for (domain, partner) in partners.live() {
             governance.update_issuer_list(*domain, partner.trust.list().claimed().map_or(0, |list| list.number));
         }
+
         let mut changed = GovernanceChanges::default();
         governance.add_messages(now, messages, &mut changed);
-        let is_news = !changed.messages.is_empty();
+        let any_is_new = !changed.messages.is_empty();
         governance.count(now, own_domain.signer(), &mut changed);
-        Some((changed, is_news))
+        Some((changed, any_is_new))
     }
+}
+
+/// Returns the domain that a message removes with immediate effect, if the message is such a decision and has passed.
+fn removed_at_once(message: &GovernanceMessage) -> Option<DomainKey> {
+    let GovernanceMessage::Decided(decision) = message else { return None };
+    let decision = decision.claimed()?;
+    if decision.outcome != Outcome::Passed {
+        return None;
+    }
+    let Change::RemoveMember { member, at_once: true } = decision.proposal.claimed()?.purpose else { return None };
+    Some(member)
 }

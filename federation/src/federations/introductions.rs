@@ -1,4 +1,7 @@
-//! The members of a pool that this domain introduces to each other, and those that were introduced to it.
+//! Introduces the members of a pool to each other, so that each pair of them can become partners.
+//!
+//! A member's *sponsor* is the domain that proposed its admission. In its STATEMENTs, a sponsor tells the member about
+//! the supernodes of the other members, and the others about the supernodes of that member.
 
 use std::collections::BTreeMap;
 
@@ -20,14 +23,15 @@ use crate::{
     peers::{Peers, limit_addresses},
 };
 
-/// The size of [`POOL_MEMBERS`], less the length of the list.
+/// The space for members in the extension [`POOL_MEMBERS`]: its maximum size, less room for the length of the list.
 const MAX_BYTES: usize = 4 * MAX_EXTENSION - 8;
 
-/// The supernodes of one member that are introduced. Connected ones come first.
+/// Maximum number of supernodes to introduce of one member. If it has more, connected ones are preferred.
 const MAX_SUPERNODES: usize = 3;
 
 impl Federations {
-    /// Adds the members that this domain introduces to a partner to the extensions of a statement.
+    /// Adds the supernodes of the members that this domain introduces to the partner `to` to the extensions of a
+    /// statement.
     pub(crate) fn introduce_pool_members(
         &self,
         peers: &Peers,
@@ -37,27 +41,34 @@ impl Federations {
         extensions: &mut Extensions,
     ) {
         let Some(me) = self.domain else { return };
-        let is_introduced = |key: &DomainKey| self.own_pools().any(|(_, pool)| introduces(pool, &me, [to, key]));
-        if !self.own_pools().any(|(_, pool)| pool.members.contains_key(to)) {
+        if !self.is_pool_member(to) {
             return;
         }
+
         let mut members = Vec::new();
-        for (key, partner) in partners.live().filter(|(key, _)| is_introduced(key)) {
+        for (key, partner) in partners.live() {
+            if !self.own_pools().any(|(_, pool)| introduces(pool, &me, to, key)) {
+                continue;
+            }
             let mut supernodes = partners.supernodes_of(own_domain, key, partner);
             if supernodes.len() > MAX_SUPERNODES {
                 supernodes.sort_by_key(|party| !peers.is_connected(&party.node));
             }
             members.extend(supernodes.into_iter().take(MAX_SUPERNODES).map(|party| (*key, party)));
         }
-        let Some(room) = MAX_BYTES.checked_div(members.len()) else { return };
-        for member in &mut members {
-            member.1.addresses.sort_by_key(|address| std::cmp::Reverse(Reach::of_address(address)));
-            while codec::size(member) > room && member.1.addresses.pop().is_some() {}
+        if members.is_empty() {
+            return;
+        }
+
+        let bytes_per_entry = MAX_BYTES / members.len();
+        for entry in &mut members {
+            shrink_to_fit(entry, bytes_per_entry);
         }
         POOL_MEMBERS.write(extensions, &members);
     }
 
-    /// Returns the supernodes of the members that sponsors have introduced, unless those are or were partners.
+    /// Returns the supernodes of the members that sponsors have introduced to this domain, except for members that are
+    /// or were its partners.
     pub(crate) fn unmet_members(
         &self,
         own_domain: &OwnDomain,
@@ -66,11 +77,11 @@ impl Federations {
     ) -> BTreeMap<DomainKey, Vec<Party>> {
         let mut unmet = BTreeMap::<_, Vec<Party>>::new();
         let Some(me) = self.domain else { return unmet };
-        for (by, link) in interconnect.links() {
-            for (key, party) in link.partner_statement().and_then(|theirs| theirs.get(POOL_MEMBERS)).unwrap_or_default()
-            {
+        for (sponsor, link) in interconnect.links() {
+            let Some(statement) = link.partner_statement() else { continue };
+            for (key, party) in statement.get(POOL_MEMBERS).unwrap_or_default() {
                 let is_unmet = partners.get(&key).is_none() && party.node != own_domain.me();
-                if is_unmet && self.own_pools().any(|(_, pool)| introduces(pool, by, [&me, &key])) {
+                if is_unmet && self.own_pools().any(|(_, pool)| introduces(pool, sponsor, &me, &key)) {
                     let supernodes = unmet.entry(key).or_default();
                     supernodes.push(Party { addresses: limit_addresses(party.addresses), ..party });
                     supernodes.truncate(2 * MAX_SUPERNODES);
@@ -80,24 +91,52 @@ impl Federations {
         unmet
     }
 
-    /// Returns a pool of which a domain is a member, with the name that it has there. Of a domain's supernodes, only the one that
-    /// manages the other members has the zones for the pool, so only that one may meet a new member.
+    /// Returns one of this domain's pools of which the domain `key` is a member: its id, its membership, and the name
+    /// that the domain has in it.
+    ///
+    /// Only pools whose other members this supernode manages count. Of a domain's supernodes, only that one has the
+    /// zones for the pool, so only that one may meet a new member.
     pub(crate) fn common_pool(
         &self,
         interconnect: &Interconnect,
         key: &DomainKey,
     ) -> Option<(FederationId, &Membership, &str)> {
-        self.own_pools().find_map(|(id, pool)| {
-            let is_mistaken = Mutation::ApproveFormer.is_active() && pool.former_members.contains_key(key);
-            let name =
-                pool.members.get(key).map(|member| member.domain.name.as_str()).or(is_mistaken.then_some("former"))?;
-            pool.members.keys().any(|member| interconnect.link(member).is_some()).then_some((id, pool, name))
-        })
+        for (id, pool) in self.own_pools() {
+            let admits_former_member = Mutation::ApproveFormer.is_active() && pool.former_members.contains_key(key);
+            let name = match pool.members.get(key) {
+                Some(member) => member.domain.name.as_str(),
+                None if admits_former_member => "former",
+                None => continue,
+            };
+            let manages_members = pool.members.keys().any(|member| interconnect.link(member).is_some());
+            if manages_members {
+                return Some((id, pool, name));
+            }
+        }
+        None
     }
 }
 
-/// Returns whether a domain introduces two members to each other: it has proposed the admission of one of them.
-fn introduces(pool: &Membership, by: &DomainKey, both: [&DomainKey; 2]) -> bool {
-    let [one, other] = both.map(|key| pool.members.get(key).filter(|_| key != by));
-    both[0] != both[1] && one.zip(other).is_some_and(|(one, other)| one.sponsor == *by || other.sponsor == *by)
+/// Returns whether `sponsor` introduces two other members to each other, which it does if it has proposed the admission
+/// of either.
+fn introduces(pool: &Membership, sponsor: &DomainKey, one: &DomainKey, other: &DomainKey) -> bool {
+    if one == other || one == sponsor || other == sponsor {
+        return false;
+    }
+    let Some(one) = pool.members.get(one) else { return false };
+    let Some(other) = pool.members.get(other) else { return false };
+    one.sponsor == *sponsor || other.sponsor == *sponsor
+}
+
+/// Drops addresses from an entry of [`POOL_MEMBERS`] until it fits into `max_bytes` or has none left. The addresses
+/// with the widest reach are dropped last.
+fn shrink_to_fit(entry: &mut (DomainKey, Party), max_bytes: usize) {
+    let (_, supernode) = entry;
+    supernode.addresses.sort_by_key(|address| std::cmp::Reverse(Reach::of_address(address)));
+    while codec::size(entry) > max_bytes {
+        let (_, supernode) = entry;
+        if supernode.addresses.pop().is_none() {
+            break;
+        }
+    }
 }

@@ -8,7 +8,8 @@ use crate::{
     record::{Grant, InvitationRecord},
 };
 
-/// The most members of a pool. Each has a connection and a partner link to every other one.
+/// Maximum number of members of a pool. Each member has a connection and a partner link to every other one, so their
+/// number grows with the square of the pool's size.
 pub const MAX_POOL_MEMBERS: usize = 32;
 
 impl Federations {
@@ -28,22 +29,23 @@ impl Federations {
 
     /// Returns the members and rules of an active pool.
     pub(crate) fn pool(&self, id: &FederationId) -> Option<&Membership> {
-        let membership = self.governance()?.chronicle(id).ok()?.membership();
-        (membership.is_pool && membership.standing == FederationStatus::Activated).then_some(membership)
+        self.known_membership(id)
+            .filter(|membership| membership.is_pool && membership.standing == FederationStatus::Activated)
     }
 
-    /// Returns whether a domain is a member of a pool, or this founder is admitting it.
+    /// Returns whether a domain is a member of a pool, or is being admitted to it by this domain as the founder.
     pub(crate) fn is_in_pool(&self, pool: &FederationId, domain: &DomainKey) -> bool {
         self.belongs_to(pool, domain) || self.undecided.newcomers(*pool).any(|newcomer| newcomer == domain)
     }
 
-    /// Returns whether a domain is or was in a pool with this one, or has tried to join it.
+    /// Returns whether a domain is or was in a pool with this domain, or whether one of the two has tried to join the
+    /// other's pool.
     pub(crate) fn is_of_pool(&self, domain: &DomainKey) -> bool {
-        let knows = |pool: &Membership, key: &DomainKey| {
-            pool.members.contains_key(key) || pool.former_members.contains_key(key)
-        };
-        self.undecided.mentions(domain)
-            || self.all_pools().any(|(_, pool)| knows(pool, domain) && self.domain.is_some_and(|me| knows(pool, &me)))
+        if self.undecided.mentions(domain) {
+            return true;
+        }
+        let Some(me) = self.domain else { return false };
+        self.all_pools().any(|(_, pool)| is_or_was_member(pool, domain) && is_or_was_member(pool, &me))
     }
 
     /// Returns the pool that an invitation admits to, with its name.
@@ -58,11 +60,13 @@ impl Federations {
             || self.undecided.joining.contains_key(federation)
     }
 
-    /// Returns whether a partner gets the zones that are shared with a federation. Until a newcomer is admitted to a pool, it
-    /// trades with the founder.
+    /// Returns whether a partner gets the zones that are shared with a federation.
+    ///
+    /// Until a newcomer is admitted to a pool, it trades with the founder, so these two get each other's zones as well.
     pub(crate) fn shares_with(&self, federation: &FederationId, partner: &DomainKey) -> bool {
-        let are_members = self.domain.iter().chain([partner]).all(|domain| self.belongs_to(federation, domain));
-        are_members || self.undecided.with(partner).any(|pool| pool == *federation)
+        let both_are_members =
+            self.domain.is_none_or(|me| self.belongs_to(federation, &me)) && self.belongs_to(federation, partner);
+        both_are_members || self.undecided.with(partner).any(|pool| pool == *federation)
     }
 
     /// Returns whether a domain is a member of one of this domain's pools.
@@ -70,9 +74,11 @@ impl Federations {
         self.own_pools().any(|(_, pool)| pool.members.contains_key(key))
     }
 
-    /// Returns the proposals that would remove this domain for being absent, unless it has objected.
+    /// Returns the open proposals to remove this domain for being absent on which it hasn't voted yet.
     pub(crate) fn claims_of_absence(&self) -> Vec<Digest> {
-        let (Some(me), Some(governance)) = (self.domain, self.governance()) else { return Vec::new() };
+        let Some(me) = self.domain else { return Vec::new() };
+        let Some(governance) = self.governance() else { return Vec::new() };
+
         let mut proposals = Vec::new();
         for (pool, _) in self.own_pools() {
             for (digest, proposal, _, votes) in governance.open(&pool) {
@@ -84,8 +90,13 @@ impl Federations {
         proposals
     }
 
+    /// Returns whether there is an open proposal to remove a member of a pool for being absent.
     pub(crate) fn is_said_to_be_absent(&self, pool: &FederationId, member: DomainKey) -> bool {
         let Some(governance) = self.governance() else { return false };
         governance.open(pool).any(|(_, proposal, ..)| absent_member(proposal) == Some(member))
     }
+}
+
+fn is_or_was_member(pool: &Membership, domain: &DomainKey) -> bool {
+    pool.members.contains_key(domain) || pool.former_members.contains_key(domain)
 }

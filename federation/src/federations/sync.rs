@@ -4,8 +4,10 @@
 //!  new messages ──► MINUTES{summary, new messages} ──► peer ──► same summary: done
 //!                                                       └── other summary ──► its ids ──► the messages that it lacks
 //! ```
-//! An exchange ends when both sides have the same messages, or neither has any for the other: one side may be allowed
-//! to see fewer messages than the other.
+//!
+//! A *summary* is a digest of the ids of all messages of one federation that the sender has and the receiver may see.
+//! An *exchange* is a series of MINUTES requests to one peer about one federation. It ends when both sides have the
+//! same messages, or when neither has any for the other: one side may be allowed to see fewer messages than the other.
 
 use std::collections::BTreeSet;
 
@@ -51,10 +53,20 @@ pub(crate) struct SyncExchange {
 
 /// What a request carries besides the summary.
 enum SyncContent {
+    /// Nothing: the request only finds out whether the two sides differ.
     Summary,
+    /// Messages that are new at this node, so that the peer probably lacks them.
     New(Vec<GovernanceMessage>),
     /// The messages that the peer lacks, with the ids of all known ones.
     Missing(Vec<GovernanceMessage>),
+}
+
+/// The ids of a federation's messages, divided by whether a particular peer gets them.
+struct PeerIds {
+    /// The messages that the peer may see and can read.
+    shared: BTreeSet<Digest>,
+    /// The messages about networks, unless the peer is known to run a version that can read them.
+    withheld: BTreeSet<Digest>,
 }
 
 impl Federations {
@@ -84,9 +96,17 @@ impl Federations {
         partners: &Partners,
         now: Time,
     ) -> Vec<(NodeId, DomainKey)> {
-        peers.announced().filter_map(|node| Some((node, self.sync_domain(own_domain, partners, now, &node)?))).collect()
+        let mut sync_peers = Vec::new();
+        for node in peers.announced() {
+            if let Some(domain) = self.sync_domain(own_domain, partners, now, &node) {
+                sync_peers.push((node, domain));
+            }
+        }
+        sync_peers
     }
 
+    /// Returns the domain of a node that takes part in the sync: a supernode of this domain or of a partner. Returns
+    /// `None` for any other node.
     pub(crate) fn sync_domain(
         &self,
         own_domain: &OwnDomain,
@@ -95,13 +115,17 @@ impl Federations {
         node: &NodeId,
     ) -> Option<DomainKey> {
         if own_domain.is_live(now, node) {
-            return self.domain.filter(|_| own_domain.is_own_supernode(now, node));
+            return if own_domain.is_own_supernode(now, node) { self.domain } else { None };
         }
-        let domain = partners.foreign().get(node).filter(|foreign| foreign.role == Role::Supernode)?.domain;
-        partners.get_live(&domain).map(|_| domain)
+
+        let foreign = partners.foreign().get(node)?;
+        if foreign.role != Role::Supernode || partners.get_live(&foreign.domain).is_none() {
+            return None;
+        }
+        Some(foreign.domain)
     }
 
-    /// Returns the ids of a federation's messages that a peer gets, and of those that it may be unable to read.
+    /// Returns which of a federation's messages the peer `node` of `domain` gets.
     fn ids_for(
         &self,
         peers: &Peers,
@@ -109,13 +133,15 @@ impl Federations {
         node: &NodeId,
         domain: &DomainKey,
         federation: &FederationId,
-    ) -> (BTreeSet<Digest>, BTreeSet<Digest>) {
+    ) -> PeerIds {
         let knows_networks = peers.get(node).is_some_and(|peer| peer.knows_networks == Some(true));
         let withheld = if knows_networks { BTreeSet::new() } else { governance.network_message_ids(federation) };
-        (&governance.message_ids(federation, domain) - &withheld, withheld)
+        let shared = &governance.message_ids(federation, domain) - &withheld;
+        PeerIds { shared, withheld }
     }
 
-    /// Sends new messages to all peers that may see them; at most one round per `spread_every`.
+    /// Sends the new messages to all peers that may see them, and syncs again with the peers whose last exchange
+    /// failed. This happens at most once per `spread_every`.
     pub(crate) fn send_new_messages(
         &mut self,
         cx: &mut Context<'_>,
@@ -128,19 +154,24 @@ impl Federations {
         if !rounds.begin(cx.now, self.config.spread_every, Timer::GovernanceSync, &mut env.timers) {
             return;
         }
+
         let unsent = std::mem::take(&mut self.unsent);
         for (node, domain) in self.sync_peers(peers, own_domain, partners, cx.now) {
             for (federation, ids) in &unsent {
                 let Some(governance) = &self.governance else { return };
-                let (known, mut old) = self.ids_for(peers, governance, &node, &domain, federation);
-                if ids.is_disjoint(&known) {
+                let PeerIds { shared, withheld } = self.ids_for(peers, governance, &node, &domain, federation);
+                if ids.is_disjoint(&shared) {
                     continue;
                 }
-                old.extend(known.difference(ids));
-                let messages = governance.missing_messages(federation, &domain, &old, MAX_BYTES);
+
+                // Assume that the peer has the older messages. If it doesn't, its summary will differ.
+                let mut skipped = withheld;
+                skipped.extend(shared.difference(ids));
+                let messages = governance.missing_messages(federation, &domain, &skipped, MAX_BYTES);
                 self.send_sync(cx, env, peers, (node, domain), *federation, SyncContent::New(messages));
             }
         }
+
         for node in std::mem::take(&mut self.retry) {
             self.sync_with(cx, env, peers, own_domain, partners, node);
         }
@@ -156,18 +187,20 @@ impl Federations {
         partners: &Partners,
         node: NodeId,
     ) {
-        let Some(domain) =
-            self.sync_domain(own_domain, partners, cx.now, &node).filter(|_| !planted::is(Bug::MissMinutes))
-        else {
+        let Some(domain) = self.sync_domain(own_domain, partners, cx.now, &node) else { return };
+        if planted::is(Bug::MissMinutes) {
             return;
-        };
+        }
         let Some(governance) = &self.governance else { return };
+
         let federations: Vec<FederationId> = governance.visible_federations(&domain).collect();
         for federation in federations {
             self.send_sync(cx, env, peers, (node, domain), federation, SyncContent::Summary);
         }
     }
 
+    /// Sends MINUTES to a peer. If a request about this federation is already pending there, this only notes that
+    /// another one must follow.
     fn send_sync(
         &mut self,
         cx: &mut Context<'_>,
@@ -182,11 +215,12 @@ impl Federations {
             exchange.is_outdated = true;
             return;
         }
-        let (known, _) = self.ids_for(peers, governance, &node, &domain, &federation);
+
+        let PeerIds { shared, .. } = self.ids_for(peers, governance, &node, &domain, &federation);
         let sync = match content {
-            SyncContent::Summary => sync_message(governance, federation, &known, false, Vec::new()),
-            SyncContent::New(messages) => sync_message(governance, federation, &known, false, messages),
-            SyncContent::Missing(messages) => sync_message(governance, federation, &known, true, messages),
+            SyncContent::Summary => sync_message(governance, federation, &shared, false, Vec::new()),
+            SyncContent::New(messages) => sync_message(governance, federation, &shared, false, messages),
+            SyncContent::Missing(messages) => sync_message(governance, federation, &shared, true, messages),
         };
         let to = peers.party(node);
         self.exchanges.insert((node, federation), SyncExchange::default());
@@ -202,7 +236,7 @@ impl Federations {
         env.timers.set_later(Timer::GovernanceSync, cx.now, cx.now + self.config.hello_retry.times(8));
     }
 
-    /// Sends a peer the messages that it lacks by its response, unless the exchange is over.
+    /// Sends a peer the messages that its response shows it to lack, unless the exchange is over.
     pub(crate) fn continue_exchange(
         &mut self,
         cx: &mut Context<'_>,
@@ -218,18 +252,20 @@ impl Federations {
             return;
         }
         let Some(governance) = &self.governance else { return };
-        let (known, withheld) = self.ids_for(peers, governance, &node, &domain, &federation);
-        if summary(&known) == answer.summary && !is_outdated {
+        let PeerIds { shared, withheld } = self.ids_for(peers, governance, &node, &domain, &federation);
+        if summary(&shared) == answer.summary && !is_outdated {
             return;
         }
-        let names = answer.have.into_iter().chain(withheld).collect();
-        let missing = governance.missing_messages(&federation, &domain, &names, MAX_BYTES);
-        // Stops if the peer has accepted nothing and sent nothing new: one side may be allowed to see fewer messages
-        // than the other, and some messages may be invalid here.
+
+        // Stop if the peer has accepted nothing and sent nothing new. The summaries may never match, because one side
+        // may be allowed to see fewer messages than the other, and some messages may be invalid here.
         let is_stuck = theirs == Some(answer.summary);
         if is_stuck && !is_outdated {
             return;
         }
+
+        let skipped = answer.have.into_iter().chain(withheld).collect();
+        let missing = governance.missing_messages(&federation, &domain, &skipped, MAX_BYTES);
         self.send_sync(cx, env, peers, (node, domain), federation, SyncContent::Missing(missing));
         if let Some(exchange) = self.exchanges.get_mut(&(node, federation)) {
             exchange.theirs = Some(answer.summary);
@@ -246,32 +282,38 @@ impl Federations {
     ) -> Result<Response, Refusal> {
         let GovernanceSync { federation, summary: theirs, have, .. } = sync;
         let governance = self.governance().ok_or_else(not_a_member)?;
-        let (known, withheld) = self.ids_for(peers, governance, &from, &domain, &federation);
-        let is_alike = summary(&known) == theirs;
-        let names: BTreeSet<Digest> = have.into_iter().collect();
-        let missing = match is_alike || names.is_empty() || planted::is(Bug::MissMinutes) {
-            true => Vec::new(),
-            false => governance.missing_messages(&federation, &domain, &(&names | &withheld), MAX_BYTES),
+        let PeerIds { shared, withheld } = self.ids_for(peers, governance, &from, &domain, &federation);
+        let is_in_sync = summary(&shared) == theirs;
+
+        // If the request lists no ids, it isn't known yet what the peer lacks.
+        let missing = if is_in_sync || have.is_empty() || planted::is(Bug::MissMinutes) {
+            Vec::new()
+        } else {
+            let skipped = have.into_iter().chain(withheld).collect();
+            governance.missing_messages(&federation, &domain, &skipped, MAX_BYTES)
         };
-        Ok(Response::Minutes(sync_message(governance, federation, &known, !is_alike, missing)))
+        Ok(Response::Minutes(sync_message(governance, federation, &shared, !is_in_sync, missing)))
     }
 }
 
-fn summary(known: &BTreeSet<Digest>) -> Digest {
-    let parts: Vec<&[u8]> = known.iter().map(Digest::as_bytes).collect();
+/// Returns a digest of a set of message ids, by which two nodes can tell whether they have the same messages.
+fn summary(ids: &BTreeSet<Digest>) -> Digest {
+    let parts: Vec<&[u8]> = ids.iter().map(Digest::as_bytes).collect();
     Digest::derive("tombolo minutes 1", &parts)
 }
 
+/// Builds the content of a MINUTES request or response. It has the summary of `ids`, and if `lists_ids` is set, also as
+/// many of the ids themselves as fit.
 fn sync_message(
     governance: &GovernanceState,
     federation: FederationId,
-    known: &BTreeSet<Digest>,
-    names_all: bool,
+    ids: &BTreeSet<Digest>,
+    lists_ids: bool,
     messages: Vec<GovernanceMessage>,
 ) -> GovernanceSync {
-    let have = known.iter().take(if names_all { MAX_GOVERNANCE_IDS } else { 0 }).copied().collect();
+    let have = if lists_ids { ids.iter().take(MAX_GOVERNANCE_IDS).copied().collect() } else { Vec::new() };
     let extensions = Extensions::new();
-    let mut sync = GovernanceSync { federation, summary: summary(known), have, minutes: messages, extensions };
+    let mut sync = GovernanceSync { federation, summary: summary(ids), have, minutes: messages, extensions };
     sync.mark(KNOWS_NETWORKS);
     if governance.is_deleted(&federation) {
         sync.mark(DELETED);

@@ -1,7 +1,8 @@
-//! Removes the members of a pool whose nodes have vanished, even if too few are left for a majority.
+//! Removes the members of a pool whose nodes have vanished, even if too few members are left for a majority.
 //!
-//! Such a proposal passes unless somebody objects within three days. The node of the member in question objects by itself, as soon as
-//! the proposal reaches it. So members that are only cut off for a while can't remove the others.
+//! Such a proposal passes unless somebody objects within three days. If the node of the member in question is still
+//! running, it objects automatically as soon as the proposal reaches it. Members that are only cut off for a while
+//! therefore can't remove the others.
 
 use std::collections::BTreeMap;
 
@@ -12,25 +13,33 @@ use rear_proto::{
     limits::MAX_LABEL,
 };
 
-/// The least time for objections: a long weekend.
+/// The minimum time that the members have to object: a long weekend.
 pub const ABSENCE_PERIOD: Span = Span::secs(3 * 86_400);
-/// After that period, the teller waits for another two hours in which it runs. It may have been switched off or cut off itself.
+/// The time between two checks of whether the absent member is connected.
 const CHECK_INTERVAL: Span = Span::secs(600);
+/// The number of check intervals for which the teller keeps waiting once the time for objections is over. The teller
+/// may have been switched off or cut off itself, so it must run for another two hours without seeing the member.
 const CHECKS: u32 = 12;
 
-/// What a teller has observed since the end of a proposal. It starts again when the node does.
+/// What a teller has observed of an absent member since the voting period ended.
+///
+/// This isn't stored, so the wait starts again when the node restarts.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Watch {
-    /// Checks are counted instead of the time, which also passes while a laptop sleeps.
+    /// The number of checks so far. Elapsed time would be misleading, because it also passes while a laptop sleeps.
     checks: u32,
     next_check: Time,
-    /// Whether the member was connected. Its node may be too old to object.
+    /// Whether the member has been connected. That prevents its removal, since its node may run a version that is too
+    /// old to object.
     has_seen_member: bool,
 }
 
 impl Watch {
+    /// Records whether the member is connected. This counts as a check at most once per [`CHECK_INTERVAL`].
     pub(super) fn check(&mut self, now: Time, is_connected: bool) {
-        self.has_seen_member |= is_connected;
+        if is_connected {
+            self.has_seen_member = true;
+        }
         if self.next_check <= now {
             self.checks += 1;
             self.next_check = now + CHECK_INTERVAL;
@@ -61,14 +70,18 @@ pub fn absent_member(proposal: &Proposal) -> Option<DomainKey> {
     }
 }
 
-/// Returns the name of a member whose lab has returned with a new key.
+/// Returns the new name for a member whose lab has returned with a new key: its name, followed by the start of its old
+/// key. The name is shortened if the result would be too long for a label.
 pub fn replaced_name(name: &str, key: DomainKey) -> String {
     const KEY_DIGITS: usize = 4;
     let stem_length = MAX_LABEL - KEY_DIGITS - 1;
     format!("{name:.stem_length$}-{:.KEY_DIGITS$}", key.to_string())
 }
 
-/// Counts the votes on any proposal. If that is about an absent member, the teller may turn `Expired` into `Passed`.
+/// Counts the votes on a proposal of any kind. Returns `None` while further votes could change the outcome.
+///
+/// If the proposal removes an absent member, `Expired` only means that nobody has objected, and the teller may turn it
+/// into `Passed`.
 pub(super) fn count(
     proposal: &Proposal,
     ballot: &Ballot,
@@ -79,7 +92,9 @@ pub(super) fn count(
     if votes.values().any(|is_yes| !is_yes) {
         return Some(Outcome::Failed);
     }
-    // The member can only object. A majority of the others needn't wait, as with any removal.
+
+    // The absent member is only an elector so that it can object. If a majority of the others agree, the proposal
+    // passes without waiting, like any other removal.
     let mut others = ballot.clone();
     others.electorate.remove(&member);
     tally(&others, votes, has_ended)

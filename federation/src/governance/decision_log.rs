@@ -1,4 +1,7 @@
-//! The decision log of one federation. Every decision in it is verified.
+//! The decision log of one federation. Every decision in it has been verified.
+//!
+//! A decision is identified by the digest of its proposal, not by its own digest, because a teller may sign several
+//! decisions on one proposal. The *heads* of the log are the passed decisions that no other passed decision builds on.
 
 use std::{
     cmp::Reverse,
@@ -18,7 +21,8 @@ use super::{
     membership::{FederationStatus, creation_ballot},
 };
 
-/// Maximum number of passed decisions to keep of one federation. The same limit applies to those that did not pass.
+/// Maximum number of passed decisions to keep of one federation. Decisions that did not pass have a separate limit of
+/// the same size.
 const MAX_DECISIONS: usize = 4096;
 /// Maximum number of failed proposals of one initiator to keep. Members can make their own proposals fail without
 /// anybody's help, and must not use up the space of the others.
@@ -27,11 +31,11 @@ const MAX_FAILED_PROPOSALS: usize = 256;
 /// The result of adding a decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AddOutcome {
-    /// It is new and valid.
+    /// The decision is new and valid.
     New,
-    /// It was known.
+    /// The decision changes nothing: the log already has it, or has two that take precedence over it.
     Known,
-    /// Its teller has signed another decision on the same proposal. Both are kept, as proof that the teller is
+    /// The teller has signed another decision on the same proposal. Both are kept, as proof that the teller is
     /// unreliable.
     Contradicts,
 }
@@ -40,7 +44,7 @@ pub enum AddOutcome {
 #[derive(Debug, Clone)]
 pub struct DecisionLog {
     id: FederationId,
-    /// By proposal.
+    /// The decisions, by the digest of their proposal.
     decided: BTreeMap<Digest, LoggedDecision>,
     membership: Membership,
 }
@@ -48,11 +52,11 @@ pub struct DecisionLog {
 /// The decision on a proposal.
 #[derive(Debug, Clone)]
 struct LoggedDecision {
-    /// The valid decision.
+    /// The decision that is in force.
     decision: Signed<Decision>,
     /// A contradicting decision of the same teller.
     other: Option<Signed<Decision>>,
-    /// Copied from the decision.
+    /// This field and the following ones are copied from `decision`.
     at: Time,
     outcome: Outcome,
     proposal: Signed<Proposal>,
@@ -66,11 +70,15 @@ impl DecisionLog {
     pub fn begin(decision: &Signed<Decision>) -> Result<Self, GovernanceError> {
         let (content, proposal) = verify_signatures(decision)?;
         check_votes(content, proposal, &creation_ballot(proposal)?)?;
-        let by = content.proposal.digest();
-        let membership = Membership::created(proposal, by, content.at).filter(|_| content.outcome == Outcome::Passed);
-        let membership = membership.ok_or(GovernanceError::Miscounted(content.outcome))?;
-        let decided = BTreeMap::from([(by, LoggedDecision::new(decision, content))]);
-        Ok(Self { id: FederationId(by.0), decided, membership })
+
+        let digest = content.proposal.digest();
+        if content.outcome == Outcome::Passed
+            && let Some(membership) = Membership::created(proposal, digest, content.at)
+        {
+            let decided = BTreeMap::from([(digest, LoggedDecision::new(decision, content))]);
+            return Ok(Self { id: FederationId(digest.0), decided, membership });
+        }
+        Err(GovernanceError::Miscounted(content.outcome))
     }
 
     /// Returns the federation's id.
@@ -94,11 +102,19 @@ impl DecisionLog {
         if purpose.concerns_network() { self.heads_among(|_| true) } else { self.heads() }
     }
 
-    /// Returns those of the selected decisions that no other of them builds on, by proposal.
+    /// Returns the heads of the part of the log that `is_selected` picks: the selected decisions that have passed, and
+    /// that no other such decision builds on.
     fn heads_among(&self, is_selected: impl Fn(&Proposal) -> bool) -> Vec<Digest> {
-        let selected = || self.passed().filter(|(_, proposal)| is_selected(proposal));
-        let parents: BTreeSet<&Digest> = selected().flat_map(|(_, proposal)| &proposal.parents).collect();
-        selected().map(|(by, _)| *by).filter(|by| !parents.contains(by)).collect()
+        let mut heads = Vec::new();
+        let mut parents: BTreeSet<&Digest> = BTreeSet::new();
+        for (digest, proposal) in self.passed() {
+            if is_selected(proposal) {
+                heads.push(*digest);
+                parents.extend(&proposal.parents);
+            }
+        }
+        heads.retain(|digest| !parents.contains(digest));
+        heads
     }
 
     /// Returns the decision on a proposal.
@@ -106,40 +122,54 @@ impl DecisionLog {
         self.decided.get(proposal).map(|decided| &decided.decision)
     }
 
-    /// Returns all decisions by proposal.
+    /// Returns the decisions that are in force, each with the digest of its proposal.
     pub fn decisions(&self) -> impl Iterator<Item = (&Digest, &Signed<Decision>)> {
-        self.decided.iter().map(|(by, decided)| (by, &decided.decision))
+        self.decided.iter().map(|(digest, decided)| (digest, &decided.decision))
     }
 
-    /// Returns all decisions by proposal, including contradicting ones. Each follows those that it builds on, so any
-    /// prefix of the sequence can be applied on its own.
+    /// Returns a decided proposal, whatever its outcome.
+    fn decided_proposal(&self, digest: &Digest) -> Option<&Proposal> {
+        self.decided.get(digest)?.proposal()
+    }
+
+    /// Returns all decisions, including contradicting ones, each with the digest of its proposal.
+    ///
+    /// A decision comes after its parents, so any prefix of the sequence can be applied on its own.
     pub(super) fn all_decisions(&self) -> impl Iterator<Item = (Digest, &Signed<Decision>)> {
-        let parents =
-            |by: &Digest| self.decided.get(by).and_then(LoggedDecision::proposal).map(|it| it.parents.as_slice());
-        let (mut order, mut seen) = (Vec::new(), BTreeSet::new());
-        for by in self.decided.keys() {
-            // Each decision with whether its parents have already been added.
-            let mut open = vec![(*by, false)];
-            while let Some((one, is_next)) = open.pop() {
-                if is_next {
-                    order.push(one);
-                } else if seen.insert(one) {
-                    open.push((one, true));
-                    open.extend(parents(&one).unwrap_or_default().iter().map(|parent| (*parent, false)));
+        let mut ordered = Vec::new();
+        let mut seen = BTreeSet::new();
+        for start in self.decided.keys() {
+            // A depth-first search. Each decision goes onto the stack twice: first to push its parents, and then, below
+            // those parents, to be added to the result once they have been.
+            let mut stack = vec![(*start, false)];
+            while let Some((digest, parents_are_done)) = stack.pop() {
+                if parents_are_done {
+                    if let Some(decided) = self.decided.get(&digest) {
+                        ordered.push((digest, decided));
+                    }
+                } else if seen.insert(digest) {
+                    stack.push((digest, true));
+                    if let Some(proposal) = self.decided_proposal(&digest) {
+                        stack.extend(proposal.parents.iter().map(|parent| (*parent, false)));
+                    }
                 }
             }
         }
-        let decided = order.into_iter().filter_map(|by| Some((by, self.decided.get(&by)?)));
-        decided.flat_map(|(by, it)| std::iter::once(&it.decision).chain(&it.other).map(move |one| (by, one)))
+
+        ordered.into_iter().flat_map(|(digest, decided)| {
+            let decisions = std::iter::once(&decided.decision).chain(&decided.other);
+            decisions.map(move |decision| (digest, decision))
+        })
     }
 
-    /// Returns a decision and all that it builds on, directly or indirectly.
-    pub(super) fn ancestry(&self, by: &Digest) -> BTreeSet<Digest> {
-        let (mut ancestors, mut open) = (BTreeSet::new(), vec![*by]);
-        while let Some(one) = open.pop() {
-            let proposal = self.decided.get(&one).and_then(LoggedDecision::proposal);
-            if ancestors.insert(one) {
-                open.extend(proposal.into_iter().flat_map(|proposal| &proposal.parents));
+    /// Returns a decision and all decisions that it builds on, directly or indirectly.
+    pub(super) fn ancestry(&self, start: &Digest) -> BTreeSet<Digest> {
+        let mut ancestors = BTreeSet::new();
+        let mut to_visit = vec![*start];
+        while let Some(digest) = to_visit.pop() {
+            let is_new = ancestors.insert(digest);
+            if is_new && let Some(proposal) = self.decided_proposal(&digest) {
+                to_visit.extend(&proposal.parents);
             }
         }
         ancestors
@@ -147,137 +177,180 @@ impl DecisionLog {
 
     /// Returns the pairs of contradicting decisions by the same teller.
     pub fn contradictions(&self) -> impl Iterator<Item = (&Signed<Decision>, &Signed<Decision>)> {
-        self.decided.values().filter_map(|decided| Some((&decided.decision, decided.other.as_ref()?)))
+        self.decided.values().filter_map(|decided| {
+            let other = decided.other.as_ref()?;
+            Some((&decided.decision, other))
+        })
     }
 
-    /// Returns the electorate and the policy for a proposal.
+    /// Returns the electorate and the policy for a proposal. They depend only on the decisions that it builds on.
     ///
     /// # Errors
-    /// When it can't be proposed, with the reason; [`GovernanceError::UnknownParent`] if that can't be determined yet.
+    /// When the change can't be proposed, with the reason; [`GovernanceError::UnknownParent`] if that can't be
+    /// determined yet.
     pub fn ballot(&self, proposal: &Proposal) -> Result<Ballot, GovernanceError> {
         if proposal.federation != Some(self.id) {
             return Err(GovernanceError::OtherFederation);
         }
-        let concerns_network = |by: &Digest| {
-            self.decided.get(by).and_then(LoggedDecision::proposal).is_some_and(|it| it.purpose.concerns_network())
-        };
-        // Members with an earlier version could never apply such a decision.
-        if !proposal.purpose.concerns_network() && proposal.parents.iter().any(concerns_network) {
-            return Err(GovernanceError::Parents);
+
+        // A decision about the federation itself mustn't build on a decision about a network. Members that run an
+        // earlier version know no networks, so they could never apply it.
+        if !proposal.purpose.concerns_network() {
+            let mut parents = proposal.parents.iter().filter_map(|parent| self.decided_proposal(parent));
+            if parents.any(|parent| parent.purpose.concerns_network()) {
+                return Err(GovernanceError::Parents);
+            }
         }
+
         self.as_of(&proposal.parents)?.ballot(proposal)
     }
 
-    /// Returns the membership after some decisions, and all that they build on.
+    /// Returns the membership that results from the decisions `parents` and everything that they build on.
     ///
     /// # Errors
-    /// When one of them is unknown, or builds on another.
+    /// When there are no parents, or one of them is unknown or builds on another of them.
     pub fn as_of(&self, parents: &[Digest]) -> Result<Membership, GovernanceError> {
+        // The heads cover the whole log, whose membership needs no replay.
         if parents == self.heads_among(|_| true) {
             return Ok(self.membership.clone());
         }
-        let mut closure = BTreeSet::new();
-        let mut open: Vec<Digest> = parents.to_vec();
-        while let Some(by) = open.pop() {
-            let decided = self.decided.get(&by).filter(|decided| decided.outcome == Outcome::Passed);
-            let proposal = decided.and_then(LoggedDecision::proposal).ok_or(GovernanceError::UnknownParent(by))?;
-            if closure.insert(by) {
-                open.extend(&proposal.parents);
+
+        let mut ancestry = BTreeSet::new();
+        let mut to_visit: Vec<Digest> = parents.to_vec();
+        while let Some(digest) = to_visit.pop() {
+            let passed = self.decided.get(&digest).filter(|decided| decided.has_passed());
+            let proposal = passed.and_then(LoggedDecision::proposal).ok_or(GovernanceError::UnknownParent(digest))?;
+            if ancestry.insert(digest) {
+                to_visit.extend(&proposal.parents);
             }
         }
-        let is_built_on = |by: &Digest| {
-            let mut proposals = closure.iter().filter_map(|one| self.decided.get(one)?.proposal());
-            proposals.any(|proposal| proposal.parents.contains(by))
-        };
-        if parents.is_empty() || parents.iter().any(is_built_on) {
+
+        if parents.is_empty() {
             return Err(GovernanceError::Parents);
         }
-        self.replay(|by| closure.contains(by)).ok_or(GovernanceError::Parents)
+        for parent in parents {
+            let mut ancestors = ancestry.iter().filter_map(|digest| self.decided_proposal(digest));
+            let is_redundant = ancestors.any(|ancestor| ancestor.parents.contains(parent));
+            if is_redundant {
+                return Err(GovernanceError::Parents);
+            }
+        }
+
+        self.replay(|digest| ancestry.contains(digest)).ok_or(GovernanceError::Parents)
     }
 
     /// Verifies and adds a decision.
     ///
     /// # Errors
-    /// When it is invalid. After [`GovernanceError::UnknownParent`] it may become valid once more decisions are known.
+    /// When the decision is invalid. After [`GovernanceError::UnknownParent`] it may become valid once more decisions
+    /// are known.
     pub fn append(&mut self, decision: &Signed<Decision>) -> Result<AddOutcome, GovernanceError> {
-        let by = decision.claimed().ok_or(GovernanceError::Signature("decision"))?.proposal.digest();
-        let known = self.decided.get(&by);
-        if known.is_some_and(|known| known.decision == *decision || known.other.as_ref() == Some(decision)) {
+        let digest = decision.claimed().ok_or(GovernanceError::Signature("decision"))?.proposal.digest();
+        if let Some(known) = self.decided.get(&digest)
+            && (known.decision == *decision || known.other.as_ref() == Some(decision))
+        {
             return Ok(AddOutcome::Known);
         }
+
         let (content, proposal) = verify_signatures(decision)?;
-        let ballot = if by.0 == self.id.0 { creation_ballot(proposal) } else { self.ballot(proposal) };
-        check_votes(content, proposal, &ballot?)?;
-        let (fresh, is_full) =
-            (LoggedDecision::new(decision, content), self.is_full_for(content.outcome, &proposal.initiator));
-        let outcome = match self.decided.get_mut(&by) {
+        let is_creation = FederationId(digest.0) == self.id;
+        let ballot = if is_creation { creation_ballot(proposal)? } else { self.ballot(proposal)? };
+        check_votes(content, proposal, &ballot)?;
+
+        let logged = LoggedDecision::new(decision, content);
+        let is_full = self.is_full_for(content.outcome, &proposal.initiator);
+        let outcome = match self.decided.get_mut(&digest) {
             Some(known) => {
-                if !known.add_conflicting(fresh) {
+                if !known.add_conflicting(logged) {
                     return Ok(AddOutcome::Known);
                 }
                 AddOutcome::Contradicts
             }
             None if is_full => return Err(GovernanceError::TooMany),
             None => {
-                self.decided.insert(by, fresh);
+                self.decided.insert(digest, logged);
                 AddOutcome::New
             }
         };
+
+        // The new decision may belong before a concurrent one that was already applied, so the whole log is replayed.
         self.membership = self.replay(|_| true).ok_or(GovernanceError::Parents)?;
         Ok(outcome)
     }
 
+    /// Returns whether the log has no room for another decision with this outcome on a proposal of `initiator`.
     fn is_full_for(&self, outcome: Outcome, initiator: &DomainKey) -> bool {
-        let passes = outcome == Outcome::Passed;
-        let same_result = || self.decided.values().filter(|decided| (decided.outcome == Outcome::Passed) == passes);
-        let is_its = |decided: &&LoggedDecision| decided.proposal().is_some_and(|it| it.initiator == *initiator);
-        same_result().count() >= MAX_DECISIONS
-            || !passes && same_result().filter(is_its).count() >= MAX_FAILED_PROPOSALS
+        if outcome == Outcome::Passed {
+            return self.decided.values().filter(|decided| decided.has_passed()).count() >= MAX_DECISIONS;
+        }
+
+        let failed = self.decided.values().filter(|decided| !decided.has_passed());
+        if failed.clone().count() >= MAX_DECISIONS {
+            return true;
+        }
+        let of_initiator =
+            failed.filter_map(LoggedDecision::proposal).filter(|proposal| proposal.initiator == *initiator);
+        of_initiator.count() >= MAX_FAILED_PROPOSALS
     }
 
+    /// Returns the proposals that have passed, each with its digest.
     fn passed(&self) -> impl Iterator<Item = (&Digest, &Proposal)> {
-        let passed = self.decided.iter().filter(|(_, decided)| decided.outcome == Outcome::Passed);
-        passed.filter_map(|(by, decided)| Some((by, decided.proposal()?)))
+        let passed = self.decided.iter().filter(|(_, decided)| decided.has_passed());
+        passed.filter_map(|(digest, decided)| decided.proposal().map(|proposal| (digest, proposal)))
     }
 
-    /// Returns the membership after those decisions that passed and are `wanted`. Decisions are applied after those
-    /// that they build on, concurrent ones in the order of their proposals, and simultaneous ones in the order of their
-    /// digests. The time of a decision has no influence: a teller could sign another time, and so change the basis of
-    /// later decisions.
-    fn replay(&self, wanted: impl Fn(&Digest) -> bool) -> Option<Membership> {
+    /// Applies the decisions that have passed and that `is_wanted` selects, and returns the resulting membership.
+    /// Returns `None` if they don't start with the creation of the federation.
+    ///
+    /// A decision is applied after its parents. Concurrent decisions are applied in the order in which they were
+    /// proposed, and if that was at the same time, in the order of their digests. The time of the decision itself has
+    /// no influence: a teller could sign another time, and so change the basis of later decisions.
+    fn replay(&self, is_wanted: impl Fn(&Digest) -> bool) -> Option<Membership> {
         let mut children: BTreeMap<Digest, Vec<Digest>> = BTreeMap::new();
-        let mut waits: BTreeMap<Digest, usize> = BTreeMap::new();
-        for (by, proposal) in self.passed().filter(|(by, _)| wanted(by)) {
-            waits.insert(*by, proposal.parents.len());
+        let mut unapplied_parents: BTreeMap<Digest, usize> = BTreeMap::new();
+        for (digest, proposal) in self.passed().filter(|(digest, _)| is_wanted(digest)) {
+            unapplied_parents.insert(*digest, proposal.parents.len());
             for parent in &proposal.parents {
-                children.entry(*parent).or_default().push(*by);
+                children.entry(*parent).or_default().push(*digest);
             }
         }
-        let place = |by: &Digest| Some(Reverse((self.decided.get(by)?.proposal()?.opened, *by)));
-        let mut ready: BinaryHeap<_> =
-            waits.iter().filter(|(_, count)| **count == 0).filter_map(|(by, _)| place(by)).collect();
-        let mut now: Option<Membership> = None;
-        while let Some(Reverse((_, by))) = ready.pop() {
-            let decided = self.decided.get(&by)?;
-            let (proposal, at) = (decided.proposal()?, decided.at);
-            match &mut now {
-                None => now = Some(Membership::created(proposal, by, at)?),
-                Some(now) => now.apply_decision(proposal, by, at),
+
+        // The decisions whose parents have all been applied, with the earliest proposal on top.
+        let mut ready = BinaryHeap::new();
+        for (digest, count) in &unapplied_parents {
+            if *count == 0
+                && let Some(proposal) = self.decided_proposal(digest)
+            {
+                ready.push(Reverse((proposal.opened, *digest)));
             }
-            for child in children.remove(&by).unwrap_or_default() {
-                let Some(count) = waits.get_mut(&child) else { continue };
+        }
+
+        let mut membership: Option<Membership> = None;
+        while let Some(Reverse((_, digest))) = ready.pop() {
+            let decided = self.decided.get(&digest)?;
+            let proposal = decided.proposal()?;
+            match &mut membership {
+                None => membership = Some(Membership::created(proposal, digest, decided.at)?),
+                Some(membership) => membership.apply_decision(proposal, digest, decided.at),
+            }
+
+            for child in children.remove(&digest).unwrap_or_default() {
+                let Some(count) = unapplied_parents.get_mut(&child) else { continue };
                 *count -= 1;
-                if *count == 0 {
-                    ready.extend(place(&child));
+                if *count == 0
+                    && let Some(proposal) = self.decided_proposal(&child)
+                {
+                    ready.push(Reverse((proposal.opened, child)));
                 }
             }
         }
-        now
+        membership
     }
 
-    /// Returns whether a decision has admitted a domain.
+    /// Returns whether a proposal to admit a domain has passed, even if that had no effect.
     pub(super) fn has_admitted(&self, domain: &DomainKey) -> bool {
-        self.passed().any(|(_, it)| matches!(&it.purpose, Change::AddMember { member } if member.key == *domain))
+        self.passed()
+            .any(|(_, proposal)| matches!(&proposal.purpose, Change::AddMember { member } if member.key == *domain))
     }
 
     /// Returns the size of all decisions in bytes.
@@ -305,21 +378,36 @@ impl LoggedDecision {
     ///
     /// Passed decisions take precedence, since others may build on them, then those with smaller digests. Only the
     /// first two in this order are kept. So all domains that have received the same decisions keep the same ones.
-    fn add_conflicting(&mut self, fresh: Self) -> bool {
-        let rank = |decision: &Signed<Decision>, outcome: Outcome| (outcome, decision.digest());
-        let new = rank(&fresh.decision, fresh.outcome);
-        if new < rank(&self.decision, self.outcome) {
-            let before = std::mem::replace(self, fresh);
-            self.other = Some(before.decision);
+    fn has_passed(&self) -> bool {
+        self.outcome == Outcome::Passed
+    }
+
+    /// Adds another decision of the same teller on this proposal. Returns whether the new decision is kept.
+    ///
+    /// Passed decisions take precedence, since others may build on them, and then decisions with smaller digests. Only
+    /// the first two in this order are kept, so all domains that have received the same decisions keep the same ones.
+    fn add_conflicting(&mut self, new: Self) -> bool {
+        let new_rank = (new.outcome, new.decision.digest());
+        if new_rank < (self.outcome, self.decision.digest()) {
+            let displaced = std::mem::replace(self, new);
+            self.other = Some(displaced.decision);
             return true;
         }
-        let other = self.other.as_ref().and_then(|other| Some(rank(other, other.claimed()?.outcome)));
-        let is_kept = other.is_none_or(|other| new < other);
+
+        let other_rank = self.other.as_ref().and_then(decision_rank);
+        let is_kept = other_rank.is_none_or(|other_rank| new_rank < other_rank);
         if is_kept {
-            self.other = Some(fresh.decision);
+            self.other = Some(new.decision);
         }
         is_kept
     }
+}
+
+/// Returns the key that orders contradicting decisions on one proposal: the decision with the smaller key takes
+/// precedence. Returns `None` if the decision can't be read.
+pub(super) fn decision_rank(decision: &Signed<Decision>) -> Option<(Outcome, Digest)> {
+    let outcome = decision.claimed()?.outcome;
+    Some((outcome, decision.digest()))
 }
 
 /// Verifies a decision on the creation of a federation, with any outcome.
@@ -328,8 +416,8 @@ pub(super) fn verify_creation(decision: &Signed<Decision>) -> Result<(), Governa
     check_votes(content, proposal, &creation_ballot(proposal)?)
 }
 
-/// Verifies the signatures of a decision and its proposal: both by the proposal's teller. [`check_votes`] verifies that
-/// the teller is an issuer of the initiator.
+/// Verifies that the proposal's teller has signed both a decision and its proposal, and returns their contents.
+/// [`check_votes`] verifies that the teller is an issuer of the initiator.
 fn verify_signatures(decision: &Signed<Decision>) -> Result<(&Decision, &Proposal), GovernanceError> {
     let claimed = decision.claimed().ok_or(GovernanceError::Signature("decision"))?;
     let teller = claimed.proposal.claimed().ok_or(GovernanceError::Signature("proposal"))?.teller;
@@ -338,7 +426,8 @@ fn verify_signatures(decision: &Signed<Decision>) -> Result<(&Decision, &Proposa
     Ok((content, proposal))
 }
 
-/// Verifies the signers of a decision and its votes, and the outcome.
+/// Verifies that the teller and the voters may sign for their domains, that the votes are valid, and that they lead to
+/// the stated outcome.
 fn check_votes(content: &Decision, proposal: &Proposal, ballot: &Ballot) -> Result<(), GovernanceError> {
     let mut issuers: BTreeMap<DomainKey, &IssuerList> = BTreeMap::new();
     for list in &content.lists {
@@ -348,34 +437,52 @@ fn check_votes(content: &Decision, proposal: &Proposal, ballot: &Ballot) -> Resu
             return Err(GovernanceError::UnneededIssuerList(domain));
         }
     }
-    let signs = |domain: DomainKey, by: NodeId, at: Time| {
-        let list = issuers.get(&domain).filter(|list| list.issuers.contains(&by) && at < list.expires);
-        list.map(|_| ()).ok_or(GovernanceError::NoIssuer { domain, by })
-    };
-    signs(proposal.initiator, proposal.teller, proposal.opened)?;
+    check_signer(&issuers, proposal.initiator, proposal.teller, proposal.opened)?;
+
     let digest = content.proposal.digest();
     let mut votes = BTreeMap::new();
     for vote in &content.votes {
         let claimed = vote.claimed().ok_or(GovernanceError::Signature("vote"))?;
-        let (elector, by) = (claimed.elector, claimed.by);
+        let elector = claimed.elector;
+        let signer = claimed.by;
         if !ballot.electorate.contains(&elector) {
             return Err(GovernanceError::NoElector(elector));
         }
-        let vote = vote.open(&by).map_err(|_| GovernanceError::Signature("vote"))?;
-        signs(elector, by, vote.at)?;
+        let vote = vote.open(&signer).map_err(|_| GovernanceError::Signature("vote"))?;
+        check_signer(&issuers, elector, signer, vote.at)?;
+
         let in_time = proposal.opened <= vote.at && vote.at < proposal.ends;
-        if vote.proposal != digest || !in_time || votes.insert(elector, vote.decision).is_some() {
+        if vote.proposal != digest || !in_time || votes.contains_key(&elector) {
             return Err(GovernanceError::Vote(elector));
         }
+        votes.insert(elector, vote.decision);
     }
+
     // Unneeded issuer lists would waste space at every member.
     if let Some(domain) = issuers.keys().find(|domain| !votes.contains_key(domain) && **domain != proposal.initiator) {
         return Err(GovernanceError::UnneededIssuerList(*domain));
     }
-    let counted = absence::count(proposal, ballot, &votes, proposal.ends <= content.at);
-    let may_pass_by_silence = counted == Some(Outcome::Expired) && absent_member(proposal).is_some();
-    if counted != Some(content.outcome) && !(may_pass_by_silence && content.outcome == Outcome::Passed) {
+
+    let has_ended = proposal.ends <= content.at;
+    let counted = absence::count(proposal, ballot, &votes, has_ended);
+    // The removal of an absent member may pass merely because nobody has objected.
+    let passes_by_silence =
+        counted == Some(Outcome::Expired) && absent_member(proposal).is_some() && content.outcome == Outcome::Passed;
+    if counted != Some(content.outcome) && !passes_by_silence {
         return Err(GovernanceError::Miscounted(content.outcome));
     }
     Ok(())
+}
+
+/// Checks that `signer` was an issuer of `domain` at a given time, according to the issuer lists in a decision.
+fn check_signer(
+    issuers: &BTreeMap<DomainKey, &IssuerList>,
+    domain: DomainKey,
+    signer: NodeId,
+    at: Time,
+) -> Result<(), GovernanceError> {
+    match issuers.get(&domain) {
+        Some(list) if list.issuers.contains(&signer) && at < list.expires => Ok(()),
+        Some(_) | None => Err(GovernanceError::NoIssuer { domain, by: signer }),
+    }
 }

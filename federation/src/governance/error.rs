@@ -8,16 +8,16 @@ use super::{ABSENCE_PERIOD, network::MAX_NETWORKS};
 /// Why a proposal, a vote or a decision is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GovernanceError {
-    /// It can't be read, or one of its signatures is wrong.
+    /// The named part of the message can't be read, or its signature is wrong.
     #[error("the signature of the {0} is invalid")]
     Signature(&'static str),
-    /// It belongs to another federation.
+    /// The proposal belongs to another federation.
     #[error("the proposal belongs to another federation")]
     OtherFederation,
-    /// It builds on a decision that is unknown here, and may arrive later.
+    /// The proposal builds on a decision that is unknown here, and that may arrive later.
     #[error("the proposal builds on decision {0}, which this node doesn't know about")]
     UnknownParent(Digest),
-    /// One of its parents already builds on another.
+    /// The proposal's list of parents is invalid, for example because one of them already builds on another.
     #[error(
         "the proposal must list the decisions that it builds on, and none of them may build on another decision in \
          the list"
@@ -26,14 +26,14 @@ pub enum GovernanceError {
     /// The federation was dissolved.
     #[error("the federation was dissolved")]
     Dissolved,
-    /// Its initiator is not a member.
+    /// The proposal's initiator is not a member.
     #[error("domain {0} is not a member and cannot make proposals")]
     NoMember(DomainKey),
     /// The domain to add is a member already, or the domain to remove is not one.
     #[error("domain {domain} is {} member", if *is_member { "already a" } else { "not a" })]
     WrongMembership {
         domain: DomainKey,
-        /// Whether it is a member.
+        /// Whether the domain is a member.
         is_member: bool,
     },
     /// The federation has the maximum number of members.
@@ -45,7 +45,7 @@ pub enum GovernanceError {
     /// The signer was not an issuer of its domain.
     #[error("node {by} is not one of the nodes that may sign for domain {domain}")]
     NoIssuer {
-        /// The domain that it signed for.
+        /// The domain that the node signed for.
         domain: DomainKey,
         /// The signer.
         by: NodeId,
@@ -53,7 +53,7 @@ pub enum GovernanceError {
     /// The domain has no vote on this proposal.
     #[error("domain {0} isn't allowed to vote on this proposal")]
     NoElector(DomainKey),
-    /// The vote is on another proposal, out of time, or the second of its domain.
+    /// The vote is on another proposal, was cast outside the voting period, or is its domain's second vote.
     #[error(
         "the vote of domain {0} is invalid: it is for another proposal, was cast outside the voting period, or is a duplicate"
     )]
@@ -70,7 +70,7 @@ pub enum GovernanceError {
     /// The federation has the maximum number of decisions.
     #[error("the federation has reached the maximum number of decisions")]
     TooMany,
-    /// It removes a member for being absent, but breaks the rules for that.
+    /// The proposal removes a member for being absent, but breaks the rules for that.
     #[error(
         "only a pool can remove a member for being absent: it must be another member, voting must last for at least \
          {ABSENCE_PERIOD}, and its contracts can't end at once"

@@ -1,4 +1,4 @@
-//! The members and the statute of a federation after a set of decisions.
+//! The members and the statute (the rules) of a federation after a set of decisions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,7 @@ pub enum FederationStatus {
 /// A member of a federation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// The domain, with its name at that time.
+    /// The domain, with the name that it had when it joined.
     pub domain: Domain,
     /// Whether the domain proposed the federation.
     pub initiator: bool,
@@ -62,36 +62,45 @@ pub struct Membership {
     pub is_pool: bool,
     pub members: BTreeMap<DomainKey, Member>,
     pub former_members: BTreeMap<DomainKey, FormerMember>,
-    /// By the proposal that created each.
+    /// The networks, each by the digest of the proposal that created it.
     pub networks: BTreeMap<Digest, Network>,
-    /// Number of decisions that passed. Like the epoch, it leaves out those on networks, which earlier versions lack.
+    /// The number of decisions that have passed. Like the epoch, it leaves out decisions on networks, because members
+    /// that run an earlier version don't have those.
     pub count: u64,
     /// Identifies this membership: a digest of the previous epoch and the last proposal that passed.
     pub epoch: Digest,
 }
 
 impl Membership {
-    /// Returns the first membership of a new federation; `None` if the proposal has another purpose.
-    pub(super) fn created(proposal: &Proposal, by: Digest, at: Time) -> Option<Self> {
+    /// Returns the first membership of a new federation, or `None` if the proposal doesn't create one.
+    ///
+    /// `digest` is the proposal's digest, and `at` the time of the decision.
+    pub(super) fn created(proposal: &Proposal, digest: Digest, at: Time) -> Option<Self> {
         let Change::CreateFederation { name, description, statute, members } = &proposal.purpose else { return None };
-        let member = |domain: &Domain| {
-            let initiator = domain.key == proposal.initiator;
-            (
-                domain.key,
-                Member { domain: domain.clone(), initiator, sponsor: proposal.initiator, joined_by: by, joined_at: at },
-            )
-        };
+
+        let mut first_members = BTreeMap::new();
+        for domain in members {
+            let member = Member {
+                domain: domain.clone(),
+                initiator: domain.key == proposal.initiator,
+                sponsor: proposal.initiator,
+                joined_by: digest,
+                joined_at: at,
+            };
+            first_members.insert(domain.key, member);
+        }
+
         Some(Self {
             name: name.clone(),
             description: description.clone(),
             standing: FederationStatus::Activated,
             statute: statute.clone(),
             is_pool: statute.has(rules::POOL),
-            members: members.iter().map(member).collect(),
+            members: first_members,
             former_members: BTreeMap::new(),
             networks: BTreeMap::new(),
             count: 1,
-            epoch: linked(&Digest([0; 32]), &by),
+            epoch: next_epoch(&Digest([0; 32]), &digest),
         })
     }
 
@@ -100,32 +109,34 @@ impl Membership {
         self.members.values().find(|member| member.initiator).map(|member| &member.domain)
     }
 
-    /// Applies a decision that passed. If two concurrent decisions have the same effect, it is applied once. Decisions
-    /// after the end of the federation have no effect.
-    pub(super) fn apply_decision(&mut self, proposal: &Proposal, by: Digest, at: Time) {
+    /// Applies a proposal that has passed. `digest` is the proposal's digest, and `at` the time of the decision.
+    ///
+    /// If two concurrent decisions make the same change, it is made only once. Decisions after the end of the
+    /// federation have no effect.
+    pub(super) fn apply_decision(&mut self, proposal: &Proposal, digest: Digest, at: Time) {
         if !proposal.purpose.concerns_network() {
             self.count += 1;
-            self.epoch = linked(&self.epoch, &by);
+            self.epoch = next_epoch(&self.epoch, &digest);
         }
         if self.standing == FederationStatus::Dissolved {
             return;
         }
+
         match &proposal.purpose {
             Change::CreateFederation { .. } => {}
             Change::AddMember { member } => {
                 self.former_members.remove(&member.key);
-                let joins = || Member {
+                self.members.entry(member.key).or_insert_with(|| Member {
                     domain: member.clone(),
                     initiator: false,
                     sponsor: proposal.initiator,
-                    joined_by: by,
+                    joined_by: digest,
                     joined_at: at,
-                };
-                self.members.entry(member.key).or_insert_with(joins);
+                });
             }
             Change::RemoveMember { member, at_once } => {
                 if self.members.remove(member).is_some() {
-                    self.former_members.insert(*member, FormerMember { by, at, at_once: *at_once });
+                    self.former_members.insert(*member, FormerMember { by: digest, at, at_once: *at_once });
                 }
                 self.leave_networks(member, |_| true);
                 if self.members.is_empty() {
@@ -138,18 +149,21 @@ impl Membership {
                 self.networks.clear();
             }
             Change::ChangePolicy { statute } => self.statute = statute.clone(),
-            Change::CreateNetwork { name, members } => self.create_network(by, name, members, at),
-            Change::DissolveNetwork { network } => drop(self.networks.remove(network)),
+            Change::CreateNetwork { name, members } => self.create_network(digest, name, members, at),
+            Change::DissolveNetwork { network } => {
+                self.networks.remove(network);
+            }
             Change::LeaveNetwork { network } => self.leave_networks(&proposal.initiator, |id| id == network),
         }
     }
 
     /// Returns the electorate and the policy for a proposal.
     ///
-    /// A domain must agree to its own admission; it has no vote on its own removal, unless it is said to be absent; a domain that leaves decides alone.
+    /// A domain must agree to its own admission. It has no vote on its own removal, unless it is said to be absent. A
+    /// domain that wants to leave decides alone.
     ///
     /// # Errors
-    /// When this can't be proposed here, with the reason.
+    /// When the change can't be proposed in this federation, with the reason.
     pub fn ballot(&self, proposal: &Proposal) -> Result<Ballot, GovernanceError> {
         if self.standing == FederationStatus::Dissolved {
             return Err(GovernanceError::Dissolved);
@@ -157,49 +171,54 @@ impl Membership {
         if !self.members.contains_key(&proposal.initiator) {
             return Err(GovernanceError::NoMember(proposal.initiator));
         }
-        let all: BTreeSet<DomainKey> = self.members.keys().copied().collect();
-        let policy = self.statute.policy;
-        let ballot = |electorate, consents| Ballot { policy, electorate, consents };
+
+        // By default, all members vote, and no particular member has to agree.
+        let mut electorate: BTreeSet<DomainKey> = self.members.keys().copied().collect();
+        let mut consents = BTreeSet::new();
         match &proposal.purpose {
-            Change::CreateFederation { .. } => Err(GovernanceError::OtherFederation),
+            Change::CreateFederation { .. } => return Err(GovernanceError::OtherFederation),
             Change::AddMember { member } => {
-                if all.contains(&member.key) {
+                if self.members.contains_key(&member.key) {
                     return Err(GovernanceError::WrongMembership { domain: member.key, is_member: true });
                 }
-                if all.len() >= MAX_MEMBERS {
+                if self.members.len() >= MAX_MEMBERS {
                     return Err(GovernanceError::Full);
                 }
-                let with = all.into_iter().chain([member.key]).collect();
-                Ok(ballot(with, [member.key].into()))
+                electorate.insert(member.key);
+                consents.insert(member.key);
             }
             Change::RemoveMember { member, at_once } => {
-                if !all.contains(member) {
+                if !self.members.contains_key(member) {
                     return Err(GovernanceError::WrongMembership { domain: *member, is_member: false });
                 }
+                let is_leaving = *member == proposal.initiator;
                 if absent_member(proposal).is_some() {
+                    // The member stays in the electorate, so that it can object.
                     let is_long_enough = proposal.ends.since(proposal.opened) >= ABSENCE_PERIOD;
-                    if !self.is_pool || !is_long_enough || *at_once || *member == proposal.initiator {
+                    if !self.is_pool || !is_long_enough || *at_once || is_leaving {
                         return Err(GovernanceError::Absence);
                     }
-                    return Ok(ballot(all, BTreeSet::new()));
+                } else if is_leaving {
+                    electorate = BTreeSet::from([*member]);
+                    consents.insert(*member);
+                } else {
+                    electorate.remove(member);
                 }
-                if *member == proposal.initiator {
-                    let alone = BTreeSet::from([*member]);
-                    return Ok(ballot(alone.clone(), alone));
-                }
-                Ok(ballot(all.into_iter().filter(|domain| domain != member).collect(), BTreeSet::new()))
             }
-            Change::DissolveFederation | Change::ChangePolicy { .. } => Ok(ballot(all, BTreeSet::new())),
-            Change::CreateNetwork { name, members } => self.new_network_ballot(&proposal.initiator, name, members),
+            Change::DissolveFederation | Change::ChangePolicy { .. } => {}
+            Change::CreateNetwork { name, members } => {
+                return self.new_network_ballot(&proposal.initiator, name, members);
+            }
             Change::DissolveNetwork { network } => {
-                Ok(ballot(self.network_of(&proposal.initiator, network)?.members.clone(), BTreeSet::new()))
+                electorate = self.network_of(&proposal.initiator, network)?.members.clone();
             }
             Change::LeaveNetwork { network } => {
                 self.network_of(&proposal.initiator, network)?;
-                let alone = BTreeSet::from([proposal.initiator]);
-                Ok(ballot(alone.clone(), alone))
+                electorate = BTreeSet::from([proposal.initiator]);
+                consents.insert(proposal.initiator);
             }
         }
+        Ok(Ballot { policy: self.statute.policy, electorate, consents })
     }
 }
 
@@ -218,6 +237,7 @@ pub(super) fn creation_ballot(proposal: &Proposal) -> Result<Ballot, GovernanceE
     Ok(Ballot { policy: Policy::All, electorate: all.clone(), consents: all })
 }
 
-fn linked(before: &Digest, decided: &Digest) -> Digest {
-    Digest::derive("tombolo membership epoch 1", &[before.as_bytes(), decided.as_bytes()])
+/// Returns the epoch that follows `epoch` when the proposal with this digest passes.
+fn next_epoch(epoch: &Digest, proposal: &Digest) -> Digest {
+    Digest::derive("tombolo membership epoch 1", &[epoch.as_bytes(), proposal.as_bytes()])
 }

@@ -11,10 +11,11 @@ use rear_proto::{
 use super::{GovernanceError, Membership};
 use crate::interconnect::local_name;
 
-/// Maximum number of networks of one federation: its status lists all of them with their members.
+/// Maximum number of networks of one federation. A limit is needed because the federation's status lists every network
+/// with its members.
 pub(super) const MAX_NETWORKS: usize = 64;
 
-/// A private set of names that some members of a federation share.
+/// A private set of host names that some members of a federation share.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Network {
     /// Two networks have the same name only after concurrent decisions.
@@ -31,17 +32,19 @@ impl Membership {
         self.members.get(member).map(|member| local_name(&member.domain.name))
     }
 
-    /// Returns the network with this name that a member uses, and its id: the oldest of those that it belongs to.
+    /// Returns the network that a member means by this name, with its id: the oldest network of that name to which the
+    /// member belongs.
     pub fn used_network(&self, member: &DomainKey, name: &str) -> Option<(&Digest, &Network)> {
-        let named = self.networks.iter().filter(|(_, it)| it.name == name && it.members.contains(member));
+        let named =
+            self.networks.iter().filter(|(_, network)| network.name == name && network.members.contains(member));
         named.min_by_key(|(id, network)| (network.created_at, **id))
     }
 
     /// Adds a network, without the domains that a concurrent decision has removed from the federation.
-    pub(super) fn create_network(&mut self, by: Digest, name: &str, members: &[DomainKey], at: Time) {
-        let members: BTreeSet<_> = members.iter().filter(|it| self.members.contains_key(it)).copied().collect();
+    pub(super) fn create_network(&mut self, id: Digest, name: &str, members: &[DomainKey], at: Time) {
+        let members: BTreeSet<_> = members.iter().filter(|member| self.members.contains_key(member)).copied().collect();
         if !members.is_empty() {
-            self.networks.insert(by, Network { name: name.to_owned(), members, created_at: at });
+            self.networks.insert(id, Network { name: name.to_owned(), members, created_at: at });
         }
     }
 
@@ -71,19 +74,23 @@ impl Membership {
         if self.networks.len() >= MAX_NETWORKS {
             return Err(GovernanceError::TooManyNetworks);
         }
+
+        // Host names end with the name of a member, so these names must be valid and distinct.
         let mut suffixes = BTreeSet::new();
         for member in members {
-            let outside = GovernanceError::WrongMembership { domain: *member, is_member: false };
-            let suffix = self.host_suffix(member).ok_or(outside)?;
+            let Some(suffix) = self.host_suffix(member) else {
+                return Err(GovernanceError::WrongMembership { domain: *member, is_member: false });
+            };
             if partner_name(&suffix).is_err() || !suffixes.insert(suffix.clone()) {
                 return Err(GovernanceError::HostSuffix(suffix));
             }
         }
+
         let all: BTreeSet<DomainKey> = members.iter().copied().collect();
         Ok(Ballot { policy: Policy::All, electorate: all.clone(), consents: all })
     }
 
-    /// Returns a network about which a domain may make proposals.
+    /// Returns a network, if `member` belongs to it and so may make proposals about it.
     pub(super) fn network_of(&self, member: &DomainKey, id: &Digest) -> Result<&Network, GovernanceError> {
         let network = self.networks.get(id).ok_or(GovernanceError::UnknownNetwork)?;
         if !network.members.contains(member) {
@@ -93,14 +100,18 @@ impl Membership {
     }
 }
 
-/// Returns the network with this name that a domain uses in any of these federations: the oldest of those that it belongs to.
+/// Returns the network that a domain means by this name in any of these federations, with that federation: the oldest
+/// network of that name to which the domain belongs.
 pub(super) fn oldest<'a>(
     federations: impl Iterator<Item = &'a Membership>,
     member: &DomainKey,
     name: &str,
 ) -> Option<(&'a Membership, &'a Network)> {
-    let used = federations.filter_map(|federation| Some((federation, federation.used_network(member, name)?)));
-    let (federation, (_, network)) = used.min_by_key(|(_, (id, network))| (network.created_at, **id))?;
+    let used = federations.filter_map(|federation| {
+        let (id, network) = federation.used_network(member, name)?;
+        Some((federation, id, network))
+    });
+    let (federation, _, network) = used.min_by_key(|(_, id, network)| (network.created_at, **id))?;
     Some((federation, network))
 }
 
@@ -147,7 +158,7 @@ mod tests {
         let other = federation(&[(5, ME, Time(20))]);
         assert_eq!(one.used_network(&ME, "lab").map(|(id, _)| *id), Some(Digest([2; 32])));
         for all in [[&one, &other], [&other, &one]] {
-            assert_eq!(oldest(all.into_iter(), &ME, "lab").map(|(_, it)| it.created_at), Some(Time(20)));
+            assert_eq!(oldest(all.into_iter(), &ME, "lab").map(|(_, network)| network.created_at), Some(Time(20)));
             assert_eq!(oldest(all.into_iter(), &ME, "ward"), None);
         }
     }

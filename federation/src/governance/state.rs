@@ -5,9 +5,13 @@
 //!  vote ─────► Voted ────┼──► messages, the same everywhere ───┤
 //!  hear ◄──── others' ───┘      once all domains have synced   └──► two votes of one domain ──► Contradicted
 //! ```
-//! The messages of a federation only accumulate, and each is verified on its own. So they may arrive in any order,
-//! repeatedly, and from anybody. Lost messages are replaced at the next sync, since each side sends the messages that
-//! the other lacks.
+//!
+//! The messages of a federation only accumulate, and each is verified on its own. They may therefore arrive in any
+//! order, repeatedly, and from anybody. Lost messages are replaced at the next sync, since each side sends the messages
+//! that the other lacks.
+//!
+//! A proposal is *open* until its *teller*, the node that signed it and counts its votes, has signed a decision. An
+//! *issuer* is a node that may sign for its domain.
 
 mod ended;
 mod entry;
@@ -32,19 +36,22 @@ pub use ended::EndedFederation;
 use entry::FederationEntry;
 pub use entry::State;
 pub use open_proposal::GRACE;
-use open_proposal::{OpenProposal, is_issuer};
+use open_proposal::{OpenProposal, check_issuer};
 
-/// How long an undecided proposal is kept after its end. Its teller, the node that counts the votes, may be gone, and
-/// the proposal takes space. A decision that arrives later contains the whole proposal.
+/// How long an undecided proposal is kept after its voting period has ended.
+///
+/// The proposal takes up space, and its teller may be gone for good. Dropping it loses nothing, because a decision that
+/// arrives later contains the whole proposal.
 const DECISION_TIMEOUT: Span = Span::secs(7 * 86_400);
+
 /// The governance state of one domain.
 #[derive(Debug, Clone)]
 pub struct GovernanceState {
     me: DomainKey,
     federations: BTreeMap<FederationId, FederationEntry>,
-    /// Number of the newest issuer list that partners have presented, by domain.
+    /// For each partner domain, the number of the newest issuer list that it has presented.
     lists: BTreeMap<DomainKey, u64>,
-    /// Federations that have ended, and of which only this entry is kept.
+    /// Federations that have ended and whose messages were dropped. Only this entry is kept of them.
     forgotten: BTreeMap<FederationId, EndedFederation>,
 }
 
@@ -59,9 +66,9 @@ pub struct ActingIssuer<'a> {
 }
 
 impl ActingIssuer<'_> {
+    /// Checks that the node is an issuer of its domain at this time.
     fn check(&self, now: Time) -> Result<(), Refusal> {
-        let by = self.signer.id();
-        is_issuer(self.list, self.domain, by, now).map_err(|_| {
+        check_issuer(self.list, self.domain, self.signer.id(), now).map_err(|_| {
             Refusal::new(
                 Code::NotAMember,
                 "this node is not an issuer (a node that may sign for its domain): run the command on an issuer",
@@ -77,7 +84,7 @@ pub struct GovernanceChanges {
     pub messages: Vec<(FederationId, GovernanceMessage)>,
     /// Obsolete messages: their proposal is decided, or another message replaces them.
     pub obsolete: Vec<(FederationId, Digest)>,
-    /// Federations of which only this entry remains; with `None`, nothing remains.
+    /// Changes to the entries of dropped federations: `Some` is an entry to store, and `None` deletes the entry.
     pub forgotten: Vec<(FederationId, Option<EndedFederation>)>,
 }
 
@@ -129,6 +136,8 @@ impl GovernanceState {
         self.submit(by, proposal, changed)
     }
 
+    /// Builds an unsigned proposal on top of the federation's latest decisions. `federation` is `None` for a proposal
+    /// to create a federation.
     fn draft(
         &self,
         now: Time,
@@ -156,6 +165,7 @@ impl GovernanceState {
         })
     }
 
+    /// Signs and adds a proposal, and votes yes if this domain has a vote on it. Returns the proposal's digest.
     fn submit(
         &mut self,
         by: &ActingIssuer<'_>,
@@ -165,10 +175,13 @@ impl GovernanceState {
         let now = proposal.opened;
         rear_proto::Signable::validate(&proposal)?;
         self.check_consent(now, &proposal)?;
+
         let signed = Signed::new(proposal, by.signer);
         let digest = signed.digest();
         self.add_message(now, GovernanceMessage::Proposed { proposal: signed, list: by.list.clone() }, changed)?;
-        if self.open_proposal(&digest).is_some_and(|(_, open)| open.ballot.electorate.contains(&by.domain)) {
+
+        let has_vote = self.open_proposal(&digest).is_some_and(|(_, open)| open.ballot.electorate.contains(&by.domain));
+        if has_vote {
             self.vote(now, by, &digest, true, String::new(), changed)?;
         }
         Ok(digest)
@@ -195,6 +208,7 @@ impl GovernanceState {
                 None => Refusal::new(Code::NotFound, "there is no such proposal"),
             });
         };
+
         match open_proposal.votes.get(&by.domain) {
             Some(cast) if cast.decision == decision => return Ok(()),
             Some(_) => return Err(Refusal::new(Code::Closed, "this domain has already voted, and votes are final")),
@@ -206,11 +220,13 @@ impl GovernanceState {
         if decision {
             self.check_consent(now, &open_proposal.proposal)?;
         }
+
         let vote = Vote {
             proposal: *proposal,
             elector: by.domain,
             by: by.signer.id(),
             decision,
+            // The teller's clock may be ahead, and a vote that is dated before its proposal is invalid.
             at: now.max(open_proposal.proposal.opened),
             remark,
             extensions: Extensions::new(),
@@ -218,6 +234,8 @@ impl GovernanceState {
         rear_proto::Signable::validate(&vote)?;
         let message = GovernanceMessage::Voted { vote: Signed::new(vote, by.signer), list: by.list.clone() };
         self.add_message(now, message, changed)?;
+
+        // If this node is the teller, its own vote may have decided the proposal.
         self.count(now, by.signer, changed);
         Ok(())
     }
@@ -226,46 +244,59 @@ impl GovernanceState {
 
     /// Adds messages from other nodes, if they are valid and everything that they build on is known.
     pub fn add_messages(&mut self, now: Time, messages: Vec<GovernanceMessage>, changed: &mut GovernanceChanges) {
-        let mut left = messages;
+        // A message may precede the messages that it builds on, and is then refused with `NotFound`. Such messages are
+        // tried again until a round makes no progress.
+        let mut pending = messages;
         loop {
-            let before = left.len();
-            // Messages may precede those that they build on, so the rest is tried again.
-            left.retain(|message| {
-                let taken = self.add_message(now, message.clone(), changed);
-                taken.is_err_and(|refusal| refusal.code() == Code::NotFound)
-            });
-            if left.len() == before || left.is_empty() {
+            let count_before = pending.len();
+            for message in std::mem::take(&mut pending) {
+                let result = self.add_message(now, message.clone(), changed);
+                if result.is_err_and(|refusal| refusal.code() == Code::NotFound) {
+                    pending.push(message);
+                }
+            }
+            if pending.len() == count_before || pending.is_empty() {
                 return;
             }
         }
     }
 
-    /// Counts the votes on proposals of this node, and adds the decisions. Forgets others' proposals that nobody has
-    /// decided in time.
+    /// Counts the votes on the proposals of which this node is the teller, and adds the decisions. Also forgets the
+    /// proposals that their tellers haven't decided in time.
     pub fn count(&mut self, now: Time, teller: &Signer, changed: &mut GovernanceChanges) {
-        let mine = |open_proposal: &&OpenProposal| open_proposal.proposal.teller == teller.id();
-        let due: Vec<(FederationId, Signed<Decision>)> = self
-            .federations
-            .iter()
-            .flat_map(|(id, entry)| {
-                entry.open_proposals.values().filter(mine).map(move |open_proposal| (*id, open_proposal))
-            })
-            .filter_map(|(id, open_proposal)| Some((id, Signed::new(open_proposal.try_decide(now)?, teller))))
-            .collect();
-        for (id, decision) in due {
+        let mut decisions: Vec<(FederationId, Signed<Decision>)> = Vec::new();
+        for (id, entry) in &self.federations {
+            for open_proposal in entry.open_proposals.values() {
+                if open_proposal.proposal.teller == teller.id()
+                    && let Some(decision) = open_proposal.try_decide(now)
+                {
+                    decisions.push((*id, Signed::new(decision, teller)));
+                }
+            }
+        }
+
+        for (id, decision) in decisions {
             let digest = decision.claimed().map(|decision| decision.proposal.digest());
             if self.add_message(now, GovernanceMessage::Decided(decision), changed).is_ok() {
                 continue;
             }
-            // All parts are verified already, so the decision was refused for lack of space, here or elsewhere.
-            let open_proposals = self.federations.get_mut(&id).map(|entry| &mut entry.open_proposals);
-            if let Some(open_proposal) =
-                open_proposals.zip(digest).and_then(|(open_proposals, digest)| open_proposals.remove(&digest))
+            // All parts of the decision were verified before, so it was refused for lack of space, here or elsewhere.
+            // Give up the proposal.
+            if let Some(entry) = self.federations.get_mut(&id)
+                && let Some(digest) = digest
+                && let Some(open_proposal) = entry.open_proposals.remove(&digest)
             {
                 changed.obsolete.extend(open_proposal.messages().map(|message| (id, message.id())));
             }
         }
-        self.federations.retain(|id, entry| {
+
+        self.forget_undecided(now, changed);
+    }
+
+    /// Forgets the proposals that are still open after [`DECISION_TIMEOUT`], and the federations of which nothing is
+    /// left.
+    fn forget_undecided(&mut self, now: Time, changed: &mut GovernanceChanges) {
+        for (id, entry) in &mut self.federations {
             entry.open_proposals.retain(|_, open_proposal| {
                 let stays = now < open_proposal.proposal.ends + DECISION_TIMEOUT;
                 if !stays {
@@ -273,8 +304,9 @@ impl GovernanceState {
                 }
                 stays
             });
-            entry.log.is_some() || entry.failed.is_some() || !entry.open_proposals.is_empty()
-        });
+        }
+        self.federations
+            .retain(|_, entry| entry.log.is_some() || entry.failed.is_some() || !entry.open_proposals.is_empty());
     }
 
     /// Checks whether the members that this node has proposed to remove for being absent are connected after all.
@@ -289,43 +321,50 @@ impl GovernanceState {
         }
     }
 
-    /// Votes yes for a domain whose operator has not voted, if silence is consent and the time is over. This does not
-    /// apply if the initiator is no longer a member, or if the proposal arrived too late for the operator to object.
+    /// Votes yes for this domain on the proposals where silence is consent, if the voting period is over and the
+    /// operator hasn't voted.
+    ///
+    /// This does not apply if the initiator is no longer a member, or if the proposal arrived too late for the operator
+    /// to object.
     pub fn cast_silent_votes(&mut self, now: Time, by: &ActingIssuer<'_>, changed: &mut GovernanceChanges) {
         if by.check(now).is_err() {
             return;
         }
-        let silent = self.federations.values().flat_map(|entry| {
-            let is_member = |domain: &DomainKey| entry.log.as_ref().is_some_and(|it| it.is_member(domain));
-            let open_proposals = entry
-                .open_proposals
-                .iter()
-                .filter(|(_, open_proposal)| open_proposal.consents_silently(now, &by.domain));
-            open_proposals
-                .filter(move |(_, open_proposal)| is_member(&open_proposal.proposal.initiator))
-                .map(|(id, open_proposal)| (*id, open_proposal))
-        });
-        let votes: Vec<Vote> = silent
-            .filter(|(_, open_proposal)| self.check_consent(now, &open_proposal.proposal).is_ok())
-            .map(|(proposal, open_proposal)| Vote {
-                proposal,
-                elector: by.domain,
-                by: by.signer.id(),
-                decision: true,
-                // The last moment for an objection.
-                at: Time(open_proposal.proposal.ends.0 - 1),
-                remark: "nobody has objected".to_owned(),
-                extensions: Extensions::new(),
-            })
-            .collect();
+
+        let mut votes = Vec::new();
+        for entry in self.federations.values() {
+            for (digest, open_proposal) in &entry.open_proposals {
+                if !open_proposal.consents_silently(now, &by.domain) {
+                    continue;
+                }
+                let proposal = &open_proposal.proposal;
+                let initiator_is_member = entry.log.as_ref().is_some_and(|log| log.is_member(&proposal.initiator));
+                if !initiator_is_member || self.check_consent(now, proposal).is_err() {
+                    continue;
+                }
+                votes.push(Vote {
+                    proposal: *digest,
+                    elector: by.domain,
+                    by: by.signer.id(),
+                    decision: true,
+                    // A vote is only valid within the voting period, so date it at the last moment for an objection.
+                    at: Time(proposal.ends.0 - 1),
+                    remark: "nobody has objected".to_owned(),
+                    extensions: Extensions::new(),
+                });
+            }
+        }
+
         for vote in votes {
             let message = GovernanceMessage::Voted { vote: Signed::new(vote, by.signer), list: by.list.clone() };
-            // All parts are verified already.
+            // The result is ignored, because all parts of the vote have been verified already.
             let _ = self.add_message(now, message, changed);
         }
     }
 
-    /// Marks all open proposals as received in time: they come from this node's disk.
+    /// Marks all open proposals as received in time for the operator to object.
+    ///
+    /// This is for proposals that come from this node's disk, which would otherwise count as received at the restart.
     pub fn mark_timely(&mut self) {
         for open_proposal in self.federations.values_mut().flat_map(|entry| entry.open_proposals.values_mut()) {
             open_proposal.received = open_proposal.proposal.opened;
@@ -335,7 +374,7 @@ impl GovernanceState {
     /// Returns when this node must next count or cast votes, or forget a proposal.
     pub fn due(&self, now: Time, teller: &NodeId) -> Option<Time> {
         let open_proposals = self.federations.values().flat_map(|entry| entry.open_proposals.values());
-        open_proposals.filter_map(|open_proposal| open_proposal.next(now, teller, &self.me, DECISION_TIMEOUT)).min()
+        open_proposals.filter_map(|open_proposal| open_proposal.next_due(now, teller, &self.me, DECISION_TIMEOUT)).min()
     }
 
     /// Updates the number of a domain's newest issuer list: signatures under older lists are refused.
@@ -344,7 +383,13 @@ impl GovernanceState {
         *known = number.max(*known);
     }
 
+    /// Finds an open proposal by its digest, and returns it with its federation.
     fn open_proposal(&self, proposal: &Digest) -> Option<(FederationId, &OpenProposal)> {
-        self.federations.iter().find_map(|(id, entry)| Some((*id, entry.open_proposals.get(proposal)?)))
+        for (id, entry) in &self.federations {
+            if let Some(open_proposal) = entry.open_proposals.get(proposal) {
+                return Some((*id, open_proposal));
+            }
+        }
+        None
     }
 }

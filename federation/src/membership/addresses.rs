@@ -1,7 +1,10 @@
-//! Outer addresses: a supernode that has some tells other domains no others.
+//! The addresses that a supernode reveals to other domains.
 //!
-//! The description of the domain goes to other domains, so it has the outer addresses, and members learn the inner ones from
-//! HELLOs. Each supernode tells members its outer addresses, since any issuer may sign the description.
+//! An operator can configure *outer* addresses for a supernode. Other domains then get only those, and its remaining,
+//! *inner* addresses stay within the domain.
+//!
+//! The description of the domain goes to other domains, so it has the outer addresses, and members learn the inner ones
+//! from HELLOs. Each supernode also tells members its outer addresses, since any issuer may sign the description.
 
 use kernel::NodeId;
 use rear_proto::{
@@ -14,7 +17,8 @@ use rear_proto::{
 use super::OwnDomain;
 use crate::peers::limit_addresses;
 
-/// As many addresses as fit into [`OUTER_ADDRESSES`], even at the greatest length. All issuers must list the same ones.
+/// Maximum number of outer addresses: as many as fit into [`OUTER_ADDRESSES`], even at the greatest length. They must
+/// all fit, because all issuers must list the same addresses in the description.
 const MAX_OUTER: usize = 15;
 
 impl OwnDomain {
@@ -35,25 +39,34 @@ impl OwnDomain {
         }
     }
 
-    /// Learns from the HELLO of a certified member whether it is a supernode with outer addresses. Returns whether that is new.
+    /// Learns from the HELLO of a certified member whether it is a supernode with outer addresses. Returns whether this
+    /// changes what is known about that supernode.
     pub(crate) fn learn_outer_addresses(&mut self, from: NodeId, role: Role, hello: &Hello) -> bool {
-        // A node tells its addresses only once it knows the receiver as a member.
+        // A node reveals its addresses only once it knows that the receiver is a member. A HELLO without any addresses
+        // therefore says nothing about outer ones.
         if role != Role::Supernode || hello.addresses.is_empty() {
             return false;
         }
+
         let outer = limit_addresses(hello.get(OUTER_ADDRESSES).unwrap_or_default());
         self.outer.retain(|node, _| *node == from || self.members.contains(node));
-        self.outer.insert(from, outer.clone()) != Some(outer)
+        let previous = self.outer.insert(from, outer.clone());
+        previous != Some(outer)
     }
 
     pub(crate) fn has_outer_addresses(&self, supernode: &NodeId) -> bool {
         self.outer.get(supernode).is_some_and(|outer| !outer.is_empty())
     }
 
-    /// Returns the addresses of another supernode that other domains get; `None` until it has said whether it has outer ones.
+    /// Returns the addresses of another supernode that other domains get: its outer addresses, or all its addresses if
+    /// it has no outer ones. Returns `None` until the supernode has said which is the case.
     pub(crate) fn outer_addresses_of(&self, supernode: &NodeId) -> Option<Vec<String>> {
         let outer = self.outer.get(supernode)?;
-        if outer.is_empty() { Some(self.members.get(supernode)?.addresses.to_vec()) } else { Some(outer.clone()) }
+        if !outer.is_empty() {
+            return Some(outer.clone());
+        }
+        let member = self.members.get(supernode)?;
+        Some(member.addresses.to_vec())
     }
 
     /// Returns the addresses of a supernode in the description of the domain.
@@ -64,17 +77,31 @@ impl OwnDomain {
         party.map(|party| party.addresses.clone()).unwrap_or_default()
     }
 
-    /// Adds the inner addresses to a supernode of the description, unless it has said that it has no outer ones.
+    /// Adds the inner addresses to a supernode that was taken from the description.
+    ///
+    /// If the supernode has said that it has no outer addresses, the description has all its addresses already.
     pub(crate) fn with_inner_addresses(&self, mut party: Party) -> Party {
-        let outer = self.outer.get(&party.node);
-        if outer.is_none_or(|outer| !outer.is_empty()) {
-            let known = self.members.get(&party.node).map(|member| &member.addresses[..]).filter(|all| !all.is_empty());
-            let named = || self.bootstrap.iter().find(|peer| peer.node == party.node).map(|peer| &peer.addresses[..]);
-            let inner = known.or_else(named).unwrap_or_default().iter().filter(|one| !party.addresses.contains(one));
-            let inner: Vec<String> = inner.cloned().collect();
+        let is_fully_described = self.outer.get(&party.node).is_some_and(Vec::is_empty);
+        if !is_fully_described {
+            let known = self.known_addresses(&party.node);
+            let inner: Vec<String> =
+                known.iter().filter(|address| !party.addresses.contains(address)).cloned().collect();
             party.addresses.extend(inner);
         }
         Party { addresses: limit_addresses(party.addresses), ..party }
+    }
+
+    /// Returns a node's addresses in the member table, or else those that the issuer named when this node joined.
+    fn known_addresses(&self, node: &NodeId) -> &[String] {
+        if let Some(member) = self.members.get(node)
+            && !member.addresses.is_empty()
+        {
+            return &member.addresses;
+        }
+        match self.bootstrap.iter().find(|peer| peer.node == *node) {
+            Some(peer) => &peer.addresses,
+            None => &[],
+        }
     }
 
     /// Sets this node's own addresses. Returns whether they have changed.

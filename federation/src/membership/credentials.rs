@@ -32,49 +32,56 @@ impl OwnDomain {
         }
     }
 
-    /// Sends the domain's secret to Discovery, at a supernode.
+    /// Sends the domain's secret to Discovery, if this node is a supernode.
     pub(super) fn send_secret(&self, cx: &mut Context<'_>) {
-        if self.role == Role::Supernode {
-            cx.emit_all(self.secret.clone().map(|secret| Effect::Discovery(ToDiscovery::Secret(secret))));
+        if self.role == Role::Supernode
+            && let Some(secret) = &self.secret
+        {
+            cx.emit(Effect::Discovery(ToDiscovery::Secret(secret.clone())));
         }
     }
 
     /// Sends this node's proof of membership to Contract.
     pub(super) fn send_credentials(&self, cx: &mut Context<'_>) {
-        cx.emit_all(
-            self.credentials().map(|credentials| Effect::Contract(ToContract::Credentials(Box::new(credentials)))),
-        );
+        if let Some(credentials) = self.credentials() {
+            cx.emit(Effect::Contract(ToContract::Credentials(Box::new(credentials))));
+        }
     }
 
     /// Stores this node's proof of membership, and sends it to Contract.
     pub(super) fn store_credentials(&self, cx: &mut Context<'_>) {
-        cx.emit_all(self.credentials().map(|credentials| Effect::Keep(record::own(&credentials))));
+        if let Some(credentials) = self.credentials() {
+            cx.emit(Effect::Keep(record::own(&credentials)));
+        }
         self.send_credentials(cx);
     }
 
+    /// Returns the token with which another domain can accept the invitation that has this secret.
     pub(crate) fn partner_token(&self, secret: [u8; 16], expires: Time) -> Result<PartnerToken, Refusal> {
         let inviter = Party { node: self.me, addresses: self.addresses_for_others() };
         Ok(PartnerToken { domain: self.acting_domain()?, inviter, secret, expires })
     }
 
+    /// Like [`Self::trust`], but with a refusal for the operator if this node has no domain.
     pub(crate) fn own_trust(&self) -> Result<&DomainTrust, Refusal> {
         let text = "this node doesn't belong to a domain: run 'tombolo init' first";
         self.trust.as_ref().ok_or_else(|| Refusal::new(Code::NotFound, text))
     }
 
-    /// Returns the domain, if this node may act for it towards other domains.
+    /// Returns the domain, if this node may act for it towards other domains. Only supernodes may.
     pub(crate) fn acting_domain(&self) -> Result<Domain, Refusal> {
         let domain = self.own_trust()?.domain();
         if self.role == Role::Supernode {
             return Ok(domain.clone());
         }
+
         let has_supernode = self.members.iter().any(|(_, member)| member.role() == Role::Supernode);
-        let remedy = match has_supernode {
-            true => "run the command on one of them",
-            false if self.is_issuer() => {
-                "set `role = \"supernode\"` in config.toml, and restart this node to make it a supernode"
-            }
-            false => "to add a supernode, run `tombolo domain invite --role supernode` on the domain's first node",
+        let remedy = if has_supernode {
+            "run the command on one of them"
+        } else if self.is_issuer() {
+            "set `role = \"supernode\"` in config.toml, and restart this node to make it a supernode"
+        } else {
+            "to add a supernode, run `tombolo domain invite --role supernode` on the domain's first node"
         };
         let text = format!(
             "this node isn't a supernode of domain {}, and only supernodes manage partners: {remedy}",
@@ -83,6 +90,7 @@ impl OwnDomain {
         Err(Refusal::new(Code::NotAMember, text))
     }
 
+    /// Returns the ACCEPT with which this domain presents the secret of another domain's invitation.
     pub(crate) fn accept_request(&self, secret: [u8; 16]) -> Result<Accept, Refusal> {
         Ok(Accept {
             secret,
@@ -105,6 +113,7 @@ impl OwnDomain {
                 it, because the list can't be renewed";
             return Some(Warning::new(WarningKind::Issuers, text, remedy));
         }
+
         let (text, remedy) = if own.expires <= now {
             (
                 format!(
@@ -137,7 +146,7 @@ impl OwnDomain {
         Some(Warning::new(WarningKind::Certificate, text, remedy))
     }
 
-    /// Returns the warning that this node was removed from its domain.
+    /// Returns a warning if this node was removed from its domain.
     pub fn removal(&self) -> Option<Warning> {
         let trust = self.trust.as_ref().filter(|trust| trust.is_revoked(&self.me))?;
         let text =
@@ -154,7 +163,8 @@ impl OwnDomain {
 
     /// Returns this node's own proof of membership.
     pub fn credentials(&self) -> Option<Credentials> {
-        let (trust, certificate) = (self.trust.as_ref()?, self.own.as_ref()?);
+        let trust = self.trust.as_ref()?;
+        let certificate = self.own.as_ref()?;
         Some(Credentials { list: trust.list().clone(), certificate: certificate.clone() })
     }
 }

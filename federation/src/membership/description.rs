@@ -21,15 +21,22 @@ use crate::{
 };
 
 impl OwnDomain {
-    /// Returns whether this node must sign a new description now. One that has to wait gets a timer.
+    /// Returns whether this node must sign a new description now.
+    ///
+    /// If only the supernodes or their addresses have changed, descriptions are at least `describe_every` apart. If
+    /// that delays one, this sets a timer for it.
     pub(crate) fn needs_description(&self, env: &mut Env, peers: &Peers, now: Time) -> bool {
-        let Some(trust) = self.trust.as_ref().filter(|_| self.is_issuer()) else { return false };
+        let Some(trust) = &self.trust else { return false };
+        if !self.is_issuer() {
+            return false;
+        }
         if trust.is_outdated(now) {
             return true;
         }
         if trust.describes(&self.supernodes(peers, now)) {
             return false;
         }
+
         if let Some(last) = self.last_described
             && last + self.config.describe_every > now
         {
@@ -39,7 +46,7 @@ impl OwnDomain {
         true
     }
 
-    /// Signs and stores a new description; `false` if this node can't.
+    /// Signs and stores a new description. Returns `false` if this node can't sign one.
     pub(crate) fn describe(&mut self, cx: &mut Context<'_>, env: &mut Env, peers: &Peers) -> bool {
         let now = cx.now;
         if !self.is_issuer() {
@@ -50,6 +57,7 @@ impl OwnDomain {
         let Some(descriptor) = trust.describe(&self.signer, supernodes, now, self.config.descriptor_life) else {
             return false;
         };
+
         trust.learn_descriptor(&descriptor, now);
         self.last_described = Some(now);
         env.timers.cancel(&Timer::Describe);
@@ -60,37 +68,39 @@ impl OwnDomain {
 
     /// Returns the domain's supernodes for a new description.
     ///
-    /// A supernode reports its own addresses to its peers. For a disconnected one the last description remains valid,
-    /// so that two issuers with different information do not contradict each other forever. For the same reason,
-    /// another issuer's entry for a supernode that is unknown here remains valid.
+    /// This starts from the last description, and only changes what this node knows better, so that two issuers with
+    /// different information don't contradict each other forever. A disconnected supernode therefore keeps its
+    /// described addresses, and another issuer's entry for a supernode that is unknown here stays.
     fn supernodes(&self, peers: &Peers, now: Time) -> Vec<Party> {
-        let described = self.trust.as_ref().and_then(|trust| trust.described());
-        let mut supernodes: BTreeMap<NodeId, Vec<String>> = described
-            .into_iter()
-            .flat_map(|descriptor| &descriptor.supernodes)
-            .map(|party| (party.node, party.addresses.clone()))
-            .collect();
-        let is_anothers = described.is_some_and(|descriptor| descriptor.issuer != self.me);
-        supernodes.retain(|node, _| {
-            let is_mine = *node == self.me && self.role == Role::Supernode;
-            is_mine
-                || (is_anothers && *node != self.me && !self.members.contains(node) && !self.is_revoked(node))
-                || self.is_own_supernode(now, node)
-        });
+        let mut supernodes: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
+        if let Some(descriptor) = self.trust.as_ref().and_then(|trust| trust.described()) {
+            let is_by_other_issuer = descriptor.issuer != self.me;
+            for Party { node, addresses } in &descriptor.supernodes {
+                let is_this_supernode = *node == self.me && self.role == Role::Supernode;
+                let is_unknown = *node != self.me && !self.members.contains(node) && !self.is_revoked(node);
+                if is_this_supernode || (is_by_other_issuer && is_unknown) || self.is_own_supernode(now, node) {
+                    supernodes.insert(*node, addresses.clone());
+                }
+            }
+        }
+
         if self.role == Role::Supernode {
-            let own = supernodes.entry(self.me).or_default();
+            let described = supernodes.entry(self.me).or_default();
             let addresses = self.addresses_for_others();
             if !addresses.is_empty() {
-                *own = addresses;
+                *described = addresses;
             }
         }
+
+        // Each supernode reports its own addresses to its peers, so this node is up to date on the connected ones.
         for (node, _) in self.members.iter().filter(|(node, _)| self.is_own_supernode(now, node)) {
-            let (known, told) =
-                (supernodes.entry(*node).or_default(), self.outer_addresses_of(node).unwrap_or_default());
-            if !told.is_empty() && (known.is_empty() || peers.is_connected(node)) {
-                *known = told;
+            let described = supernodes.entry(*node).or_default();
+            let reported = self.outer_addresses_of(node).unwrap_or_default();
+            if !reported.is_empty() && (described.is_empty() || peers.is_connected(node)) {
+                *described = reported;
             }
         }
+
         supernodes.into_iter().map(|(node, addresses)| Party { node, addresses }).take(MAX_SUPERNODES).collect()
     }
 
@@ -110,7 +120,11 @@ impl OwnDomain {
         }
     }
 
+    /// Applies a description of this domain that another node has sent, if an issuer has signed it.
     pub(crate) fn learn_description(&mut self, now: Time, descriptor: &Signed<Descriptor>) -> DescriptorChanges {
-        self.trust.as_mut().map(|trust| trust.learn_descriptor(descriptor, now)).unwrap_or_default()
+        match &mut self.trust {
+            Some(trust) => trust.learn_descriptor(descriptor, now),
+            None => DescriptorChanges::default(),
+        }
     }
 }

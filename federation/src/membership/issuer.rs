@@ -22,7 +22,8 @@ use crate::{
     timers::Timer,
 };
 
-/// A roster of this size fits into a HELLO, even with the longest names and limits.
+/// Maximum number of members that one issuer may assign to users. A roster of this size fits into a HELLO, even with
+/// the longest names and limits.
 const MAX_NAMED_MEMBERS: usize = 128;
 
 /// The tokens that this node has issued for new members.
@@ -45,7 +46,7 @@ impl Issuer {
         &self.tokens
     }
 
-    /// Refuses a JOIN that no token could make valid.
+    /// Makes the checks of a JOIN that don't depend on its token, and counts it against the sender's rate limit.
     pub(crate) fn check_join(
         &mut self,
         own_domain: &OwnDomain,
@@ -56,14 +57,17 @@ impl Issuer {
         if own_domain.is_blocked(&from) {
             return Err(not_a_member());
         }
-        let most = self.config.joins;
-        self.joins.check(now, &from, 1, most).map_err(|after| self.config.too_many(most, "JOIN", after))?;
+        let limit = self.config.joins;
+        if let Err(retry_after) = self.joins.check(now, &from, 1, limit) {
+            return Err(self.config.too_many(limit, "JOIN", retry_after));
+        }
         if join.node != from || from == self.me || own_domain.is_revoked(&from) {
             return Err(not_a_member());
         }
-        let is_member = own_domain.is_live(now, &from);
+
         if !own_domain.is_issuer() {
-            if is_member {
+            // Only a member is told the reason. Strangers get the same refusal for everything.
+            if own_domain.is_live(now, &from) {
                 return Err(Refusal::new(Code::Unavailable, format!("node {} is not an issuer", self.me)));
             }
             return Err(not_a_member());
@@ -90,7 +94,7 @@ impl Issuer {
         }
     }
 
-    /// Creates a token for one new node.
+    /// Creates a token for one new node with this role, and optionally assigns the node to a user.
     pub(crate) fn invite(
         &mut self,
         cx: &mut Context<'_>,
@@ -114,13 +118,20 @@ impl Issuer {
             );
             return Err(Refusal::new(Code::Overloaded, text));
         }
-        let secret = std::iter::repeat_with(|| env.rng.bytes()).find(|secret| *secret != NO_SECRET);
-        let secret = secret.unwrap_or([1; 16]);
-        let (digest, expires) = (Digest::of(&secret), cx.now + ttl);
+
+        // A JOIN with `NO_SECRET` asks for a renewal, so no token may have that value.
+        let mut secret = env.rng.bytes();
+        while secret == NO_SECRET {
+            secret = env.rng.bytes();
+        }
+
+        let digest = Digest::of(&secret);
+        let expires = cx.now + ttl;
         let token = TokenRecord { role, expires, used: None, user };
         cx.emit(Effect::Keep(record::token(&digest, &token)));
         env.timers.set(Timer::TokenEnds(digest), expires);
         self.tokens.put(digest, token);
+
         let issuer = Party { node: self.me, addresses: own_domain.addresses().to_vec() };
         Ok(Token { domain, issuer, secret, role, expires })
     }
@@ -136,9 +147,10 @@ impl Issuer {
 
     /// Checks that the roster has room for another member, even if all open invitations are used.
     fn check_roster(&self, own_domain: &OwnDomain, rosters: &Rosters, now: Time) -> Result<(), Refusal> {
-        let invited =
-            self.tokens.0.values().filter(|token| token.user.is_some() && token.used.is_none() && token.expires > now);
-        if rosters.invited_members(own_domain).len() + invited.count() < MAX_NAMED_MEMBERS {
+        let tokens = self.tokens.iter().map(|(_, token)| token);
+        let open_invitations =
+            tokens.filter(|token| token.user.is_some() && token.used.is_none() && token.expires > now);
+        if rosters.invited_members(own_domain).len() + open_invitations.count() < MAX_NAMED_MEMBERS {
             return Ok(());
         }
         let text = format!(

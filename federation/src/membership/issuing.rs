@@ -24,12 +24,19 @@ impl OwnDomain {
         Some(genesis::certificate(trust.domain().key, node, role, &self.signer, now, expires))
     }
 
-    /// Returns this node's proof of membership as a supernode, if it is an issuer, which chooses its own role.
+    /// Returns the row of a new proof of membership that makes this node a supernode. Returns `None` unless this node
+    /// is an issuer, since only an issuer can choose its own role.
     pub fn as_supernode(&self, now: Time) -> Option<Row> {
-        let list = self.trust.as_ref().filter(|_| self.is_issuer())?.list().clone();
-        Some(record::own(&Credentials { list, certificate: self.certify(now, self.me, Role::Supernode)? }))
+        if !self.is_issuer() {
+            return None;
+        }
+        let list = self.trust.as_ref()?.list().clone();
+        let certificate = self.certify(now, self.me, Role::Supernode)?;
+        Some(record::own(&Credentials { list, certificate }))
     }
 
+    /// Returns the response to a successful JOIN: the node's credentials, the domain's description, and some members to
+    /// connect to.
     pub(crate) fn joined(
         &self,
         peers: &Peers,
@@ -38,20 +45,21 @@ impl OwnDomain {
         certificate: Signed<Certificate>,
     ) -> Response {
         let Some(trust) = &self.trust else { return not_a_member().into() };
-        // Connected members come first.
-        let others = || self.reachable_members(now, newcomer);
-        let connected = others().filter(|(node, _)| peers.is_connected(node));
-        let disconnected = others().filter(|(node, _)| !peers.is_connected(node));
-        let named = connected
+
+        // Only a few members are named, so the connected ones come first.
+        let connected = self.reachable_members(now, newcomer).filter(|(node, _)| peers.is_connected(node));
+        let disconnected = self.reachable_members(now, newcomer).filter(|(node, _)| !peers.is_connected(node));
+        let first_contacts = connected
             .chain(disconnected)
             .map(|(node, member)| Party { node: *node, addresses: member.addresses.to_vec() })
             .take(self.config.peers.min(rear_proto::limits::MAX_PEERS))
             .collect();
+
         let is_supernode = certificate.claimed().is_some_and(|certificate| certificate.role == Role::Supernode);
         let mut joined = Joined {
             credentials: Credentials { list: trust.list().clone(), certificate },
             descriptor: trust.descriptor().cloned(),
-            peers: named,
+            peers: first_contacts,
             extensions: Extensions::new(),
         };
         // Only supernodes receive the secret that they share.
@@ -61,7 +69,8 @@ impl OwnDomain {
         Response::Joined(joined)
     }
 
-    /// Checks that the invitee can reach this node, and that the token's lifetime is allowed.
+    /// Checks that this node has an address to put into a token, and that the token's lifetime is allowed. `invitee`
+    /// describes the token's recipient in the refusal, as in "a new node".
     pub(crate) fn check_invitation(&self, invitee: &str, ttl: Span) -> Result<(), Refusal> {
         if self.addresses.is_empty() {
             let text =
@@ -75,7 +84,8 @@ impl OwnDomain {
         Ok(())
     }
 
-    /// Returns the domain, if this node is one of its issuers.
+    /// Returns the domain, if this node is one of its issuers. `to_do` names the refused action otherwise, as in
+    /// "invite nodes".
     pub(super) fn authority(&self, to_do: &str) -> Result<rear_proto::flavour::Domain, Refusal> {
         let trust = self.own_trust()?;
         let domain = trust.domain();

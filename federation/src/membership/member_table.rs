@@ -1,7 +1,8 @@
 //! The member table: nodes that have proven their membership.
 //!
-//! A node may know thousands of members, and in a simulation thousands of nodes know each other. So entries are small:
-//! the certificate, which holds the node's id and role, and the addresses are shared handles.
+//! A node may know thousands of members, and in a simulation thousands of nodes know each other, so entries must be
+//! small. The certificate and the addresses are shared handles, and the node's id and role are read from the
+//! certificate.
 
 use std::sync::Arc;
 
@@ -22,10 +23,10 @@ pub(crate) struct Member {
     certificate: Signed<Certificate>,
     /// The content of the certificate.
     content: Arc<Certificate>,
-    /// When the proof of membership ends: at the end of the certificate or of the issuer list.
+    /// When the proof of membership ends: when the certificate or the issuer list expires, whichever is first.
     pub(crate) expires: Time,
     pub(crate) addresses: Addresses,
-    /// Zero until the first message.
+    /// When the member's last message arrived; zero until the first one.
     last_heard: Time,
 }
 
@@ -34,8 +35,8 @@ kernel::rebase!(Member: last_heard);
 impl Member {
     /// Creates an entry from a certificate whose signature is already verified; `None` if it can't be read.
     pub(crate) fn new(certificate: &Signed<Certificate>, expires: Time, addresses: Addresses) -> Option<Self> {
-        let says = certificate.kept()?;
-        Some(Self { certificate: certificate.clone(), content: says, expires, addresses, last_heard: Time::default() })
+        let content = certificate.kept()?;
+        Some(Self { certificate: certificate.clone(), content, expires, addresses, last_heard: Time::default() })
     }
 
     pub(crate) fn node(&self) -> &NodeId {
@@ -51,7 +52,7 @@ impl Member {
     }
 
     pub(crate) fn last_heard(&self) -> Option<Time> {
-        (self.last_heard > Time::default()).then_some(self.last_heard)
+        if self.last_heard > Time::default() { Some(self.last_heard) } else { None }
     }
 
     pub(crate) const fn record_contact(&mut self, now: Time) {
@@ -66,52 +67,57 @@ impl Member {
 
 /// The known members, sorted by id.
 #[derive(Debug, Default)]
-pub(crate) struct MemberTable(Vec<Member>);
+pub(crate) struct MemberTable {
+    members: Vec<Member>,
+}
 
-kernel::rebase!(MemberTable: 0);
+kernel::rebase!(MemberTable: members);
 
 impl MemberTable {
-    fn place(&self, node: &NodeId) -> Result<usize, usize> {
-        self.0.binary_search_by_key(&node, Member::node)
+    /// Returns the index of a node's entry, or as the error, the index at which to insert it.
+    fn search(&self, node: &NodeId) -> Result<usize, usize> {
+        self.members.binary_search_by_key(&node, Member::node)
     }
 
     pub(crate) fn get(&self, node: &NodeId) -> Option<&Member> {
-        self.place(node).ok().and_then(|at| self.0.get(at))
+        let index = self.search(node).ok()?;
+        self.members.get(index)
     }
 
     pub(crate) fn get_mut(&mut self, node: &NodeId) -> Option<&mut Member> {
-        self.place(node).ok().and_then(|at| self.0.get_mut(at))
+        let index = self.search(node).ok()?;
+        self.members.get_mut(index)
     }
 
     pub(crate) fn contains(&self, node: &NodeId) -> bool {
-        self.place(node).is_ok()
+        self.search(node).is_ok()
     }
 
     /// Adds a member, or replaces its entry.
     pub(crate) fn put(&mut self, member: Member) {
-        match self.place(member.node()) {
-            Ok(at) => self.0[at] = member,
-            Err(at) => {
-                if self.0.len() == self.0.capacity() {
-                    self.0.reserve_exact(self.0.len() / GROWTH + 1);
+        match self.search(member.node()) {
+            Ok(index) => self.members[index] = member,
+            Err(index) => {
+                if self.members.len() == self.members.capacity() {
+                    self.members.reserve_exact(self.members.len() / GROWTH + 1);
                 }
-                self.0.insert(at, member);
+                self.members.insert(index, member);
             }
         }
     }
 
     pub(crate) fn remove(&mut self, node: &NodeId) {
-        if let Ok(at) = self.place(node) {
-            self.0.remove(at);
+        if let Ok(index) = self.search(node) {
+            self.members.remove(index);
         }
     }
 
     pub(crate) fn count(&self) -> usize {
-        self.0.len()
+        self.members.len()
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&NodeId, &Member)> {
-        self.0.iter().map(|member| (member.node(), member))
+        self.members.iter().map(|member| (member.node(), member))
     }
 }
 
@@ -139,13 +145,15 @@ mod tests {
 
     #[test]
     fn members_are_sorted_by_id() {
-        let mut roll = MemberTable::default();
-        [5, 1, 9, 1, 3, 7].into_iter().for_each(|number| roll.put(member(number)));
-        assert_eq!(roll.iter().map(|(node, _)| node.0[0]).collect::<Vec<_>>(), [1, 3, 5, 7, 9]);
-        assert_eq!(roll.get(&NodeId([7; 32])).unwrap().expires, Time(7));
-        roll.remove(&NodeId([7; 32]));
-        roll.remove(&NodeId([8; 32]));
-        assert!(!roll.contains(&NodeId([7; 32])) && roll.count() == 4);
+        let mut table = MemberTable::default();
+        for number in [5, 1, 9, 1, 3, 7] {
+            table.put(member(number));
+        }
+        assert_eq!(table.iter().map(|(node, _)| node.0[0]).collect::<Vec<_>>(), [1, 3, 5, 7, 9]);
+        assert_eq!(table.get(&NodeId([7; 32])).unwrap().expires, Time(7));
+        table.remove(&NodeId([7; 32]));
+        table.remove(&NodeId([8; 32]));
+        assert!(!table.contains(&NodeId([7; 32])) && table.count() == 4);
     }
 
     #[test]

@@ -21,12 +21,13 @@ pub(crate) enum Proof {
     Accepted,
     /// The certificate proves nothing, but an earlier one may still be valid.
     Invalid,
-    /// The node is this one, was removed or blocked, or there is no room for it.
+    /// The certificate is this node's own, its node was removed or blocked, or the member table has no room.
     Refused,
 }
 
 impl OwnDomain {
-    /// Stores a member with its newest certificate and addresses.
+    /// Verifies a member's certificate, and stores the member with its newest certificate and addresses. An empty list
+    /// of addresses leaves the known ones as they are.
     pub(crate) fn store_member(
         &mut self,
         cx: &mut Context<'_>,
@@ -41,27 +42,30 @@ impl OwnDomain {
             return Proof::Refused;
         }
         let Ok(proven) = trust.verify(certificate, &node, cx.now) else { return Proof::Invalid };
-        if !self.members.contains(&node) && !self.make_room(cx, peers) {
-            return Proof::Refused;
-        }
+
         let is_new = !self.members.contains(&node);
         if is_new {
-            let Some(fresh) = Member::new(certificate, proven.expires, Addresses::default()) else {
+            if !self.make_room(cx, peers) {
+                return Proof::Refused;
+            }
+            let Some(member) = Member::new(certificate, proven.expires, Addresses::default()) else {
                 return Proof::Refused;
             };
-            self.members.put(fresh);
+            self.members.put(member);
         }
+
         let Some(member) = self.members.get_mut(&node) else { return Proof::Refused };
         // Of two certificates, the one that expires later is newer.
-        let is_fresher = proven.expires > member.expires;
-        if is_fresher && let Some(fresh) = Member::new(certificate, proven.expires, Addresses::default()) {
-            member.renew(fresh);
+        let is_renewed = proven.expires > member.expires;
+        if is_renewed && let Some(renewed) = Member::new(certificate, proven.expires, Addresses::default()) {
+            member.renew(renewed);
         }
         let has_moved = !addresses.is_empty() && addresses != *member.addresses;
         if has_moved {
             member.addresses = alike::list(addresses);
         }
-        if is_new || is_fresher || has_moved {
+
+        if is_new || is_renewed || has_moved {
             cx.emit(Effect::Keep(record::member(&node, member.certificate(), &member.addresses)));
             env.timers.set_earlier(Timer::MembersEnd, member.expires);
         }
@@ -70,24 +74,23 @@ impl OwnDomain {
 
     /// Forgets the addresses of a member that no longer announces any. Returns whether it had some.
     pub(crate) fn forget_addresses(&mut self, cx: &mut Context<'_>, node: NodeId) -> bool {
-        let Some(member) = self.members.get_mut(&node).filter(|member| !member.addresses.is_empty()) else {
+        let Some(member) = self.members.get_mut(&node) else { return false };
+        if member.addresses.is_empty() {
             return false;
-        };
+        }
         member.addresses = Addresses::default();
         cx.emit(Effect::Keep(record::member(&node, member.certificate(), &member.addresses)));
         true
     }
 
-    /// Makes space for another member; `false` if all known members are connected.
+    /// Makes space for another member if the table is full, by forgetting the disconnected member whose certificate
+    /// expires first. Returns `false` if there is no space, because all known members are connected.
     fn make_room(&mut self, cx: &mut Context<'_>, peers: &mut Peers) -> bool {
         if self.members.count() < self.config.members {
             return true;
         }
         let disconnected = self.members.iter().filter(|(node, _)| !peers.is_connected(node));
-        let Some(node) = disconnected.min_by_key(|(node, member)| (member.expires, **node)).map(|(node, _)| *node)
-        else {
-            return false;
-        };
+        let Some((&node, _)) = disconnected.min_by_key(|(node, member)| (member.expires, **node)) else { return false };
         self.forget(cx, peers, &node);
         true
     }
@@ -99,9 +102,10 @@ impl OwnDomain {
         cx.emit(Effect::Keep(Row::drop(Table::Members, node.as_bytes())));
     }
 
-    /// Verifies a member's certificate again, under the newest issuer list.
+    /// Verifies a member's certificate again, under the newest issuer list, and forgets the member if that fails.
     fn reverify(&mut self, cx: &mut Context<'_>, env: &mut Env, peers: &mut Peers, node: NodeId) {
-        let (Some(trust), Some(member)) = (&self.trust, self.members.get(&node)) else { return };
+        let Some(trust) = &self.trust else { return };
+        let Some(member) = self.members.get(&node) else { return };
         match trust.verify(member.certificate(), &node, cx.now) {
             Ok(proven) => {
                 env.timers.set_earlier(Timer::MembersEnd, proven.expires);
@@ -110,16 +114,18 @@ impl OwnDomain {
                 }
             }
             Err(_) => {
-                let was_live = !trust.is_revoked(&node);
+                let was_removed = trust.is_revoked(&node);
                 self.forget(cx, peers, &node);
                 peers.unannounce(&node);
-                if was_live {
+                // The other managers were told about a removed member at its removal.
+                if !was_removed {
                     cx.emit(Effect::MemberGone { node, removed: false });
                 }
             }
         }
     }
 
+    /// Verifies the certificates of the members that `is_due` selects again.
     pub(super) fn reverify_members(
         &mut self,
         cx: &mut Context<'_>,
@@ -143,12 +149,13 @@ impl OwnDomain {
         }
     }
 
+    /// Forgets that a node was removed, once the removal has run out.
     pub(crate) fn revocation_ends(&mut self, cx: &mut Context<'_>, env: &mut Env, peers: &mut Peers, node: NodeId) {
         if let Some(trust) = &mut self.trust {
             trust.forget(&node);
             cx.emit(Effect::Keep(record::revoked(&node, None)));
         }
-        // Its certificate has expired too, so it can come back only with a new one.
+        // The node's certificate has expired too, so it can only come back with a new one.
         self.reverify(cx, env, peers, node);
     }
 
@@ -158,7 +165,8 @@ impl OwnDomain {
         }
     }
 
-    /// Adopts the issuer list in a node's credentials if it is newer, and verifies all members again. Returns whether it was.
+    /// If the issuer list in a node's credentials is newer than the known one, adopts it and verifies all members
+    /// again. Returns whether the list was newer.
     pub(crate) fn learn_issuers(
         &mut self,
         cx: &mut Context<'_>,
@@ -166,7 +174,8 @@ impl OwnDomain {
         peers: &mut Peers,
         credentials: &Credentials,
     ) -> bool {
-        let is_newer = self.trust.as_mut().is_some_and(|trust| trust.learn_list(&credentials.list, cx.now));
+        let Some(trust) = &mut self.trust else { return false };
+        let is_newer = trust.learn_list(&credentials.list, cx.now);
         if is_newer {
             self.store_credentials(cx);
             self.reverify_members(cx, env, peers, |_| true);
@@ -174,7 +183,8 @@ impl OwnDomain {
         is_newer
     }
 
-    /// Adds a member to the removed nodes. Returns when the removal ends; `None` if the node was removed before.
+    /// Adds a member to the removed nodes. Returns until when the removal must be remembered, or `None` if the node was
+    /// removed before.
     pub(crate) fn revoke(&mut self, now: Time, node: NodeId) -> Result<Option<Time>, Refusal> {
         let domain = self.authority("remove nodes")?;
         if node == self.me {
@@ -191,10 +201,14 @@ impl OwnDomain {
             let text = format!("node {node} is not a known member of domain {}", domain.name);
             return Err(Refusal::new(Code::NotFound, text));
         };
-        // Another issuer may just have renewed its certificate.
+
+        // The removal must outlast all certificates of the node, and another issuer may just have signed a new one.
         let until = member.expires.max(now + self.config.certificate_life);
-        let is_new = self.trust.as_mut().is_some_and(|trust| trust.revoke(node, until));
-        if !is_new {
+        let is_recorded = match &mut self.trust {
+            Some(trust) => trust.revoke(node, until),
+            None => false,
+        };
+        if !is_recorded {
             return Err(Refusal::new(
                 Code::TooLarge,
                 "too many removed nodes: each stays on the revocation list until its certificate expires, so wait for \
@@ -209,6 +223,7 @@ impl OwnDomain {
         self.members.get(node).is_some_and(|member| member.role() == Role::Supernode) && self.is_live(now, node)
     }
 
+    /// At a supernode: returns the domain's other supernodes that are connected. Returns none at any other node.
     pub(crate) fn other_supernodes(&self, peers: &Peers, now: Time) -> Vec<NodeId> {
         if self.role != Role::Supernode {
             return Vec::new();
@@ -225,11 +240,12 @@ impl OwnDomain {
         self.config.blocked.contains(node)
     }
 
-    /// Returns whether this node knows of another's removal from the domain.
+    /// Returns whether a node is known to have been removed from the domain.
     pub fn is_revoked(&self, node: &NodeId) -> bool {
         self.trust.as_ref().is_some_and(|trust| trust.is_revoked(node))
     }
 
+    /// Returns the removed nodes, each with the time until which its removal is remembered.
     pub(crate) fn revoked(&self) -> impl Iterator<Item = (&NodeId, &Time)> {
         self.trust.iter().flat_map(|trust| trust.revoked())
     }

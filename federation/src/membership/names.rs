@@ -18,23 +18,26 @@ use crate::{
     peers::Peers,
 };
 
-/// The most bytes of a name: those of a part of a host's name.
+/// Maximum length of a node's name in bytes: the same as for one label of a host name.
 const MAX_NAME: usize = 63;
 
 impl OwnDomain {
-    /// Sets this node's own name. Returns whether it has changed.
+    /// Sets this node's own name, unless the name is invalid. An empty name removes it. Returns whether it has changed.
     pub(crate) fn rename(&mut self, name: String) -> bool {
-        let is_new = self.name != name && (name.is_empty() || is_node_name(&name));
-        if is_new {
-            self.name = name;
+        let is_valid = name.is_empty() || is_node_name(&name);
+        if !is_valid || self.name == name {
+            return false;
         }
-        is_new
+        self.name = name;
+        true
     }
 
     /// Returns the name of this node or of a member.
     pub fn name(&self, node: &NodeId) -> Option<&str> {
-        let own = Some(&self.name).filter(|name| *node == self.me && !name.is_empty());
-        own.or_else(|| self.names.get(node)).map(String::as_str)
+        if *node == self.me && !self.name.is_empty() {
+            return Some(&self.name);
+        }
+        self.names.get(node).map(String::as_str)
     }
 
     /// Returns this node's name, or its short id if it has none.
@@ -44,8 +47,11 @@ impl OwnDomain {
 
     /// Returns the names of this node and of the known members that have one.
     pub fn names(&self) -> BTreeMap<NodeId, String> {
-        let own = Some((self.me, self.name.clone())).filter(|(_, name)| !name.is_empty());
-        self.names.clone().into_iter().chain(own).collect()
+        let mut names = self.names.clone();
+        if !self.name.is_empty() {
+            names.insert(self.me, self.name.clone());
+        }
+        names
     }
 
     /// Adds this node's name to a HELLO for a member.
@@ -62,7 +68,8 @@ impl OwnDomain {
         }
     }
 
-    /// Names are lost when this node stops, so usage reports need their own copy of each new one.
+    /// Records a member's name, and passes it on to Contract if it is new. The names here are lost when this node
+    /// stops, so usage reports need their own copy.
     fn note_name(&mut self, cx: &mut Context<'_>, node: NodeId, name: String) {
         if self.names.get(&node) != Some(&name) {
             self.names.insert(node, name.clone());
@@ -70,7 +77,8 @@ impl OwnDomain {
         }
     }
 
-    /// Adds the names of known members to a HELLO that contains these members.
+    /// Adds the names of `members` to a HELLO that introduces these members. The names are in the same order, with an
+    /// empty one for a member whose name is unknown.
     pub(super) fn add_known_names(&self, members: &[NodeId], hello: &mut Hello) {
         let names: Vec<_> = members.iter().map(|node| self.names.get(node).cloned().unwrap_or_default()).collect();
         if names.iter().any(|name| !name.is_empty()) {
@@ -78,7 +86,8 @@ impl OwnDomain {
         }
     }
 
-    /// Learns the names of members that another one knows. A connected member has told its name itself.
+    /// Learns the names of the `members` that another member introduces in its HELLO. Connected members are skipped,
+    /// since they have reported their names themselves.
     pub(crate) fn learn_known_names(&mut self, cx: &mut Context<'_>, peers: &Peers, members: &[NodeId], hello: &Hello) {
         let Some(names) = hello.get(KNOWN_NAMES) else { return };
         for (node, name) in members.iter().zip(names) {
@@ -91,6 +100,6 @@ impl OwnDomain {
 
 /// Returns whether a text can be the name of a node: letters, digits, `-`, `_` and `.`.
 pub fn is_node_name(name: &str) -> bool {
-    let is_inner = |letter: char| letter.is_alphanumeric() || "-_.".contains(letter);
-    !name.is_empty() && name.len() <= MAX_NAME && name.chars().all(is_inner)
+    let has_valid_length = !name.is_empty() && name.len() <= MAX_NAME;
+    has_valid_length && name.chars().all(|letter| letter.is_alphanumeric() || "-_.".contains(letter))
 }

@@ -1,9 +1,9 @@
 //! Peer exchange: a HELLO between members names other members and contains their certificates, so that two members
 //! without each other's addresses can meet through a third.
 //!
-//! The members are in an extension of HELLO. A certificate is proof, from any sender. An address is a hint, until the
-//! node itself reports its addresses. A hint that contradicts the known addresses is tried too: a disconnected member
-//! may have moved, and a connected one may have a duplicate that is connected to other members.
+//! The members are in the extension [`KNOWN_MEMBERS`]. A certificate proves membership, whoever sends it. An address is
+//! only a hint, until the node itself reports its addresses. A hint that contradicts the known addresses is tried too:
+//! a disconnected member may have moved, and a connected one may have a duplicate that is connected to other members.
 
 use kernel::{NodeId, Time};
 use rear_proto::{
@@ -25,10 +25,11 @@ pub(crate) const MAX_MEMBERS: usize = 32;
 type KnownMember = (Signed<Certificate>, Vec<String>);
 
 impl OwnDomain {
-    /// Adds the extension with as many known members as fit: connected ones first, in varying order.
+    /// Adds as many known members as fit to a HELLO for the node `to`: connected ones first, in varying order.
     ///
-    /// Only members receive it, once per connection: nodes that connect later hear about this peer, and dial it. A peer
-    /// without known addresses can't be dialled, so it receives the extension each time and dials the others itself.
+    /// Only members receive this list, and only once per connection: nodes that connect later hear about `to`, and dial
+    /// it. A node without known addresses can't be dialled, so it receives the list each time and dials the others
+    /// itself.
     pub(crate) fn add_known_members(
         &self,
         env: &mut Env,
@@ -40,14 +41,19 @@ impl OwnDomain {
         if !self.is_live(now, to) {
             return;
         }
-        let can_be_found = self.members.get(to).is_some_and(|member| !member.addresses.is_empty());
-        if can_be_found && peers.set_sent_members(to, true) {
-            return;
+        let can_be_dialled = self.members.get(to).is_some_and(|member| !member.addresses.is_empty());
+        if can_be_dialled {
+            let was_sent = peers.set_sent_members(to, true);
+            if was_sent {
+                return;
+            }
         }
-        let mut others: Vec<NodeId> = self.reachable_members(now, to).map(|(node, _)| *node).collect();
-        let turn = usize::try_from(env.rng.below(others.len() as u64)).unwrap_or(0);
-        others.rotate_left(turn);
 
+        // Start at a random member, so that it isn't always the same ones that don't fit. The stable sort keeps that
+        // order.
+        let mut others: Vec<NodeId> = self.reachable_members(now, to).map(|(node, _)| *node).collect();
+        let start = usize::try_from(env.rng.below(others.len() as u64)).unwrap_or(0);
+        others.rotate_left(start);
         others.sort_by_key(|node| !peers.is_connected(node));
         others.truncate(MAX_MEMBERS);
         self.add_members(hello, &others);
@@ -59,8 +65,10 @@ impl OwnDomain {
         now: Time,
         except: &'a NodeId,
     ) -> impl Iterator<Item = (&'a NodeId, &'a Member)> {
-        let all = self.members.iter().filter(move |(_, member)| !member.addresses.is_empty() && member.expires > now);
-        all.filter(move |(node, _)| *node != except && !self.is_revoked(node))
+        self.members
+            .iter()
+            .filter(move |(_, member)| !member.addresses.is_empty() && member.expires > now)
+            .filter(move |(node, _)| *node != except && !self.is_revoked(node))
     }
 
     /// Adds as many of these members as fit to a HELLO, unless it names others already.
@@ -68,6 +76,7 @@ impl OwnDomain {
         if hello.has(KNOWN_MEMBERS) {
             return;
         }
+
         let mut known: Vec<KnownMember> = Vec::new();
         let mut nodes = Vec::new();
         // The length prefix of the list takes up to three bytes.
@@ -82,6 +91,7 @@ impl OwnDomain {
             known.push(entry);
             nodes.push(*member.node());
         }
+
         if !known.is_empty() {
             hello.set(KNOWN_MEMBERS, &known);
             self.add_known_names(&nodes, hello);

@@ -1,6 +1,7 @@
 //! A member whose certificate has expired gets a new one with a token. It keeps its key, and so its intents and data.
 //!
-//! Issuers don't renew an expired certificate by themselves: by then they have forgotten whether its node was removed.
+//! Issuers don't renew an expired certificate without a token: by then they have forgotten whether its node was
+//! removed.
 
 use kernel::{NodeId, Ticket};
 use rear_proto::{Code, Refusal, Response, flavour::Party, membership::Token};
@@ -15,7 +16,7 @@ use crate::{
 };
 
 impl OwnDomain {
-    /// Presents a token to its issuer. The operator gets the result when that has responded.
+    /// Presents a token to its issuer. The operator gets the result once the issuer has responded.
     pub(crate) fn rejoin(
         &self,
         cx: &mut Context<'_>,
@@ -23,22 +24,24 @@ impl OwnDomain {
         ticket: Ticket,
         token: &Token,
     ) -> Result<(), Refusal> {
-        let refusal = |text: String| Refusal::new(Code::Malformed, text);
         let domain = self.own_trust()?.domain();
         if token.domain.key != domain.key || token.issuer.node == self.me {
-            return Err(refusal(format!(
+            let text = format!(
                 "the token isn't from another node of domain {}: ask the domain's administrator for a token from \
                  `tombolo domain invite`",
                 domain.name
-            )));
+            );
+            return Err(Refusal::new(Code::Malformed, text));
         }
         if token.role != self.role {
             let role = self.role.name();
-            return Err(refusal(format!(
-                "this node's role is {role}: ask for a token from `tombolo domain invite --role {role}`"
-            )));
+            let text =
+                format!("this node's role is {role}: ask for a token from `tombolo domain invite --role {role}`");
+            return Err(Refusal::new(Code::Malformed, text));
         }
-        let request = genesis::join_request(token, self.me, cx.now).map_err(|error| refusal(error.to_string()))?;
+
+        let request = genesis::join_request(token, self.me, cx.now)
+            .map_err(|error| Refusal::new(Code::Malformed, error.to_string()))?;
         let issuer = Party { node: token.issuer.node, addresses: limit_addresses(token.issuer.addresses.clone()) };
         env.send_request_within(cx, PendingRequest::Rejoin(ticket), issuer, request, self.config.accept_deadline);
         Ok(())
@@ -68,6 +71,7 @@ impl OwnDomain {
             }
             Ok(_) => return Err(Refusal::new(Code::Malformed, format!("unexpected response type from node {issuer}"))),
         };
+
         let trust = self.trust.as_mut().ok_or(Code::NotFound)?;
         let proven = joined.credentials.verify(&trust.domain().key, &self.me, cx.now);
         if !proven.is_ok_and(|proven| proven.role == self.role) {
@@ -75,12 +79,15 @@ impl OwnDomain {
                 "the new certificate isn't valid for this node: check this machine's clock, and ask for a new token";
             return Err(Refusal::new(Code::NotAMember, text));
         }
+
         trust.learn_list(&joined.credentials.list, cx.now);
         self.adopt(cx, env, joined.credentials.certificate);
         Ok(joined.peers)
     }
 
-    /// Replaces the members to connect to first: the addresses that this node knew are as old as its certificate was.
+    /// Replaces the members to connect to first with the issuer and the members that it has named, and returns them.
+    ///
+    /// The addresses that this node knew before are as old as its expired certificate.
     pub(crate) fn replace_bootstrap(
         &mut self,
         cx: &mut Context<'_>,

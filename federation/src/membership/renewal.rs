@@ -30,7 +30,7 @@ impl OwnDomain {
         }
     }
 
-    /// Renews at once when an issuer connects, if the renewal is due and had to wait for one.
+    /// Handles the connection of a node. If it is an issuer and a renewal has been waiting for one, renews at once.
     pub(crate) fn issuer_connected(&self, env: &mut Env, now: Time, node: &NodeId) {
         let is_issuer = self.trust.as_ref().is_some_and(|trust| trust.is_issuer(node));
         let is_due = self.own_certificate().is_some_and(|own| half_life(&own) <= now);
@@ -49,8 +49,10 @@ impl OwnDomain {
         half_life(own) + self.config.renew_retry.times(3) <= now
     }
 
-    /// Renews this node's certificate, or asks an issuer to do so; retries until it succeeds. Returns whether this
-    /// node has a new certificate already.
+    /// Renews this node's certificate if that is due: an issuer signs a new one itself, and any other node asks an
+    /// issuer. A timer repeats the attempt until it succeeds.
+    ///
+    /// Returns whether this node has a new certificate already, without waiting for a response.
     pub(crate) fn renew(&mut self, cx: &mut Context<'_>, env: &mut Env, peers: &Peers) -> bool {
         let now = cx.now;
         let Some(own) = self.own_certificate() else { return false };
@@ -61,28 +63,38 @@ impl OwnDomain {
         if self.is_revoked(&self.me) {
             return false;
         }
+
+        // Schedule the retry in advance. Adopting a new certificate replaces this timer.
         env.timers.set_later(Timer::Renew, now, now + self.config.renew_retry);
+
         if self.is_issuer() {
             // A certificate that expires with the issuer list can't be renewed beyond it.
             if let Some(certificate) = self.certify(now, self.me, own.role)
-                && certificate.claimed().is_some_and(|fresh| fresh.expires > own.expires)
+                && certificate.claimed().is_some_and(|renewed| renewed.expires > own.expires)
             {
                 self.adopt(cx, env, certificate);
                 return true;
             }
             return false;
         }
+
+        // Ask the connected issuers in turn.
         let Some(trust) = &self.trust else { return false };
         let issuers: Vec<NodeId> = peers.announced().filter(|node| trust.is_issuer(node)).collect();
-        let turn = usize::try_from(self.renewals_tried % issuers.len().max(1) as u64).unwrap_or(0);
-        let Some(to) = issuers.get(turn).map(|node| peers.party(*node)) else { return false };
+        if issuers.is_empty() {
+            return false;
+        }
+        let index = usize::try_from(self.renewals_tried % issuers.len() as u64).unwrap_or(0);
+        let to = peers.party(issuers[index]);
         self.renewals_tried = self.renewals_tried.wrapping_add(1);
+
         let join = Join { secret: NO_SECRET, node: self.me, role: own.role, extensions: Extensions::new() };
         env.send_request(cx, PendingRequest::Renewal, to, Request::Join(join));
         false
     }
 
-    /// Adopts a new certificate. After any other response the timer retries. Returns whether there was one.
+    /// Adopts the new certificate in an issuer's response, and the domain's secret if this supernode lacks it. Returns
+    /// whether there was a new certificate. After any other response, the timer tries again.
     pub(crate) fn handle_renewal_response(
         &mut self,
         cx: &mut Context<'_>,
@@ -98,7 +110,9 @@ impl OwnDomain {
             self.send_secret(cx);
             self.schedule_renewal(env, cx.now);
         }
-        let (Some(trust), Some(own)) = (&self.trust, self.own_certificate()) else { return false };
+
+        let Some(trust) = &self.trust else { return false };
+        let Some(own) = self.own_certificate() else { return false };
         let certificate = joined.credentials.certificate;
         if trust.verify(&certificate, &self.me, cx.now).is_ok_and(|proven| proven.expires > own.expires) {
             self.adopt(cx, env, certificate);
@@ -107,8 +121,11 @@ impl OwnDomain {
         false
     }
 
+    /// Makes a certificate this node's own, stores it, and schedules its renewal.
     pub(super) fn adopt(&mut self, cx: &mut Context<'_>, env: &mut Env, certificate: Signed<Certificate>) {
-        self.role = certificate.claimed().map_or(self.role, |own| own.role);
+        if let Some(own) = certificate.claimed() {
+            self.role = own.role;
+        }
         self.own = Some(certificate);
         self.store_credentials(cx);
         self.schedule_renewal(env, cx.now);

@@ -20,7 +20,8 @@ use crate::{
     timers::Timer,
 };
 
-/// The domain's descriptor and removals from disk, until the start can check them against the clock.
+/// The domain's description and removals from disk. They wait here until the node starts, because checking them needs
+/// the time.
 #[derive(Debug, Default)]
 pub(super) struct Restored {
     descriptor: Option<Signed<Descriptor>>,
@@ -33,9 +34,10 @@ impl OwnDomain {
         let node = NodeId(record::key32(table, key)?);
         let MemberRecord { certificate, addresses } = decode(table, value)?;
         let claimed = certificate.claimed().ok_or_else(|| record::damaged(table, "its certificate cannot be read"))?;
-        let member = Member::new(&certificate, claimed.expires, alike::list(addresses));
-        let member = member.filter(|member| *member.node() == node);
-        self.members.put(member.ok_or_else(|| record::damaged(table, "its certificate belongs to another node"))?);
+        let member = Member::new(&certificate, claimed.expires, alike::list(addresses))
+            .filter(|member| *member.node() == node)
+            .ok_or_else(|| record::damaged(table, "its certificate belongs to another node"))?;
+        self.members.put(member);
         Ok(())
     }
 
@@ -87,7 +89,7 @@ impl OwnDomain {
         self.send_secret(cx);
     }
 
-    /// Repeats the removals, and drops the members whose certificates have expired.
+    /// Announces the stored removals again, and drops the members whose certificates have expired.
     pub(crate) fn resume_members(&mut self, cx: &mut Context<'_>, env: &mut Env, peers: &mut Peers) {
         let now = cx.now;
         let removals: Vec<(NodeId, Time)> = self.revoked().map(|(node, until)| (*node, *until)).collect();
@@ -101,13 +103,12 @@ impl OwnDomain {
         self.reverify_members(cx, env, peers, |_| true);
     }
 
-    /// Returns the nodes to connect to at the start.
+    /// Returns the nodes to connect to at the start: the valid members, and the nodes that the issuer named when this
+    /// node joined, unless those are in the member table.
     pub(crate) fn first_contacts(&self, now: Time) -> Vec<Party> {
-        self.members
-            .iter()
-            .filter(|(node, _)| self.is_live(now, node))
-            .map(|(node, member)| Party { node: *node, addresses: member.addresses.to_vec() })
-            .chain(self.bootstrap.iter().filter(|peer| !self.members.contains(&peer.node)).cloned())
-            .collect()
+        let live = self.members.iter().filter(|(node, _)| self.is_live(now, node));
+        let members = live.map(|(node, member)| Party { node: *node, addresses: member.addresses.to_vec() });
+        let named = self.bootstrap.iter().filter(|peer| !self.members.contains(&peer.node)).cloned();
+        members.chain(named).collect()
     }
 }

@@ -1,6 +1,8 @@
-//! The users of members. Each issuer keeps a roster of the nodes that it invited for a user, and sends it to the members.
+//! The users to whom members belong.
 //!
-//! A certificate would be the obvious place for the name, but nodes show their certificates to strangers.
+//! Each issuer keeps a *roster* of the nodes that it has invited for a user, with the limits of those users, and sends
+//! it to the members. A certificate would be the obvious place for the user's name, but nodes show their certificates
+//! to strangers.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +24,8 @@ use crate::{
     record::{self, RosterRecord, UserLimitRecord},
 };
 
-/// Far more than a lab has people, but few enough to pass on all limits after each change.
+/// Maximum number of users with a limit: far more than a lab has people, but few enough to pass on all limits after
+/// each change.
 const MAX_LIMITED_USERS: usize = 4096;
 
 /// The users of members, and their limits.
@@ -57,8 +60,8 @@ impl Rosters {
         self.rosters.values().rev().find_map(|roster| roster.users.get(&self.me).copied())
     }
 
-    /// Records the user of a node that has just joined. One that returns without a user keeps the one that it had. Returns
-    /// whether the roster has changed.
+    /// Records the user of a node that has just joined. A node that rejoins with a token that names no user keeps the
+    /// user that it had. Returns whether the roster has changed.
     pub(crate) fn enrol(
         &mut self,
         cx: &mut Context<'_>,
@@ -67,8 +70,13 @@ impl Rosters {
         user: Option<UserName>,
     ) -> bool {
         let mut users = self.invited_members(own_domain);
-        let earlier = self.lapsed.remove(&node).inspect(|_| cx.emit(Effect::Keep(record::lapsed(&node, None))));
-        users.extend(user.or(earlier).map(|user| (node, user)));
+        let earlier_user = self.lapsed.remove(&node);
+        if earlier_user.is_some() {
+            cx.emit(Effect::Keep(record::lapsed(&node, None)));
+        }
+        if let Some(user) = user.or(earlier_user) {
+            users.insert(node, user);
+        }
         self.publish_roster(cx, own_domain, users)
     }
 
@@ -86,13 +94,22 @@ impl Rosters {
         own_domain: &OwnDomain,
         users: BTreeMap<NodeId, UserName>,
     ) -> bool {
-        for (node, user) in self.rosters.get(&self.me).map(|roster| roster.users.clone()).unwrap_or_default() {
-            if !users.contains_key(&node) && !own_domain.is_revoked(&node) {
-                cx.emit(Effect::Keep(record::lapsed(&node, Some(user))));
-                self.lapsed.insert(node, user);
+        // A node that drops out of the roster without having been removed may rejoin, so remember its user.
+        if let Some(previous) = self.rosters.get(&self.me) {
+            for (node, user) in &previous.users {
+                if !users.contains_key(node) && !own_domain.is_revoked(node) {
+                    cx.emit(Effect::Keep(record::lapsed(node, Some(*user))));
+                    self.lapsed.insert(*node, *user);
+                }
             }
         }
-        let limits = users.values().filter_map(|user| Some((*user, *self.user_limits.get(user)?))).collect();
+
+        let mut limits = BTreeMap::new();
+        for user in users.values() {
+            if let Some(limit) = self.user_limits.get(user) {
+                limits.insert(*user, *limit);
+            }
+        }
         self.store_roster(cx, self.me, Roster { users, limits })
     }
 
@@ -105,13 +122,16 @@ impl Rosters {
 
     /// Learns the roster in a member's HELLO, if that member is an issuer.
     pub(crate) fn learn_roster(&mut self, cx: &mut Context<'_>, own_domain: &OwnDomain, from: NodeId, hello: &Hello) {
-        let bytes = hello.get(USERS).filter(|_| own_domain.trust().is_some_and(|trust| trust.is_issuer(&from)));
-        if let Some(roster) = bytes.and_then(|bytes| codec::decode(&bytes).ok()) {
+        let is_from_issuer = own_domain.trust().is_some_and(|trust| trust.is_issuer(&from));
+        if is_from_issuer
+            && let Some(bytes) = hello.get(USERS)
+            && let Ok(roster) = codec::decode(&bytes)
+        {
             self.store_roster(cx, from, roster);
         }
     }
 
-    /// Returns whether the roster has changed.
+    /// Stores an issuer's roster, and tells the other managers. Returns whether the roster has changed.
     fn store_roster(&mut self, cx: &mut Context<'_>, issuer: NodeId, roster: Roster) -> bool {
         if *self.rosters.get(&issuer).unwrap_or(&Roster::default()) == roster {
             return false;
@@ -152,11 +172,13 @@ impl Rosters {
     pub fn effective_limits(&self) -> BTreeMap<UserName, Resources> {
         let mut limits = self.user_limits.clone();
         for (user, limit) in self.rosters.values().flat_map(|roster| &roster.limits) {
-            limits.entry(*user).and_modify(|lowest| *lowest = limit.min(lowest)).or_insert(*limit);
+            let lowest = limits.entry(*user).or_insert(*limit);
+            *lowest = limit.min(lowest);
         }
         limits
     }
 
+    /// Tells Contract and the orchestrator about the users and their limits.
     pub(crate) fn announce(&self, cx: &mut Context<'_>) {
         let limits = self.effective_limits();
         cx.emit(Effect::Contract(ToContract::Roster(Roster { users: self.member_users(), limits: limits.clone() })));
@@ -164,7 +186,7 @@ impl Rosters {
         cx.emit(Effect::Orchestrator(ToOrchestrator::UserLimits(limits)));
     }
 
-    /// Stores a user's limit. Returns whether this node's roster has changed.
+    /// Stores a user's limit, or deletes it if it limits nothing. Returns whether this node's roster has changed.
     pub(crate) fn set_limit(
         &mut self,
         cx: &mut Context<'_>,

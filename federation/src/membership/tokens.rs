@@ -10,9 +10,9 @@ pub(crate) type Tokens = Secrets<TokenRecord>;
 
 /// The certificate that a secret entitles a node to.
 pub(crate) enum Admission {
-    /// A new certificate with this role.
+    /// The token with this digest is unused, so the node gets a new certificate with this role.
     Fresh(Digest, rear_proto::membership::Role),
-    /// The certificate that this node received for the secret before.
+    /// The same node has used the token before, and gets the same certificate again.
     Repeat(Signed<Certificate>),
 }
 
@@ -26,7 +26,7 @@ impl Tokens {
         }
         match &record.used {
             None => Some(Admission::Fresh(*digest, record.role)),
-            Some((by, certificate)) if by == node => Some(Admission::Repeat(certificate.clone())),
+            Some((used_by, certificate)) if used_by == node => Some(Admission::Repeat(certificate.clone())),
             Some(_) => None,
         }
     }
@@ -38,7 +38,7 @@ impl Tokens {
         node: NodeId,
         certificate: &Signed<Certificate>,
     ) -> Option<&TokenRecord> {
-        let record = self.0.get_mut(digest)?;
+        let record = self.get_mut(digest)?;
         record.used = Some((node, certificate.clone()));
         Some(record)
     }

@@ -1,5 +1,7 @@
-//! Nodes of other domains: partners' supernodes and catalogues, which this supernode deals with, and visitors at a
-//! catalogue. The partner's newest known issuer list and description determine its valid nodes.
+//! *Foreign* nodes, which belong to other domains: the partners' supernodes and the catalogues that this supernode
+//! deals with, and the visitors at a catalogue.
+//!
+//! Which nodes of a partner are valid depends on the newest issuer list and description that are known of it.
 
 use std::sync::Arc;
 
@@ -29,8 +31,10 @@ use crate::{
 /// Value of [`GRANTS_ACCESS`] for a domain that is no longer a partner.
 pub(crate) const HAS_ENDED: u8 = 2;
 
-/// Maximum number of changes to a partner's issuer list or description within `rate_window`. A domain that signs a new
-/// description each second needs as many. Each takes up to 200 KiB in the ledger and in a message to every member.
+/// Maximum number of changes to a partner's issuer list or description within `rate_window`.
+///
+/// This is enough for a domain that signs a new description each second. There must be a limit, because each change
+/// takes up to 200 KiB in the ledger and in a message to every member.
 const MAX_PARTNER_CHANGES: u32 = 20;
 
 /// A node of another domain with verified credentials.
@@ -62,18 +66,21 @@ impl ForeignNode {
 
 /// What the credentials of another domain's node have changed.
 pub(crate) enum NodeChange {
+    /// The credentials weren't accepted.
     Refused,
-    /// The node was known, but no longer has a role that this one deals with.
+    /// The node was known, but no longer has a role that this node deals with.
     Forgotten,
+    /// The node is known with this certificate and these addresses.
     Unchanged,
     /// A partner's supernode is new, or has a new certificate or addresses.
     Supernode,
-    /// The same for a catalogue.
+    /// A catalogue is new, or has a new certificate or addresses.
     Catalogue(Party),
 }
 
 impl Partners {
-    /// Returns the realm of another domain's node; `None` if this node does not deal with it.
+    /// Returns what a foreign node is to this node: a partner's supernode or a catalogue. Returns `None` if this node
+    /// does not deal with it. Only supernodes deal with foreign nodes.
     pub(crate) fn realm(
         &self,
         own_domain: &OwnDomain,
@@ -85,23 +92,26 @@ impl Partners {
             return None;
         }
         match foreign.role {
-            Role::Supernode => self.get_live(&foreign.domain).map(|_| Realm::Partner(foreign.domain)),
-            Role::Catalogue => self.is_configured(node).then_some(Realm::Catalogue),
-            Role::Node => None,
+            Role::Supernode if self.get_live(&foreign.domain).is_some() => Some(Realm::Partner(foreign.domain)),
+            Role::Catalogue if self.is_configured(node) => Some(Realm::Catalogue),
+            Role::Supernode | Role::Catalogue | Role::Node => None,
         }
     }
 
+    /// Returns whether a node is one of the catalogues in this node's configuration.
     pub(crate) fn is_configured(&self, node: &NodeId) -> bool {
         self.config.catalogues.iter().any(|catalogue| catalogue.node == *node)
     }
 
-    /// Returns the partner that a node is a supernode of, by the node's credentials or the partner's description.
+    /// Returns the partner of which a node is a supernode, according to the node's credentials, or to the partner's
+    /// description if the node hasn't presented any.
     pub(crate) fn partner_of(&self, own_domain: &OwnDomain, node: &NodeId) -> Option<&Partner> {
         if own_domain.role() != Role::Supernode {
             return None;
         }
         match self.foreign.get(node) {
-            Some(foreign) => self.get_live(&foreign.domain).filter(|_| foreign.role == Role::Supernode),
+            Some(foreign) if foreign.role == Role::Supernode => self.get_live(&foreign.domain),
+            Some(_) => None,
             None => self.live().map(|(_, partner)| partner).find(|partner| partner.lists(node)),
         }
     }
@@ -126,8 +136,9 @@ impl Partners {
         self.visitors.forget(node);
     }
 
-    /// Applies a partner's issuer list and description from a HELLO. Returns the sender's verified identity, and whether
-    /// the partner has changed.
+    /// Applies a partner's issuer list and description from a HELLO.
+    ///
+    /// Returns the sender's identity if its certificate is valid, and whether the partner's record has changed.
     pub(crate) fn learn_partner(
         &mut self,
         env: &mut Env,
@@ -136,26 +147,35 @@ impl Partners {
         domain: &DomainKey,
         hello: &Hello,
     ) -> (Option<membership::Member>, bool) {
-        let (Some(credentials), Some(partner)) = (&hello.credentials, self.by_domain.get_mut(domain)) else {
-            return (None, false);
-        };
+        let Some(credentials) = &hello.credentials else { return (None, false) };
+        let Some(partner) = self.by_domain.get_mut(domain) else { return (None, false) };
         let trust = &mut partner.trust;
+
+        // Each change is stored and sent to the whole domain. If the partner makes too many, ignore this one, and greet
+        // the sender again later to catch up.
         let is_known = credentials.list == *trust.list()
             && hello.descriptor.as_ref().is_none_or(|descriptor| trust.descriptor() == Some(descriptor));
-        // Each change is stored and sent to the whole domain. A partner with too many is asked again later.
-        if !is_known && let Err(after) = self.news.check(now, domain, 1, MAX_PARTNER_CHANGES) {
-            env.timers.set_later(Timer::Hello(*from), now, now + after);
+        if !is_known && let Err(retry_after) = self.news.check(now, domain, 1, MAX_PARTNER_CHANGES) {
+            env.timers.set_later(Timer::Hello(*from), now, now + retry_after);
             return (trust.verify(&credentials.certificate, from, now).ok(), false);
         }
-        let mut is_news = is_short(&credentials.list) && trust.learn_list(&credentials.list, now);
-        let proven = trust.verify(&credentials.certificate, from, now).ok();
-        if let (Some(_), Some(descriptor)) = (&proven, &hello.descriptor) {
-            is_news |= learn_descriptor(trust, descriptor, now);
+
+        // The list comes first, since the certificate may be from an issuer that only the new list names.
+        let mut has_changed = false;
+        if is_short(&credentials.list) {
+            has_changed = trust.learn_list(&credentials.list, now);
         }
-        (proven, is_news)
+        let proven = trust.verify(&credentials.certificate, from, now).ok();
+        if proven.is_some()
+            && let Some(descriptor) = &hello.descriptor
+        {
+            has_changed |= learn_descriptor(trust, descriptor, now);
+        }
+        (proven, has_changed)
     }
 
-    /// Notes whether a partner grants this domain access, by the HELLO of one of its supernodes. Returns that partner.
+    /// Notes whether a partner grants this domain access, according to the HELLO of one of its supernodes. Returns that
+    /// partner, or `None` if the sender is no partner's supernode.
     pub(crate) fn note_access(&mut self, now: Time, from: &NodeId, hello: &Hello) -> Option<DomainKey> {
         let domain = self.foreign.get(from).filter(|foreign| foreign.role == Role::Supernode)?.domain;
         let partner = self.get_mut(&domain)?;
@@ -168,7 +188,7 @@ impl Partners {
         Some(domain)
     }
 
-    /// Records the time of a message from a partner; the agent calls this for each of them.
+    /// Records the time of a message from a partner's node. The agent calls this for every such message.
     pub(crate) fn record_contact(&mut self, now: Time, node: &NodeId) {
         if let Some(foreign) = self.foreign.get(node)
             && let Some(partner) = self.by_domain.get_mut(&foreign.domain)
@@ -177,7 +197,7 @@ impl Partners {
         }
     }
 
-    /// Stores another domain's node, if this one deals with it.
+    /// Stores a foreign node that has presented verified credentials, if this node deals with it.
     pub(crate) fn add_node(
         &mut self,
         cx: &mut Context<'_>,
@@ -193,7 +213,7 @@ impl Partners {
             return NodeChange::Refused;
         }
         if self.realm(own_domain, cx.now, &node, &presented).is_none() {
-            // Its newer certificate may give it another role.
+            // A known node may have a newer certificate with another role, which replaces the role that it had.
             if self.foreign.get(&node).is_some_and(|known| known.expires < presented.expires) {
                 self.forget_foreign(cx, env, peers, &node);
                 return NodeChange::Forgotten;
@@ -203,6 +223,8 @@ impl Partners {
         if !self.foreign.contains_key(&node) && !self.make_room_for_foreign(cx, env, peers, &domain) {
             return NodeChange::Refused;
         }
+
+        // Keep the known addresses and certificate, unless the node has presented newer ones.
         if let Some(known) = self.foreign.get(&node) {
             if presented.addresses.is_empty() {
                 presented.addresses = Arc::clone(&known.addresses);
@@ -210,9 +232,11 @@ impl Partners {
             // Of two certificates, the one that expires later is newer.
             if known.domain == domain && known.expires >= presented.expires {
                 presented.certificate = known.certificate.clone();
-                (presented.role, presented.expires) = (known.role, known.expires);
+                presented.role = known.role;
+                presented.expires = known.expires;
             }
         }
+
         let change = if self.foreign.get(&node).is_some_and(|known| known.record() == presented.record()) {
             NodeChange::Unchanged
         } else if presented.role == Role::Supernode {
@@ -226,7 +250,8 @@ impl Partners {
         change
     }
 
-    /// Makes space for another supernode of a partner; `false` if all known ones are connected.
+    /// Makes space for another node of a domain, if necessary by forgetting its disconnected node whose certificate
+    /// expires first. Returns `false` if there is no space, because all its known nodes are connected.
     fn make_room_for_foreign(
         &mut self,
         cx: &mut Context<'_>,
@@ -234,15 +259,14 @@ impl Partners {
         peers: &mut Peers,
         domain: &DomainKey,
     ) -> bool {
-        let known = || self.nodes_of(domain);
-        if known().count() < MAX_SUPERNODES {
+        if self.nodes_of(domain).count() < MAX_SUPERNODES {
             return true;
         }
-        let disconnected = known().filter(|(node, _)| !peers.is_connected(node));
-        let Some(node) = disconnected.min_by_key(|(node, foreign)| (foreign.expires, **node)).map(|(node, _)| *node)
-        else {
+        let disconnected = self.nodes_of(domain).filter(|(node, _)| !peers.is_connected(node));
+        let Some((&node, _)) = disconnected.min_by_key(|(node, foreign)| (foreign.expires, **node)) else {
             return false;
         };
+
         self.foreign.remove(&node);
         peers.release(&node);
         env.timers.cancel(&Timer::ForeignEnds(node));
@@ -267,6 +291,7 @@ impl Partners {
         }
     }
 
+    /// Returns whether this node still deals with a known foreign node, given what it now knows of that node's domain.
     pub(crate) fn is_valid_foreign(&self, own_domain: &OwnDomain, now: Time, node: &NodeId) -> bool {
         let Some(foreign) = self.foreign.get(node) else { return false };
         let is_certified = match self.get_live(&foreign.domain) {
@@ -287,7 +312,7 @@ impl Partners {
         peers.release(node);
         env.timers.cancel(&Timer::ForeignEnds(*node));
 
-        // Only its own domain can remove a node permanently; here it may present new credentials.
+        // The node doesn't count as removed, because only its own domain can remove it. It may present new credentials.
         peers.announce_gone(cx, *node, false);
     }
 
@@ -334,29 +359,33 @@ impl Partners {
         self.nodes_of(domain).filter(|(node, _)| peers.is_connected(node))
     }
 
-    /// Returns a partner's supernodes, with the addresses that they report and those in the partner's description.
+    /// Returns a partner's supernodes, with the addresses that they report and the addresses in the partner's
+    /// description.
     pub(crate) fn supernodes_of(&self, own_domain: &OwnDomain, domain: &DomainKey, partner: &Partner) -> Vec<Party> {
         let mut supernodes = std::collections::BTreeMap::new();
-        for party in partner.trust.described().into_iter().flat_map(|descriptor| &descriptor.supernodes) {
-            let is_out = partner.trust.is_revoked(&party.node) || own_domain.is_blocked(&party.node);
-            if !is_out && !self.belongs_elsewhere(own_domain, domain, &party.node) {
-                supernodes.insert(party.node, limit_addresses(party.addresses.clone()));
+        if let Some(descriptor) = partner.trust.described() {
+            for party in &descriptor.supernodes {
+                let is_excluded = partner.trust.is_revoked(&party.node) || own_domain.is_blocked(&party.node);
+                if !is_excluded && !self.belongs_elsewhere(own_domain, domain, &party.node) {
+                    supernodes.insert(party.node, limit_addresses(party.addresses.clone()));
+                }
             }
         }
+
         for (node, foreign) in self.nodes_of(domain) {
             if foreign.role == Role::Supernode {
                 let addresses = supernodes.entry(*node).or_default();
-                // Addresses that it reports itself come first: usually they are newer.
+                // The addresses that the supernode reports itself come first, because they are usually newer.
                 let described = std::mem::replace(addresses, foreign.addresses.to_vec());
-                addresses.extend(described.into_iter().filter(|one| !foreign.addresses.contains(one)));
+                addresses.extend(described.into_iter().filter(|address| !foreign.addresses.contains(address)));
                 addresses.truncate(MAX_ADDRESSES);
             }
         }
         supernodes.into_iter().map(|(node, addresses)| Party { node, addresses }).collect()
     }
 
-    /// Returns whether a node does not belong to the given domain. A domain may list any node as its supernode, but
-    /// must not change the known addresses of other domains' nodes.
+    /// Returns whether a node is known to belong to another domain than the given one. A domain may list any node as
+    /// its supernode, but must not be able to change the known addresses of other domains' nodes in that way.
     fn belongs_elsewhere(&self, own_domain: &OwnDomain, domain: &DomainKey, node: &NodeId) -> bool {
         *node == self.me
             || own_domain.members().contains(node)
@@ -364,12 +393,15 @@ impl Partners {
             || own_domain.trust().is_some_and(|trust| trust.lists_supernode(node))
     }
 
-    /// Refuses a network with a member whose connected supernodes could never receive the proposal.
+    /// Refuses to propose a network if one of its members runs a version without networks, so that its connected
+    /// supernodes could never receive the proposal.
     pub(crate) fn check_versions(&self, peers: &Peers, members: &[DomainKey]) -> Result<(), Refusal> {
         for member in members {
             let Some(partner) = self.get_live(member) else { continue };
             let supernodes = self.connected_supernodes_of(peers, member);
-            if supernodes.filter_map(|node| peers.get(&node)?.knows_networks).max() == Some(false) {
+            // Supernodes whose version isn't known yet don't count.
+            let support: Vec<bool> = supernodes.filter_map(|node| peers.get(&node)?.knows_networks).collect();
+            if !support.is_empty() && !support.contains(&true) {
                 let text = format!(
                     "partner {} runs an earlier version, which doesn't support networks: leave the partner out of the network, or \
                      ask its operator to update Tombolo on the partner's supernodes",
@@ -387,8 +419,8 @@ impl Partners {
             .map(|(node, _)| *node)
     }
 
-    /// Verifies that a node is a supernode of another domain, by the newest known issuer list and description. Returns
-    /// the domain trust, or `None` if it is not.
+    /// Verifies that a node is a supernode of another domain, under the newest issuer list and description among the
+    /// known and the presented ones. If it is, returns the trust that results from them, without storing it.
     pub(crate) fn verify_supernode(
         &self,
         now: Time,
@@ -400,6 +432,8 @@ impl Partners {
         if !is_short(&credentials.list) {
             return None;
         }
+
+        // Start from what is known of the domain, so that a removed node can't get in with outdated credentials.
         let mut trust = match self.get(domain) {
             Some(partner) => partner.trust.clone(),
             None => DomainTrust::new(&credentials.list)?,
@@ -409,7 +443,10 @@ impl Partners {
         if let Some(descriptor) = descriptor {
             learn_descriptor(&mut trust, descriptor, now);
         }
-        let is_good = trust.domain().key == *domain && proven.role == Role::Supernode && !trust.is_revoked(node);
-        is_good.then_some(trust)
+
+        if trust.domain().key != *domain || proven.role != Role::Supernode || trust.is_revoked(node) {
+            return None;
+        }
+        Some(trust)
     }
 }

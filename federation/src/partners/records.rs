@@ -30,7 +30,8 @@ impl Partners {
         Ok(true)
     }
 
-    /// Checks a local name for a partner: a DNS label (RFC 1123) that no other partner has.
+    /// Checks a local name for a partner: it must be a DNS label (RFC 1123) that no other partner or planned partner
+    /// has. `domain` is the domain that is to get the name, if it is known; it may have that name already.
     pub(crate) fn check_name(
         &self,
         own_domain: &OwnDomain,
@@ -38,20 +39,20 @@ impl Partners {
         name: &str,
         domain: Option<&DomainKey>,
     ) -> Result<(), Refusal> {
-        let malformed = |text: String| Err(Refusal::new(Code::Malformed, text));
         if partner_name(name).is_err() {
             let shown: String = name.chars().take(MAX_LABEL).collect();
-            return malformed(format!(
+            let text = format!(
                 "'{shown}' is not a valid partner name: use up to {MAX_LABEL} lower-case letters, digits and hyphens, \
                  starting and ending with a letter or digit"
-            ));
+            );
+            return Err(Refusal::new(Code::Malformed, text));
         }
         if own_domain.trust().is_some_and(|trust| trust.domain().name == name) {
-            return malformed(format!("'{name}' is the name of this domain itself"));
+            return Err(Refusal::new(Code::Malformed, format!("'{name}' is the name of this domain itself")));
         }
-        let planned = interconnect.named(name).filter(|known| Some(known) != domain);
-        if self.is_taken(name, domain) || planned.is_some() {
-            return malformed(format!("there is already a partner '{name}'"));
+        let is_planned_for_other = interconnect.named(name).is_some_and(|planned| Some(&planned) != domain);
+        if self.is_taken(name, domain) || is_planned_for_other {
+            return Err(Refusal::new(Code::Malformed, format!("there is already a partner '{name}'")));
         }
         Ok(())
     }
@@ -76,16 +77,15 @@ impl Partners {
         self.put(domain, Partner { name, state: PartnerState::On, decided, trust, grants_access, last_heard });
     }
 
-    /// Forgets the partner that was removed longest ago, if there are too many; `false` if none was removed.
+    /// Makes space for another partner, if necessary by forgetting the one that was removed longest ago. Returns
+    /// `false` if there is no space, because all known partners are live.
     pub(crate) fn make_room(&mut self, cx: &mut Context<'_>, env: &mut Env) -> bool {
-        match self.oldest_removed(self.config.partners) {
-            Ok(None) => true,
-            Ok(Some(domain)) => {
-                self.forget(cx, env, &domain);
-                true
-            }
-            Err(()) => false,
+        if self.by_domain.len() < self.config.partners {
+            return true;
         }
+        let Some(domain) = self.oldest_removed() else { return false };
+        self.forget(cx, env, &domain);
+        true
     }
 
     pub(crate) fn forget(&mut self, cx: &mut Context<'_>, env: &mut Env, domain: &DomainKey) {
@@ -102,7 +102,8 @@ impl Partners {
         Some(partner)
     }
 
-    /// Stores a partner's record, and schedules the end of a removed one; `false` if the partner is unknown.
+    /// Stores a partner's record, and if the partner was removed, schedules when to forget it. Returns `false` if the
+    /// partner is unknown.
     pub(crate) fn store(&mut self, cx: &mut Context<'_>, env: &mut Env, domain: DomainKey) -> bool {
         let Some(partner) = self.get_mut(&domain) else { return false };
         partner.trust.purge(cx.now);
@@ -153,10 +154,10 @@ impl Partners {
     }
 
     /// Adjusts all times to the new clock, and stores the records that this changes.
-    pub(crate) fn rebase_times(&mut self, cx: &mut Context<'_>, env: &mut Env, set: &ClockCorrection) {
-        self.sharing.rebase(set);
-        self.news.rebase(set);
-        for domain in self.rebase_records(set) {
+    pub(crate) fn rebase_times(&mut self, cx: &mut Context<'_>, env: &mut Env, correction: &ClockCorrection) {
+        self.sharing.rebase(correction);
+        self.news.rebase(correction);
+        for domain in self.rebase_records(correction) {
             let Some(partner) = self.get(&domain) else { continue };
             cx.emit(Effect::Keep(record::partner(&domain, Some(partner.record()))));
             if let Some(ends) = partner.ends() {
@@ -168,13 +169,18 @@ impl Partners {
     pub(crate) fn rename(&mut self, key: DomainKey, name: &str) {
         if let Some(partner) = self.by_domain.get_mut(&key) {
             name.clone_into(&mut partner.name);
-            // Just enough for the domain's other nodes to adopt the name. A decision of today would lift a ban from the pool.
-            partner.decided = (partner.decided.0 + Span::millis(1), self.me);
+            // Advance the time of the decision just enough for the domain's other nodes to adopt the name. If it were
+            // set to the present, it would lift a ban that results from the partner's removal from a pool.
+            partner.decided = (partner.decided_at() + Span::millis(1), self.me);
         }
     }
 }
 
-/// Returns the time of a new decision, which must be later than the previous one.
-fn next_decision_time(now: Time, before: Option<(Time, NodeId)>) -> Time {
-    before.map_or(now, |(at, _)| now.max(at + Span::millis(1)))
+/// Returns the time for a new decision. It must be later than the previous decision in order to override it, whatever
+/// this node's clock says.
+fn next_decision_time(now: Time, previous: Option<(Time, NodeId)>) -> Time {
+    match previous {
+        Some((decided_at, _)) => now.max(decided_at + Span::millis(1)),
+        None => now,
+    }
 }

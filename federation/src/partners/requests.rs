@@ -4,8 +4,9 @@
 //!  request ──► ACCEPT without a secret ──► waits for approval ──► approve ──► ACCEPT again ──► Accepted
 //!                  └── repeated, also after restarts ────────────┘   └── reject ──► Closed
 //! ```
-//! The other domain stores no request on disk: if it forgets one, the request is repeated. An approval grants the same
-//! as a token.
+//!
+//! The domain that receives a request doesn't store it on disk: if it forgets the request, the sender repeats it
+//! anyway. An approval grants the same as a token.
 
 use core::net::IpAddr;
 use std::{collections::BTreeMap, sync::Arc};
@@ -46,6 +47,7 @@ const REPEAT_INTERVAL: Span = Span::secs(15);
 #[derive(Debug)]
 pub struct PartnerRequests {
     config: Arc<Config>,
+    /// Requests of other domains that wait for the operator, or that the operator has rejected.
     waiting: BTreeMap<DomainKey, PartnerRequest>,
     /// Requests of platforms that speak HTTP, by the fingerprint of their certificate.
     platforms: BTreeMap<DomainKey, WaitingPlatform>,
@@ -57,7 +59,7 @@ pub struct PartnerRequests {
 
 kernel::rebase!(PartnerRequests: waiting, platforms);
 
-/// A request that waits for the operator, or that the operator has rejected.
+/// The request of a platform that speaks HTTP, while it waits for the operator or after the operator has rejected it.
 #[derive(Debug)]
 struct WaitingPlatform {
     request: HttpRequest,
@@ -145,7 +147,7 @@ impl PartnerRequests {
         now + REPEAT_INTERVAL
     }
 
-    /// Notes the address that a node has connected from; `None` when it has disconnected.
+    /// Notes the address that a node has connected from. `address` is `None` when the node has disconnected.
     pub(crate) fn note_source(&mut self, node: NodeId, address: Option<IpAddr>) {
         match address {
             Some(address) => self.sources.insert(node, address),
@@ -173,26 +175,30 @@ impl PartnerRequests {
                 Ok(response)
             }
             Err(refusal) if refusal.code() == Code::Closed => {
-                // The other operator may still change the decision.
+                // Keep asking, but less often: the other operator may still change the decision.
                 env.timers.set(Timer::Apply(domain), now + REPEAT_INTERVAL.times(10));
                 self.rejections.insert(domain, refusal.text());
                 Err(refusal)
             }
-            // The request waits for an operator; or the domain can't be reached, or accepts no requests now.
+            // The request waits for an operator, or the domain can't be reached, or it accepts no requests at present.
+            // In each case, the timer repeats the request.
             Err(_) => Ok(CommandResponse::Operated(CommandResult::Pending)),
         }
     }
 
     /// Resumes pending requests and registrations at the start.
     pub(crate) fn resume(&self, env: &mut Env, interconnect: &Interconnect, now: Time) {
-        let planned = interconnect.links().filter(|(_, link)| is_wanted(link));
-        let planned: Vec<DomainKey> = planned.map(|(domain, _)| *domain).collect();
-        for domain in planned {
-            env.timers.set_later(Timer::Apply(domain), now, now + Span::secs(1));
+        for (domain, link) in interconnect.links() {
+            if is_wanted(link) {
+                env.timers.set_later(Timer::Apply(*domain), now, now + Span::secs(1));
+            }
         }
     }
 
-    /// Handles another domain's request to become a partner. `Ok` if it is one already.
+    /// Handles another domain's request to become a partner.
+    ///
+    /// Returns `Ok` only if the domain is a partner already. A request that waits for the operator is answered with a
+    /// refusal too, which tells the sender to try again.
     pub(crate) fn handle_request(
         &mut self,
         partners: &Partners,
@@ -205,17 +211,18 @@ impl PartnerRequests {
         if partners.get_live(&domain).is_some() {
             return Ok(());
         }
-        // A member of a pool asks by itself, and may know of its admission earlier than this node. That is no matter for the operator.
+        // A member of a pool asks automatically, and may know of its admission earlier than this node does. The
+        // operator isn't asked about such a request.
         if !self.config.requests || accept.has(POOL) {
             return Err(not_a_member());
         }
-        let source = self.sources.get(&from).copied();
-        let waiting = &mut self.waiting;
-        if waiting.get(&domain).is_some_and(|known| known.is_rejected) {
+        if self.waiting.get(&domain).is_some_and(|known| known.is_rejected) {
             return Err(Refusal::new(Code::Closed, "the operator has rejected the partnership request"));
         }
-        if !waiting.contains_key(&domain) && waiting.len() >= MAX_REQUESTS {
-            let all = waiting.iter().map(|(key, request)| Occupant {
+
+        let source = self.sources.get(&from).copied();
+        if !self.waiting.contains_key(&domain) && self.waiting.len() >= MAX_REQUESTS {
+            let all = self.waiting.iter().map(|(key, request)| Occupant {
                 key: *key,
                 from: request.source,
                 since: request.since,
@@ -225,14 +232,20 @@ impl PartnerRequests {
                 let text = "too many partnership requests are waiting for approval";
                 return Err(Refusal::new(Code::Overloaded, text).retry_after(REPEAT_INTERVAL));
             };
-            waiting.remove(&loser);
+            self.waiting.remove(&loser);
         }
-        let known = waiting.get(&domain);
-        let message = accept.get(MESSAGE).unwrap_or_default().chars().take(MAX_TEXT / 8).collect();
-        let (credentials, addresses) = (accept.credentials.clone(), limit_addresses(accept.addresses.clone()));
-        let since = known.map_or(now, |known| known.since);
-        let is_rejected = false;
-        let request = PartnerRequest { trust, from, source, credentials, addresses, message, since, is_rejected };
+
+        let request = PartnerRequest {
+            trust,
+            from,
+            source,
+            credentials: accept.credentials.clone(),
+            addresses: limit_addresses(accept.addresses.clone()),
+            message: accept.get(MESSAGE).unwrap_or_default().chars().take(MAX_TEXT / 8).collect(),
+            // A repeated request keeps the time of the first one.
+            since: self.waiting.get(&domain).map_or(now, |known| known.since),
+            is_rejected: false,
+        };
         self.waiting.insert(domain, request);
         Err(Refusal::new(Code::Unavailable, "the partnership request is waiting for approval")
             .retry_after(REPEAT_INTERVAL))
@@ -252,16 +265,15 @@ impl PartnerRequests {
 
     /// Returns the domain whose request matches a name or the start of a key.
     pub(crate) fn requesting_domain(&self, text: &str) -> Result<DomainKey, Refusal> {
-        // A domain may choose a name that looks like another domain's key.
+        // A whole key is never compared with names, because a domain may choose a name that looks like another's key.
         if let Ok(key) = text.parse::<DomainKey>() {
-            let requests = self.applications().any(|request| request.domain.key == key);
-            return requests
-                .then_some(key)
-                .ok_or_else(|| Refusal::new(Code::NotFound, "there is no partnership request from that domain"));
+            if !self.applications().any(|request| request.domain.key == key) {
+                return Err(Refusal::new(Code::NotFound, "there is no partnership request from that domain"));
+            }
+            return Ok(key);
         }
-        let is_meant =
-            |domain: &Domain| !text.is_empty() && (domain.name == text || domain.key.to_string().starts_with(text));
-        let mut found = self.applications().map(|request| request.domain).filter(is_meant);
+
+        let mut found = self.applications().map(|request| request.domain).filter(|domain| refers_to(text, domain));
         match (found.next(), found.next()) {
             (Some(domain), None) => Ok(domain.key),
             (None, _) => Err(Refusal::new(Code::NotFound, format!("there is no request from a domain '{text}'"))),
@@ -277,7 +289,7 @@ impl PartnerRequests {
         self.config.requests
     }
 
-    /// Remembers a request for the operator.
+    /// Remembers the request of a platform that speaks HTTP, for the operator to approve.
     ///
     /// # Errors
     /// `NotFound` if the domain accepts no requests, `Closed` if the platform is known, `Overloaded` if too many wait.
@@ -291,26 +303,32 @@ impl PartnerRequests {
             return Err(Refusal::new(Code::NotFound, "this domain does not accept partnership requests"));
         }
         let key = DomainKey(request.certificate.fingerprint);
-        let is_known = interconnect.with_certificate(&key.0, now).is_some();
-        let waiting = &mut self.platforms;
-        let state = waiting.get(&key).map(|known| if known.is_rejected { "rejected" } else { "requested" });
-        if let Some(state) = is_known.then_some("active").or(state) {
+        let is_partner = interconnect.with_certificate(&key.0, now).is_some();
+        let state = match self.platforms.get(&key) {
+            _ if is_partner => Some("active"),
+            Some(known) if known.is_rejected => Some("rejected"),
+            Some(_) => Some("requested"),
+            None => None,
+        };
+        if let Some(state) = state {
             return Err(Refusal::new(Code::Closed, format!("Already registered as {state}")));
         }
-        if waiting.len() >= MAX_REQUESTS {
-            let all = waiting.iter().map(|(key, request)| Occupant {
+
+        if self.platforms.len() >= MAX_REQUESTS {
+            let all = self.platforms.iter().map(|(key, platform)| Occupant {
                 key: *key,
-                from: request.request.source,
-                since: request.since,
-                is_rejected: request.is_rejected,
+                from: platform.request.source,
+                since: platform.since,
+                is_rejected: platform.is_rejected,
             });
             let Some(loser) = displaced(all, request.source) else {
                 return Err(Refusal::new(Code::Overloaded, "too many partnership requests are waiting for approval"));
             };
-            waiting.remove(&loser);
+            self.platforms.remove(&loser);
         }
+
         request.message = request.message.chars().take(MAX_TEXT / 8).collect();
-        waiting.insert(key, WaitingPlatform { request, since: now, is_rejected: false });
+        self.platforms.insert(key, WaitingPlatform { request, since: now, is_rejected: false });
         Ok(())
     }
 
@@ -323,8 +341,13 @@ impl PartnerRequests {
     }
 }
 
-/// Returns whether this domain wants a planned domain to become a partner now: it has requested that, or registers with
-/// it.
+/// Returns whether a text from the operator is a domain's name or the start of its key.
+fn refers_to(text: &str, domain: &Domain) -> bool {
+    !text.is_empty() && (domain.name == text || domain.key.to_string().starts_with(text))
+}
+
+/// Returns whether this domain wants a planned domain to become a partner now: it has either requested a partnership,
+/// which needs no secret, or is registering with that domain.
 pub(crate) fn is_wanted(link: &PartnerLink) -> bool {
     link.dial().is_some_and(|dial| dial.secret == NO_SECRET || link.statement().registers.is_some())
 }

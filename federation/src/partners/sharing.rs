@@ -1,5 +1,7 @@
-//! Shares the list of partners within the domain: a supernode sends it to each member that connects, and every change
-//! to all of them. So the domain's supernodes agree on its partners, and its plain nodes know which domains to trust.
+//! Shares the list of partners within the domain.
+//!
+//! A supernode sends the whole list to each member that connects, and every change to all connected members. The
+//! domain's supernodes thus agree on its partners, and its other nodes know which domains to trust.
 
 use kernel::{DomainKey, NodeId};
 use rear_proto::{
@@ -16,7 +18,7 @@ use crate::{
 };
 
 impl Partners {
-    /// Sends a changed partner to this domain's nodes; at most one round per `spread_every`.
+    /// Notes that a partner has changed, and sends its record to this domain's nodes, at once or with the next round.
     pub(crate) fn schedule_sharing(
         &mut self,
         cx: &mut Context<'_>,
@@ -31,7 +33,7 @@ impl Partners {
         }
     }
 
-    /// Sends all changed partners to this domain's connected nodes.
+    /// Sends all changed partners to this domain's connected nodes, at most once per `spread_every`.
     pub(crate) fn share(&mut self, cx: &mut Context<'_>, env: &mut Env, peers: &Peers, own_domain: &OwnDomain) {
         let now = cx.now;
         if !self.sharing.begin(now, self.config.spread_every, Timer::Share, &mut env.timers) {
@@ -63,7 +65,8 @@ impl Partners {
         self.send_partners(cx, env, peers, node, &records);
     }
 
-    /// Repeats the partners at once to a member that refused them because it did not know this node's credentials yet.
+    /// Sends all partners again to a member that hasn't acknowledged them, without waiting for the timer. The member
+    /// may have refused them only because it did not know this node's credentials yet.
     pub(crate) fn retry_sharing(
         &self,
         cx: &mut Context<'_>,

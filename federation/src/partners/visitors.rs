@@ -1,7 +1,7 @@
 //! Visitors at a catalogue: nodes of any domain that have valid credentials and a valid description of their domain.
 //!
-//! They are known only while they are connected, up to a limit. Above it, the visitor whose HELLO is oldest is
-//! forgotten, until its next HELLO.
+//! Visitors are known only while they are connected, and their number is limited. Above the limit, the visitor whose
+//! HELLO is oldest is forgotten until its next HELLO.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,15 +20,17 @@ pub(crate) struct Visitor {
     pub(crate) role: Role,
     /// When its certificate or its domain's description expires, whichever is first.
     pub(crate) until: Time,
-    /// Sequence number of its HELLO.
+    /// The position of its last HELLO among those of all visitors.
     sequence: u64,
 }
 
-/// The newest description of a domain that any of its visitors has sent.
+/// The removed nodes of a domain, according to the newest description that any of its visitors has sent.
 #[derive(Debug, Default)]
 struct DomainRemovals {
+    /// The version of that description, as [`DomainTrust::rank`] returns it.
     rank: (u64, u64),
     revoked: BTreeSet<NodeId>,
+    /// The number of the domain's visitors. This entry is dropped with the last of them.
     visitors: usize,
 }
 
@@ -36,9 +38,10 @@ struct DomainRemovals {
 #[derive(Debug, Default)]
 pub(crate) struct Visitors {
     by_node: BTreeMap<NodeId, Visitor>,
-    by_turn: BTreeMap<u64, NodeId>,
+    /// The visitors in the order of their last HELLOs.
+    by_sequence: BTreeMap<u64, NodeId>,
     removals: BTreeMap<DomainKey, DomainRemovals>,
-    turns: u64,
+    last_sequence: u64,
 }
 
 impl Visitors {
@@ -46,37 +49,42 @@ impl Visitors {
         self.by_node.get(node)
     }
 
-    /// Adds or updates a visitor by its HELLO; removes it if its credentials are no longer sufficient.
+    /// Adds or updates a visitor after its HELLO, or forgets it if its credentials are no longer sufficient.
     pub(crate) fn update(
         &mut self,
         now: Time,
         node: NodeId,
         credentials: &Credentials,
         descriptor: Option<&Signed<Descriptor>>,
-        most: usize,
+        max_visitors: usize,
     ) {
         self.forget(&node);
-        let Some((trust, role, until)) = proven(now, &node, credentials, descriptor) else { return };
-        let (domain, rank) = (trust.domain().key, trust.rank());
-        let word = self.removals.entry(domain).or_default();
-        if rank >= word.rank {
-            word.rank = rank;
-            word.revoked = trust.revoked().keys().copied().collect();
+        let Some((trust, role, until)) = verify_visitor(now, &node, credentials, descriptor) else { return };
+
+        let domain = trust.domain().key;
+        let rank = trust.rank();
+        let removals = self.removals.entry(domain).or_default();
+        if rank >= removals.rank {
+            removals.rank = rank;
+            removals.revoked = trust.revoked().keys().copied().collect();
         }
-        word.visitors += 1;
-        self.turns += 1;
-        self.by_turn.insert(self.turns, node);
-        self.by_node.insert(node, Visitor { domain, role, until, sequence: self.turns });
+        removals.visitors += 1;
+
+        self.last_sequence += 1;
+        self.by_sequence.insert(self.last_sequence, node);
+        self.by_node.insert(node, Visitor { domain, role, until, sequence: self.last_sequence });
+
         // The newest description also applies to earlier visitors, and to visitors that send an older one.
-        let removed: Vec<NodeId> =
-            self.removals.get(&domain).into_iter().flat_map(|word| &word.revoked).copied().collect();
-        for gone in removed {
-            if self.by_node.get(&gone).is_some_and(|visitor| visitor.domain == domain) {
-                self.forget(&gone);
+        let removed_nodes: Vec<NodeId> = removals.revoked.iter().copied().collect();
+        for removed in removed_nodes {
+            // A domain can only remove its own nodes.
+            if self.by_node.get(&removed).is_some_and(|visitor| visitor.domain == domain) {
+                self.forget(&removed);
             }
         }
-        while self.by_node.len() > most
-            && let Some(oldest) = self.by_turn.values().next().copied()
+
+        while self.by_node.len() > max_visitors
+            && let Some(oldest) = self.by_sequence.values().next().copied()
         {
             self.forget(&oldest);
         }
@@ -84,18 +92,19 @@ impl Visitors {
 
     pub(crate) fn forget(&mut self, node: &NodeId) {
         let Some(visitor) = self.by_node.remove(node) else { return };
-        self.by_turn.remove(&visitor.sequence);
-        if let Some(word) = self.removals.get_mut(&visitor.domain) {
-            word.visitors = word.visitors.saturating_sub(1);
-            if word.visitors == 0 {
+        self.by_sequence.remove(&visitor.sequence);
+        if let Some(removals) = self.removals.get_mut(&visitor.domain) {
+            removals.visitors = removals.visitors.saturating_sub(1);
+            if removals.visitors == 0 {
                 self.removals.remove(&visitor.domain);
             }
         }
     }
 }
 
-/// Verifies the HELLO of an unknown node; `None` if it is not sufficient for a visitor.
-fn proven(
+/// Verifies what an unknown node presents in its HELLO. Returns what is known of its domain, its role, and when this
+/// proof expires, or `None` if the node doesn't qualify as a visitor.
+fn verify_visitor(
     now: Time,
     node: &NodeId,
     credentials: &Credentials,

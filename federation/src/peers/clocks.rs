@@ -9,15 +9,17 @@ use crate::warning::{Warning, WarningKind};
 /// Maximum accepted difference between two clocks: sellers refuse orders from buyers whose clocks differ more.
 const MAX_OFFSET: Span = Span::secs(30);
 
-/// Another node's clock minus this node's.
+/// Another node's clock minus this node's, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Offset(i64);
 
 impl Offset {
     /// Compares two readings that were taken at the same time.
     pub(crate) fn new(own: Time, theirs: Time) -> Self {
-        let by = |span: Span| i64::try_from(span.0).unwrap_or(i64::MAX);
-        Self(by(theirs.since(own)) - by(own.since(theirs)))
+        // `since` stops at zero, so at most one of these two isn't zero.
+        let ahead = i64::try_from(theirs.since(own).0).unwrap_or(i64::MAX);
+        let behind = i64::try_from(own.since(theirs).0).unwrap_or(i64::MAX);
+        Self(ahead - behind)
     }
 
     /// Returns whether the difference is too large for the two nodes to trade.
@@ -30,15 +32,17 @@ impl Offset {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClockProblem {
     clock: WrongClock,
+    /// How far the clock is off, in whole seconds.
     by: Span,
-    /// Whether that clock is ahead.
+    /// Whether the wrong clock is ahead. If it isn't known which clock is wrong, this refers to this node's.
     is_ahead: bool,
 }
 
 /// The wrong clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum WrongClock {
-    /// This node's clock, with the number of peers that it differs from, and of all compared peers.
+    /// This node's clock. The fields are the number of peers that it differs from, and the number of all compared
+    /// peers.
     Own(usize, usize),
     /// Either this clock or the other node's: there is no third one to compare with.
     Either(NodeId),
@@ -47,7 +51,7 @@ enum WrongClock {
 }
 
 impl ClockProblem {
-    /// Compares this node's clock with those of its peers.
+    /// Compares this node's clock with those of its peers. Returns `None` if all differences are small enough to trade.
     pub(crate) fn find(clocks: impl Iterator<Item = (NodeId, Offset)>) -> Option<Self> {
         let clocks: Vec<(NodeId, Offset)> = clocks.collect();
         let mut outliers: Vec<(Offset, NodeId)> = clocks
@@ -56,16 +60,20 @@ impl ClockProblem {
             .map(|(node, offset)| (*offset, *node))
             .collect();
         outliers.sort_unstable();
-        // The median: a single wrong clock moves it little.
-        let (Offset(theirs), node) = *outliers.get(outliers.len() / 2)?;
-        let (by, is_ahead) = (Span::secs(theirs.unsigned_abs().saturating_add(500) / 1000), theirs > 0);
-        Some(if clocks.len() == 1 {
-            Self { clock: WrongClock::Either(node), by, is_ahead: !is_ahead }
+
+        // Report the median of the outliers, because a single wrong clock hardly affects it.
+        let (Offset(millis), node) = *outliers.get(outliers.len() / 2)?;
+        let by = Span::secs(millis.unsigned_abs().saturating_add(500) / 1000);
+        let peer_is_ahead = millis > 0;
+
+        let problem = if clocks.len() == 1 {
+            Self { clock: WrongClock::Either(node), by, is_ahead: !peer_is_ahead }
         } else if outliers.len() * 2 > clocks.len() {
-            Self { clock: WrongClock::Own(outliers.len(), clocks.len()), by, is_ahead: !is_ahead }
+            Self { clock: WrongClock::Own(outliers.len(), clocks.len()), by, is_ahead: !peer_is_ahead }
         } else {
-            Self { clock: WrongClock::Other(node), by, is_ahead }
-        })
+            Self { clock: WrongClock::Other(node), by, is_ahead: peer_is_ahead }
+        };
+        Some(problem)
     }
 
     /// Returns whether this node's own clock may be the wrong one.
@@ -114,7 +122,7 @@ mod tests {
 
     /// Returns the message for peers whose clocks are ahead by so many seconds.
     fn trouble(clocks: &[i64]) -> String {
-        let clocks = (1..).zip(clocks).map(|(node, by)| (NodeId([node; 32]), Offset(by * 1000 + 400)));
+        let clocks = (1..).zip(clocks).map(|(node, seconds)| (NodeId([node; 32]), Offset(seconds * 1000 + 400)));
         ClockProblem::find(clocks).map_or_else(String::new, |trouble| trouble.to_string())
     }
 

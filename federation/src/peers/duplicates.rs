@@ -15,7 +15,7 @@ const REPORT_LIFETIME: Span = Span::secs(180);
 /// Another node with this node's key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Duplicate {
-    /// Its address, as a member sees it.
+    /// The other node's address, as a member sees it.
     pub address: String,
     /// The member that reported it, or this node itself.
     pub by: NodeId,
@@ -68,7 +68,8 @@ impl Peers {
         self.duplicate.as_ref().filter(|duplicate| now.since(duplicate.reported) < REPORT_LIFETIME)
     }
 
-    /// Looks for a duplicate of a connected node at other addresses, unless this node has just looked there.
+    /// Has the transport look for a duplicate of a connected node at the addresses `hints`, unless these are the
+    /// addresses at which it looked last time.
     pub(crate) fn check_duplicate(&mut self, cx: &mut Context<'_>, node: NodeId, hints: Vec<String>) {
         let Some(peer) = self.by_node.get_mut(&node) else { return };
         let hints = alike::list(hints);

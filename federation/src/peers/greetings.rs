@@ -18,11 +18,11 @@ use super::{
 use crate::{env::Env, messages::Context, timers::Timer};
 
 impl Peers {
-    /// Returns the recipient of a new HELLO, if it is connected.
+    /// Prepares for a new HELLO to a node. Returns the node with its addresses, or `None` if it isn't connected.
     pub(crate) fn begin_hello(&mut self, node: NodeId) -> Option<Party> {
         let peer = self.by_node.get_mut(&node)?;
         if peer.hello.is_some() {
-            // The members named in the pending HELLO may never arrive.
+            // The pending HELLO may never arrive, so the new one must name the known members again.
             peer.sent_members = false;
         }
         Some(Party { node, addresses: peer.addresses.to_vec() })
@@ -34,7 +34,8 @@ impl Peers {
         }
     }
 
-    /// Returns the HELLO in a connected node's response. If the latest request has failed, schedules another.
+    /// Handles the response to a HELLO, and returns the peer's own HELLO from it. If the request has failed and was the
+    /// latest one to that peer, schedules another.
     pub(crate) fn end_hello(
         &mut self,
         cx: &Context<'_>,
@@ -44,51 +45,64 @@ impl Peers {
         answer: Result<Response, Refusal>,
     ) -> Option<Hello> {
         let peer = self.by_node.get_mut(&from)?;
-        let is_last = peer.hello == Some(request_id);
-        if is_last {
+        let is_latest = peer.hello == Some(request_id);
+        if is_latest {
             peer.hello = None;
         }
+
         if let Ok(Response::Hello(hello)) = answer {
             peer.unanswered = 0;
             env.timers.cancel(&Timer::Hello(from));
             return Some(hello);
         }
-        if is_last {
-            let wait = self.config.backoff().wait(peer.unanswered);
-            let wait = match answer {
-                Err(refusal) => wait.max(refusal.retry_after.unwrap_or_default().min(self.config.rate_window)),
-                Ok(_) => wait,
-            };
+
+        if is_latest {
+            let mut wait = self.config.backoff().wait(peer.unanswered);
+            // The peer can ask for a longer pause, but for no more than the window of a rate limit.
+            if let Err(refusal) = answer
+                && let Some(retry_after) = refusal.retry_after
+            {
+                wait = wait.max(retry_after.min(self.config.rate_window));
+            }
             peer.unanswered = peer.unanswered.saturating_add(1);
-            // The members named in it may not have arrived.
+            // The failed HELLO may not have arrived, so the next one must name the known members again.
             peer.sent_members = false;
             env.timers.set_later(Timer::Hello(from), cx.now, cx.now + wait);
         }
         None
     }
 
-    /// Notes whether a node has the members that this one knows. Returns whether it had them before.
+    /// Notes whether a peer has been sent the members that this node knows. Returns the previous value, or `false` if
+    /// the node isn't connected.
     pub(crate) fn set_sent_members(&mut self, node: &NodeId, is_sent: bool) -> bool {
-        self.by_node.get_mut(node).is_some_and(|peer| std::mem::replace(&mut peer.sent_members, is_sent))
+        let Some(peer) = self.by_node.get_mut(node) else { return false };
+        std::mem::replace(&mut peer.sent_members, is_sent)
     }
 
-    /// Returns whether a later HELLO of the node has already arrived: messages can overtake each other.
+    /// Returns whether a later HELLO of the node has already arrived, which is possible because messages can overtake
+    /// each other. If not, remembers this HELLO as the latest.
     pub(crate) fn is_outdated(&mut self, node: &NodeId, hello: &Hello) -> bool {
+        let Some(run) = hello.extensions.get(&RUN.number()) else { return false };
+        let Some(number) = hello.extensions.get(&NUMBER.number()) else { return false };
+        let Some(peer) = self.by_node.get_mut(node) else { return false };
+
         // Both numbers are big-endian, so their bytes have the same order as their values.
-        let bytes = |number| hello.extensions.get(&number).cloned();
-        let order = bytes(RUN.number()).zip(bytes(NUMBER.number()));
-        let (Some(order), Some(peer)) = (order, self.by_node.get_mut(node)) else { return false };
-        if order < peer.last_hello {
+        let position = (run.clone(), number.clone());
+        if position < peer.last_hello {
             return true;
         }
-        peer.last_hello = order;
+        peer.last_hello = position;
         false
     }
 
-    /// Returns whether a node has restarted since its last HELLO. It then counts as unannounced.
+    /// Returns whether a node has restarted since its last HELLO. If so, it must be announced and sent the known
+    /// members again.
     pub(crate) fn detect_restart(&mut self, node: NodeId, hello: &Hello) -> bool {
-        let (Some(run), Some(peer)) = (hello.get(RUN), self.by_node.get_mut(&node)) else { return false };
-        let has_restarted = peer.run.replace(run).is_some_and(|before| before != run);
+        let Some(run) = hello.get(RUN) else { return false };
+        let Some(peer) = self.by_node.get_mut(&node) else { return false };
+
+        let previous_run = peer.run.replace(run);
+        let has_restarted = previous_run.is_some_and(|previous_run| previous_run != run);
         if has_restarted {
             peer.announced = None;
             peer.sent_members = false;
@@ -102,6 +116,7 @@ impl Peers {
         if let Some(peer) = self.by_node.get_mut(node) {
             peer.clock = Some(offset);
         }
+        // Only look at all peers if this reading can start, change or end a problem.
         if offset.prevents_trade() || self.clock_trouble.is_some() {
             self.find_clock_trouble();
         }
@@ -109,8 +124,9 @@ impl Peers {
 
     /// Looks for a wrong clock among this node and its verified peers; the clocks of strangers do not count.
     pub(super) fn find_clock_trouble(&mut self) {
-        let known = self.by_node.iter().filter(|(_, peer)| peer.announced.is_some());
-        self.clock_trouble = ClockProblem::find(known.filter_map(|(node, peer)| Some((*node, peer.clock?))));
+        let verified = self.by_node.iter().filter(|(_, peer)| peer.announced.is_some());
+        let offsets = verified.filter_map(|(node, peer)| peer.clock.map(|offset| (*node, offset)));
+        self.clock_trouble = ClockProblem::find(offsets);
     }
 
     pub(crate) fn forget_clocks(&mut self) {

@@ -13,10 +13,14 @@ pub(super) struct KeptConnection {
     group: ConnectionGroup,
 }
 
+/// A kind of node. Each kind has its own limit of kept connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ConnectionGroup {
+    /// The supernodes of this domain.
     OwnSupernode,
+    /// Catalogues and partners' supernodes.
     Foreign,
+    /// The other members of this domain.
     Other,
 }
 
@@ -28,16 +32,18 @@ impl Peers {
         if known == Some(&connection) {
             return;
         }
+
         let limit = match connection.group {
             ConnectionGroup::OwnSupernode => MAX_SUPERNODES,
             ConnectionGroup::Foreign => self.config.keep_abroad,
             ConnectionGroup::Other => self.config.keep_connected,
         };
-        let has_capacity = known.is_some_and(|known| known.group == connection.group)
-            || self.kept.values().filter(|other| other.group == connection.group).count() < limit;
-        if !has_capacity {
+        let has_place = known.is_some_and(|known| known.group == group);
+        if !has_place && self.kept.values().filter(|other| other.group == group).count() >= limit {
             return;
         }
+
+        // The transport knows nothing of groups, so it is only told about new addresses.
         let has_same_addresses = known.is_some_and(|known| known.addresses == connection.addresses);
         let addresses = connection.addresses.to_vec();
         self.kept.insert(node, connection);

@@ -1,8 +1,7 @@
-//! Federations that have ended: the domain that initiated one can delete it, and the oldest are dropped when space is
-//! needed.
+//! Federations that have ended, because they were dissolved or never created.
 //!
-//! Other domains may still send messages of a deleted federation. So its id is remembered, and such messages are
-//! refused.
+//! The domain that initiated such a federation can delete it, and the oldest ones are dropped when space is needed.
+//! Other domains may still send its messages afterwards, so its id is remembered, and those messages are refused.
 
 use kernel::{Digest, DomainKey, FederationId, Time};
 use rear_proto::{
@@ -22,10 +21,10 @@ const MAX_ENDED: usize = 4096;
 /// An ended federation, of which nothing else is kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndedFederation {
-    /// When it was deleted or dropped here.
+    /// When this node deleted or dropped the federation.
     pub at: Time,
-    /// Whether it was dissolved. Otherwise it was never created, but its teller may also have signed a decision that
-    /// created it.
+    /// Whether the federation was dissolved. If not, the vote on creating it failed, and it could still turn out that
+    /// the teller has also signed a decision that created it.
     pub was_dissolved: bool,
     /// Whether the initiating domain has deleted it; the other members are told.
     pub is_deleted: bool,
@@ -37,20 +36,22 @@ impl GovernanceState {
     /// # Errors
     /// When there is no such federation, it has not ended, or another domain initiated it.
     pub fn delete(&mut self, now: Time, id: &FederationId, changed: &mut GovernanceChanges) -> Result<(), Refusal> {
-        let refused = |code, text: &str| Err(Refusal::new(code, text));
         let Some(entry) = self.federations.get(id) else {
-            return refused(Code::NotFound, "there is no such federation");
+            return Err(Refusal::new(Code::NotFound, "there is no such federation"));
         };
         match entry.state() {
-            State::Activated => return refused(Code::Closed, "the federation is active: dissolve it first"),
-            State::Pending => return refused(Code::Closed, "the vote on creating the federation is still open"),
+            State::Activated => return Err(Refusal::new(Code::Closed, "the federation is active: dissolve it first")),
+            State::Pending => {
+                return Err(Refusal::new(Code::Closed, "the vote on creating the federation is still open"));
+            }
             State::Failed | State::Dissolved => {}
         }
         if entry.initiator(id) != Some(self.me) {
             let text = "only the domain that initiated the federation can delete it; the oldest ended federations \
                  are removed automatically when space is needed";
-            return refused(Code::NotAMember, text);
+            return Err(Refusal::new(Code::NotAMember, text));
         }
+
         self.drop_ended(now, id, true, changed);
         Ok(())
     }
@@ -64,8 +65,8 @@ impl GovernanceState {
         id: &FederationId,
         changed: &mut GovernanceChanges,
     ) {
-        let is_its = |entry: &FederationEntry| entry.has_ended() && entry.initiator(id) == Some(*domain);
-        if self.federations.get(id).is_some_and(is_its) {
+        let Some(entry) = self.federations.get(id) else { return };
+        if entry.has_ended() && entry.initiator(id) == Some(*domain) {
             self.drop_ended(now, id, true, changed);
         }
     }
@@ -76,7 +77,8 @@ impl GovernanceState {
         ended.min_by_key(|(id, entry)| (entry.last_decided(), **id)).map(|(id, _)| *id)
     }
 
-    /// Drops an ended federation, except for its id.
+    /// Drops the messages of an ended federation, and remembers only its id. `is_deleted` is `true` if the initiator
+    /// has deleted the federation, and `false` if it merely makes room for another.
     pub(super) fn drop_ended(
         &mut self,
         now: Time,
@@ -89,12 +91,12 @@ impl GovernanceState {
         let forgotten = EndedFederation { at: now, was_dissolved, is_deleted };
         self.forgotten.insert(*id, forgotten);
         changed.forgotten.push((*id, Some(forgotten)));
-        if self.forgotten.len() > MAX_ENDED {
-            let oldest = self.forgotten.iter().min_by_key(|(id, it)| (it.at, **id)).map(|(id, _)| *id);
-            if let Some(oldest) = oldest {
-                self.forgotten.remove(&oldest);
-                changed.forgotten.push((oldest, None));
-            }
+
+        if self.forgotten.len() > MAX_ENDED
+            && let Some((&oldest, _)) = self.forgotten.iter().min_by_key(|(id, ended)| (ended.at, **id))
+        {
+            self.forgotten.remove(&oldest);
+            changed.forgotten.push((oldest, None));
         }
     }
 
@@ -105,10 +107,13 @@ impl GovernanceState {
 
     /// Returns whether the initiating domain has deleted a federation.
     pub fn is_deleted(&self, id: &FederationId) -> bool {
-        self.forgotten.get(id).is_some_and(|it| it.is_deleted)
+        self.forgotten.get(id).is_some_and(|ended| ended.is_deleted)
     }
 
-    /// Refuses messages of a dropped federation, except for a decision that created it after all.
+    /// Refuses a message of a dropped federation. `decision` is the content of the message, if that is a decision.
+    ///
+    /// The exception is a decision that creates a federation whose creation seemed to have failed. Such a decision
+    /// takes precedence, so the federation no longer counts as dropped.
     pub(super) fn check_forgotten(
         &mut self,
         id: &FederationId,
@@ -116,7 +121,9 @@ impl GovernanceState {
         changed: &mut GovernanceChanges,
     ) -> Result<(), Refusal> {
         let Some(forgotten) = self.forgotten.get(id) else { return Ok(()) };
-        let is_created = decision.is_some_and(|it| it.outcome == Outcome::Passed && it.proposal.digest().0 == id.0);
+        let is_created = decision.is_some_and(|decision| {
+            decision.outcome == Outcome::Passed && FederationId(decision.proposal.digest().0) == *id
+        });
         if forgotten.was_dissolved || !is_created {
             return Err(Refusal::new(Code::Closed, "the federation has ended, and its records were deleted"));
         }
@@ -136,13 +143,14 @@ impl FederationEntry {
 
     /// Returns the domain that proposed to create the federation.
     fn initiator(&self, id: &FederationId) -> Option<DomainKey> {
-        let founding = self.decision(&Digest(id.0)).and_then(Signed::claimed);
-        founding.and_then(|decision| Some(decision.proposal.claimed()?.initiator))
+        let creation = self.decision(&Digest(id.0))?.claimed()?;
+        Some(creation.proposal.claimed()?.initiator)
     }
 
+    /// Returns the time of the federation's latest decision.
     fn last_decided(&self) -> Time {
-        let decisions = self.log.iter().flat_map(|log| log.decisions().map(|(_, it)| it));
-        let times = decisions.chain(&self.failed).filter_map(|decision| Some(decision.claimed()?.at));
-        times.max().unwrap_or_default()
+        let logged = self.log.iter().flat_map(|log| log.decisions().map(|(_, decision)| decision));
+        let decisions = logged.chain(&self.failed).filter_map(Signed::claimed);
+        decisions.map(|decision| decision.at).max().unwrap_or_default()
     }
 }

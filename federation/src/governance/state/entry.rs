@@ -9,17 +9,17 @@ use rear_proto::{
 };
 
 use super::open_proposal::OpenProposal;
-use crate::governance::{DecisionLog, FederationStatus, membership::creation_ballot};
+use crate::governance::{DecisionLog, FederationStatus, Membership, membership::creation_ballot};
 
 /// A federation, or the proposal to create one.
 #[derive(Debug, Clone, Default)]
 pub(super) struct FederationEntry {
     /// The decision log, once the federation is created.
     pub(super) log: Option<DecisionLog>,
-    /// The decision not to create it.
+    /// The decision not to create the federation.
     pub(super) failed: Option<Signed<Decision>>,
     pub(super) open_proposals: BTreeMap<Digest, OpenProposal>,
-    /// One contradiction for each proposal and domain.
+    /// Evidence that a domain has voted both ways: one pair of votes for each proposal and domain.
     pub(super) conflicting_votes: BTreeMap<(Digest, DomainKey), ConflictingVotes>,
 }
 
@@ -58,10 +58,21 @@ impl FederationEntry {
         }
     }
 
+    /// Returns the decision on a proposal, which may be the failed proposal to create the federation.
     pub(super) fn decision(&self, proposal: &Digest) -> Option<&Signed<Decision>> {
-        let failed = self.failed.as_ref();
-        let failed = failed.filter(|failed| failed.claimed().is_some_and(|it| it.proposal.digest() == *proposal));
-        self.log.as_ref().and_then(|log| log.decision(proposal)).or(failed)
+        if let Some(log) = &self.log
+            && let Some(decision) = log.decision(proposal)
+        {
+            return Some(decision);
+        }
+        self.failed
+            .as_ref()
+            .filter(|failed| failed.claimed().is_some_and(|decision| decision.proposal.digest() == *proposal))
+    }
+
+    /// Returns the proposal to create the federation, if it has failed.
+    pub(super) fn failed_proposal(&self) -> Option<&Proposal> {
+        self.failed.as_ref()?.claimed()?.proposal.claimed()
     }
 
     /// Returns the ballot on a proposal that is open or decided.
@@ -69,50 +80,90 @@ impl FederationEntry {
         if let Some(open_proposal) = self.open_proposals.get(digest) {
             return Ok(open_proposal.ballot.clone());
         }
-        match (self.decision(digest), proposal.federation, &self.log) {
-            (None, ..) | (_, Some(_), None) => Err(Code::NotFound.into()),
-            (Some(_), Some(_), Some(log)) => Ok(log.ballot(proposal)?),
-            (Some(_), None, _) => Ok(creation_ballot(proposal)?),
+        if self.decision(digest).is_none() {
+            return Err(Code::NotFound.into());
+        }
+        if proposal.federation.is_none() {
+            return Ok(creation_ballot(proposal)?);
+        }
+        match &self.log {
+            Some(log) => Ok(log.ballot(proposal)?),
+            None => Err(Code::NotFound.into()),
         }
     }
 
-    /// Returns all messages that a domain may see. A former member sees the decisions up to its removal, and its own
-    /// open proposals.
+    /// Returns all messages that a domain may see.
+    ///
+    /// Members, and domains that are invited to become members, see everything. A former member sees the decisions up
+    /// to its removal, and its own open proposals.
     pub(super) fn visible_messages(&self, viewer: &DomainKey) -> Vec<GovernanceMessage> {
         let Some(log) = &self.log else {
-            let failed = self.failed.as_ref().and_then(|failed| failed.claimed()?.proposal.claimed());
-            let mut ballots = self
-                .open_proposals
-                .values()
-                .map(|open_proposal| open_proposal.ballot.clone())
-                .chain(failed.and_then(|it| creation_ballot(it).ok()));
-            return if ballots.any(|ballot| ballot.electorate.contains(viewer)) { self.all() } else { Vec::new() };
+            return if self.is_proposed_founder(viewer) { self.all_messages() } else { Vec::new() };
         };
         let membership = log.membership();
-        // A former member can still make proposals on the basis of old decisions, and might invite itself or a friend.
-        let is_invited = |open_proposal: &OpenProposal| {
-            matches!(&open_proposal.proposal.purpose, Change::AddMember { member } if member.key == *viewer)
-                && membership.members.contains_key(&open_proposal.proposal.initiator)
-        };
+
         // A domain whose admission was decided after the federation had ended was never a member, but believes that it
         // is one.
-        let is_too_late = membership.standing == FederationStatus::Dissolved && log.has_admitted(viewer);
-        if membership.members.contains_key(viewer) || self.open_proposals.values().any(is_invited) || is_too_late {
-            return self.all();
+        let was_admitted_too_late = membership.standing == FederationStatus::Dissolved && log.has_admitted(viewer);
+        if membership.members.contains_key(viewer) || self.is_invited(membership, viewer) || was_admitted_too_late {
+            return self.all_messages();
         }
+
         let Some(former) = membership.former_members.get(viewer) else { return Vec::new() };
         let ancestors = log.ancestry(&former.by);
-        let visible = log.all_decisions().filter(|(by, it)| ancestors.contains(by) && log.decision(by) == Some(it));
-        let visible = visible.map(|(_, decision)| GovernanceMessage::Decided(decision.clone()));
-        let own = self.open_proposals.values().filter(|open_proposal| open_proposal.proposal.initiator == *viewer);
-        visible.chain(own.flat_map(OpenProposal::messages)).collect()
+        let mut messages = Vec::new();
+        for (digest, decision) in log.all_decisions() {
+            // The second condition leaves out contradicting decisions that aren't in force.
+            if ancestors.contains(&digest) && log.decision(&digest) == Some(decision) {
+                messages.push(GovernanceMessage::Decided(decision.clone()));
+            }
+        }
+        for open_proposal in self.open_proposals.values() {
+            if open_proposal.proposal.initiator == *viewer {
+                messages.extend(open_proposal.messages());
+            }
+        }
+        messages
     }
 
-    /// Returns all messages, each after those that it builds on.
-    pub(super) fn all(&self) -> Vec<GovernanceMessage> {
-        let decisions = self.log.iter().flat_map(|log| log.all_decisions().map(|(_, it)| it));
-        let decided = decisions.chain(&self.failed).map(|decision| GovernanceMessage::Decided(decision.clone()));
-        let evidence = self.conflicting_votes.values().map(|it| GovernanceMessage::Contradicted(Box::new(it.clone())));
-        decided.chain(self.open_proposals.values().flat_map(OpenProposal::messages)).chain(evidence).collect()
+    /// For a federation that hasn't been created: returns whether a domain has or had a vote on its creation.
+    fn is_proposed_founder(&self, domain: &DomainKey) -> bool {
+        if self.open_proposals.values().any(|open_proposal| open_proposal.ballot.electorate.contains(domain)) {
+            return true;
+        }
+        let Some(proposal) = self.failed_proposal() else { return false };
+        creation_ballot(proposal).is_ok_and(|ballot| ballot.electorate.contains(domain))
+    }
+
+    /// Returns whether a current member has made an open proposal to admit a domain.
+    ///
+    /// Proposals of former members don't count. A former member can still make proposals on the basis of old decisions,
+    /// and might invite itself or a friend.
+    fn is_invited(&self, membership: &Membership, domain: &DomainKey) -> bool {
+        self.open_proposals.values().any(|OpenProposal { proposal, .. }| {
+            let admits_domain = matches!(&proposal.purpose, Change::AddMember { member } if member.key == *domain);
+            admits_domain && membership.members.contains_key(&proposal.initiator)
+        })
+    }
+
+    /// Returns all messages, each after the messages that it builds on.
+    pub(super) fn all_messages(&self) -> Vec<GovernanceMessage> {
+        let mut messages = Vec::new();
+        for decision in self.all_decisions() {
+            messages.push(GovernanceMessage::Decided(decision.clone()));
+        }
+        for open_proposal in self.open_proposals.values() {
+            messages.extend(open_proposal.messages());
+        }
+        for votes in self.conflicting_votes.values() {
+            messages.push(GovernanceMessage::Contradicted(Box::new(votes.clone())));
+        }
+        messages
+    }
+
+    /// Returns all decisions, including contradicting ones, each after the decisions that it builds on.
+    pub(super) fn all_decisions(&self) -> impl Iterator<Item = &Signed<Decision>> {
+        let logged = self.log.iter().flat_map(|log| log.all_decisions().map(|(_, decision)| decision));
+        logged.chain(&self.failed)
     }
 }

@@ -1,4 +1,7 @@
-//! Governance messages: verifies each on its own, and adds it to its federation.
+//! Verifies each governance message on its own, and adds it to its federation.
+//!
+//! A message that builds on something unknown is refused with [`Code::NotFound`], so that the caller can try it again
+//! after other messages. A federation is *foreign* if this domain has no part in it, as far as this node knows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,30 +15,34 @@ use rear_proto::{
 use super::{
     DECISION_TIMEOUT, GRACE, GovernanceChanges, GovernanceState,
     entry::FederationEntry,
-    open_proposal::{CastVote, OpenProposal, is_issuer, verify_vote},
+    open_proposal::{CastVote, OpenProposal, check_issuer, verify_vote},
 };
 use crate::governance::{
-    AddOutcome, DecisionLog, GovernanceError, absence::Watch, decision_log::verify_creation,
+    AddOutcome, DecisionLog, GovernanceError,
+    absence::Watch,
+    decision_log::{decision_rank, verify_creation},
     membership::creation_ballot,
 };
 
 /// How far in the future a proposal or a decision may be dated, by this node's clock.
 const MAX_CLOCK_SKEW: Span = Span::secs(300);
-/// Maximum number of open proposals of one federation, and of one member.
+/// Maximum number of open proposals in one federation.
 const MAX_PROPOSALS: usize = 256;
+/// Maximum number of open proposals of one initiator in one federation.
 const MAX_PROPOSALS_OF_MEMBER: usize = 64;
 /// Maximum number of federations.
 const MAX_FEDERATIONS: usize = 64;
 /// Maximum number of federations in which this domain has no part, as far as it knows.
 const MAX_FOREIGN: usize = 8;
-/// Maximum size of a federation's stored decisions in bytes, and the limit for a federation in which this domain has no
-/// part yet.
+/// Maximum size of a federation's stored decisions, in bytes.
 const MAX_DECISION_BYTES: usize = 64 << 20;
+/// Replaces [`MAX_DECISION_BYTES`] for a federation in which this domain has no part yet.
 const MAX_FOREIGN_BYTES: usize = 4 << 20;
 /// Maximum number of contradictions to keep of one federation.
 const MAX_CONFLICTING_VOTES: usize = 64;
 
 impl GovernanceState {
+    /// Refuses an issuer list if its domain is known to have a newer one.
     fn check_list(&self, list: &Signed<IssuerList>) -> Result<(), Refusal> {
         let Some(content) = list.claimed() else { return Err(GovernanceError::Signature("issuer list").into()) };
         if self.lists.get(&content.domain.key).is_some_and(|known| content.number < *known) {
@@ -58,7 +65,7 @@ impl GovernanceState {
             GovernanceMessage::Proposed { proposal, list } => self.add_proposal(now, proposal, list, changed),
             GovernanceMessage::Voted { vote, list } => self.add_vote(vote, list, changed),
             GovernanceMessage::Decided(decision) => self.add_decision(now, decision, changed),
-            GovernanceMessage::Contradicted(it) => self.add_conflicting_votes(it, changed),
+            GovernanceMessage::Contradicted(votes) => self.add_conflicting_votes(votes, changed),
         }
     }
 
@@ -72,16 +79,17 @@ impl GovernanceState {
     ) -> Result<(), Refusal> {
         let digest = signed.digest();
         let claimed = signed.claimed().ok_or(GovernanceError::Signature("proposal"))?;
-        let id = claimed.federation.unwrap_or(FederationId(digest.0));
-        let entry = self.federations.get(&id);
-        if entry.is_some_and(|entry| entry.open_proposals.contains_key(&digest) || entry.decision(&digest).is_some()) {
+        let id = federation_of(claimed, digest);
+        if let Some(entry) = self.federations.get(&id)
+            && (entry.open_proposals.contains_key(&digest) || entry.decision(&digest).is_some())
+        {
             return Ok(());
         }
         self.check_forgotten(&id, None, changed)?;
-        let entry = self.federations.get(&id);
+
         self.check_list(list)?;
         let proposal = signed.open(&claimed.teller).map_err(|_| GovernanceError::Signature("proposal"))?;
-        is_issuer(list, proposal.initiator, proposal.teller, proposal.opened)?;
+        check_issuer(list, proposal.initiator, proposal.teller, proposal.opened)?;
         if proposal.opened > now + MAX_CLOCK_SKEW {
             return Err(Refusal::new(
                 Code::Malformed,
@@ -91,6 +99,8 @@ impl GovernanceState {
         if proposal.ends + DECISION_TIMEOUT <= now {
             return Err(Refusal::new(Code::Expired, "the proposal ended long ago without a decision"));
         }
+
+        let entry = self.federations.get(&id);
         let ballot = match (proposal.federation, entry.and_then(|entry| entry.log.as_ref())) {
             (None, _) => creation_ballot(proposal)?,
             (Some(_), Some(log)) => log.ballot(proposal)?,
@@ -99,35 +109,35 @@ impl GovernanceState {
         if entry.is_none() {
             self.make_room(now, &proposal.initiator, &ballot.electorate, changed)?;
         }
+
         let entry = self.federations.entry(id).or_default();
-        let of_one = entry
+        let of_initiator = entry
             .open_proposals
             .values()
             .filter(|open_proposal| open_proposal.proposal.initiator == proposal.initiator)
             .count();
-        if entry.open_proposals.len() >= MAX_PROPOSALS || of_one >= MAX_PROPOSALS_OF_MEMBER {
+        if entry.open_proposals.len() >= MAX_PROPOSALS || of_initiator >= MAX_PROPOSALS_OF_MEMBER {
             return Err(Refusal::new(Code::Overloaded, "too many proposals are open"));
         }
+
         changed.messages.push((id, GovernanceMessage::Proposed { proposal: signed.clone(), list: list.clone() }));
-        let (signed, proposal, list) = (signed.clone(), proposal.clone(), list.clone());
-        entry.open_proposals.insert(
-            digest,
-            OpenProposal {
-                received: now,
-                signed,
-                proposal,
-                list,
-                ballot,
-                votes: BTreeMap::new(),
-                watch: Watch::default(),
-            },
-        );
+        let open_proposal = OpenProposal {
+            received: now,
+            signed: signed.clone(),
+            proposal: proposal.clone(),
+            list: list.clone(),
+            ballot,
+            votes: BTreeMap::new(),
+            watch: Watch::default(),
+        };
+        entry.open_proposals.insert(digest, open_proposal);
         Ok(())
     }
 
-    /// Makes space for another federation. Those in which this domain has no part are dropped first, then those that
-    /// have ended. For one that this domain initiates, unanswered invitations to federations are dropped too: anybody
-    /// can send such invitations.
+    /// Makes space for a new federation that `initiator` proposes, and whose first members are `parties`.
+    ///
+    /// Foreign federations have a small limit of their own. If the overall limit is reached, the federation that ended
+    /// first is dropped, or else one that `can_be_displaced` allows.
     fn make_room(
         &mut self,
         now: Time,
@@ -135,43 +145,68 @@ impl GovernanceState {
         parties: &BTreeSet<DomainKey>,
         changed: &mut GovernanceChanges,
     ) -> Result<(), Refusal> {
-        let (me, is_own) = (self.me, *initiator == self.me);
-        let is_foreign = |id: &&FederationId| !self.parties(id).contains(&me);
-        let foreign: Vec<FederationId> = self.federations.keys().filter(is_foreign).copied().collect();
-        if !parties.contains(&me) && foreign.len() >= MAX_FOREIGN {
+        let foreign: Vec<FederationId> = self.federations.keys().filter(|id| self.is_foreign(id)).copied().collect();
+        if !parties.contains(&self.me) && foreign.len() >= MAX_FOREIGN {
             self.forget(&foreign[0], changed);
         }
         if self.federations.len() < MAX_FEDERATIONS {
             return Ok(());
         }
+
         if let Some(id) = self.oldest_ended() {
             self.drop_ended(now, &id, false, changed);
             return Ok(());
         }
-        let gives_way = |id: &FederationId, entry: &FederationEntry| match &entry.log {
-            Some(_) => !self.parties(id).contains(&me),
-            None => !entry.open_proposals.values().any(|open_proposal| {
-                let has_part =
-                    open_proposal.ballot.electorate.contains(&me) && now < open_proposal.proposal.ends + GRACE;
-                has_part && (!is_own || open_proposal.votes.contains_key(&me))
-            }),
-        };
-        let id = self.federations.iter().find(|(id, entry)| gives_way(id, entry)).map(|(id, _)| *id);
-        let Some(id) = id else {
+
+        let displaced = self.federations.iter().find(|(id, entry)| self.can_be_displaced(now, id, entry, initiator));
+        let Some((&id, _)) = displaced else {
             return Err(Refusal::new(Code::Overloaded, "this node already stores the maximum number of federations"));
         };
         self.forget(&id, changed);
         Ok(())
     }
 
+    fn is_foreign(&self, id: &FederationId) -> bool {
+        !self.parties(id).contains(&self.me)
+    }
+
+    /// Returns whether a federation may be dropped to make room for a new one that `new_initiator` proposes.
+    ///
+    /// A federation that exists may only be dropped if it is foreign. One that is merely proposed is kept while this
+    /// domain can vote on it, with one exception: an unanswered invitation gives way to this domain's own proposal,
+    /// because anybody can send such invitations.
+    fn can_be_displaced(
+        &self,
+        now: Time,
+        id: &FederationId,
+        entry: &FederationEntry,
+        new_initiator: &DomainKey,
+    ) -> bool {
+        if entry.log.is_some() {
+            return self.is_foreign(id);
+        }
+        for open_proposal in entry.open_proposals.values() {
+            let is_invited =
+                open_proposal.ballot.electorate.contains(&self.me) && now < open_proposal.proposal.ends + GRACE;
+            let has_voted = open_proposal.votes.contains_key(&self.me);
+            if is_invited && (has_voted || *new_initiator != self.me) {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Drops a federation with all its messages.
     pub(super) fn forget(&mut self, id: &FederationId, changed: &mut GovernanceChanges) {
         if let Some(entry) = self.federations.remove(id) {
-            changed.obsolete.extend(entry.all().iter().map(|message| (*id, message.id())));
+            changed.obsolete.extend(entry.all_messages().iter().map(|message| (*id, message.id())));
         }
     }
 
-    /// Adds a vote. The first vote of a domain counts, and a different second one is kept as evidence. Of two equal
-    /// votes the one with the smaller digest is kept, so that all domains keep the same one.
+    /// Adds a vote.
+    ///
+    /// The first vote of a domain counts, and a second vote that says the opposite is kept as evidence. Of two votes
+    /// that say the same, the one with the smaller digest is kept, so that all domains keep the same one.
     fn add_vote(
         &mut self,
         signed: &Signed<Vote>,
@@ -180,26 +215,36 @@ impl GovernanceState {
     ) -> Result<(), Refusal> {
         let claimed = signed.claimed().ok_or(GovernanceError::Signature("vote"))?;
         let (id, open_proposal) = self.open_proposal(&claimed.proposal).ok_or_else(|| Refusal::from(Code::NotFound))?;
-        let first = open_proposal.votes.get(&claimed.elector);
-        let is_alike = |cast: &&CastVote| cast.decision == claimed.decision;
-        if first.filter(is_alike).is_some_and(|cast| cast.vote.digest() <= signed.digest()) {
+        let earlier = open_proposal.votes.get(&claimed.elector);
+        if let Some(earlier) = earlier
+            && earlier.decision == claimed.decision
+            && earlier.vote.digest() <= signed.digest()
+        {
             return Ok(());
         }
+
         self.check_list(list)?;
         let vote = verify_vote(signed, list, &claimed.proposal, open_proposal)?.clone();
-        if let Some(same_vote) = first.filter(is_alike) {
-            changed.obsolete.push((id, same_vote.vote.digest()));
-        } else if let Some(first) = first {
-            let (proposal, list) = (open_proposal.signed.clone(), first.list.clone());
-            let it = ConflictingVotes { proposal, first: first.vote.clone(), second: signed.clone(), list };
-            return self.add_conflicting_votes(&sort_votes(it), changed);
+
+        if let Some(earlier) = earlier {
+            if earlier.decision != claimed.decision {
+                let conflict = ConflictingVotes {
+                    proposal: open_proposal.signed.clone(),
+                    first: earlier.vote.clone(),
+                    second: signed.clone(),
+                    list: earlier.list.clone(),
+                };
+                return self.add_conflicting_votes(&sort_votes(conflict), changed);
+            }
+            changed.obsolete.push((id, earlier.vote.digest()));
         }
-        let message = GovernanceMessage::Voted { vote: signed.clone(), list: list.clone() };
-        let cast = CastVote { vote: signed.clone(), decision: vote.decision, list: list.clone() };
-        let entry = self.federations.get_mut(&id);
-        if let Some(open_proposal) = entry.and_then(|entry| entry.open_proposals.get_mut(&vote.proposal)) {
+
+        if let Some(entry) = self.federations.get_mut(&id)
+            && let Some(open_proposal) = entry.open_proposals.get_mut(&vote.proposal)
+        {
+            let cast = CastVote { vote: signed.clone(), decision: vote.decision, list: list.clone() };
             open_proposal.votes.insert(vote.elector, cast);
-            changed.messages.push((id, message));
+            changed.messages.push((id, GovernanceMessage::Voted { vote: signed.clone(), list: list.clone() }));
         }
         Ok(())
     }
@@ -212,35 +257,38 @@ impl GovernanceState {
         changed: &mut GovernanceChanges,
     ) -> Result<(), Refusal> {
         let claimed = signed.claimed().ok_or(GovernanceError::Signature("decision"))?;
-        // Rejects decisions dated in the future: they could count silence as consent before the time for votes is over.
+        // A decision that is dated in the future could count silence as consent before the voting period is over.
         if claimed.at > now + MAX_CLOCK_SKEW {
             return Err(Refusal::new(
                 Code::Malformed,
                 "the result of the federation's vote is dated in the future: check both nodes' clocks",
             ));
         }
+
         let digest = claimed.proposal.digest();
         let proposal = claimed.proposal.claimed().ok_or(GovernanceError::Signature("proposal"))?;
-        let id = proposal.federation.unwrap_or(FederationId(digest.0));
+        let id = federation_of(proposal, digest);
         self.check_forgotten(&id, Some(claimed), changed)?;
         if !self.federations.contains_key(&id) {
             if proposal.federation.is_some() {
                 return Err(Code::NotFound.into());
             }
-            // Verify it first: an invalid decision must not displace other federations.
+            // Verify the decision before making room: an invalid one must not displace other federations.
             verify_creation(signed)?;
             self.make_room(now, &proposal.initiator, &creation_ballot(proposal)?.electorate, changed)?;
         }
-        let most = if self.parties(&id).contains(&self.me) { MAX_DECISION_BYTES } else { MAX_FOREIGN_BYTES };
-        let mut fresh = FederationEntry::default();
-        let entry = self.federations.get_mut(&id).unwrap_or(&mut fresh);
-        if entry
-            .log
-            .as_ref()
-            .is_some_and(|it| it.decision(&digest).is_none() && it.size() + signed.bytes().len() > most)
+
+        let max_bytes = if self.is_foreign(&id) { MAX_FOREIGN_BYTES } else { MAX_DECISION_BYTES };
+        // The entry of a new federation is only inserted at the end, so that an error leaves no empty entry behind.
+        let mut new_entry = FederationEntry::default();
+        let entry = self.federations.get_mut(&id).unwrap_or(&mut new_entry);
+        if let Some(log) = &entry.log
+            && log.decision(&digest).is_none()
+            && log.size() + signed.bytes().len() > max_bytes
         {
             return Err(Refusal::new(Code::Overloaded, "the decisions of the federation exceed the storage limit"));
         }
+
         let is_new = match &mut entry.log {
             Some(log) => log.append(signed)? != AddOutcome::Known,
             None if proposal.federation.is_some() => return Err(Code::NotFound.into()),
@@ -252,74 +300,99 @@ impl GovernanceState {
             None => {
                 verify_creation(signed)?;
                 // If the teller has signed two decisions, all domains keep the same one.
-                let rank = |one: &Signed<Decision>| Some((one.claimed()?.outcome, one.digest()));
-                let is_new = entry.failed.as_ref().is_none_or(|failed| rank(signed) < rank(failed));
+                let is_new = entry.failed.as_ref().is_none_or(|failed| decision_rank(signed) < decision_rank(failed));
                 if is_new {
                     entry.failed = Some(signed.clone());
                 }
                 is_new
             }
         };
+
+        // The decision contains the proposal and the votes that were counted, so their own messages can go.
         if let Some(open_proposal) = entry.open_proposals.remove(&digest) {
-            let votes = open_proposal.votes.values().map(|cast| cast.vote.digest());
-            changed.obsolete.extend(std::iter::once(digest).chain(votes).map(|obsolete| (id, obsolete)));
+            changed.obsolete.push((id, digest));
+            for cast in open_proposal.votes.values() {
+                changed.obsolete.push((id, cast.vote.digest()));
+            }
         }
         if is_new {
             changed.messages.push((id, GovernanceMessage::Decided(signed.clone())));
         }
-        if fresh.log.is_some() || fresh.failed.is_some() {
-            self.federations.insert(id, fresh);
+        if new_entry.log.is_some() || new_entry.failed.is_some() {
+            self.federations.insert(id, new_entry);
         }
         Ok(())
     }
 
-    /// Adds two votes that contradict each other. Of several such pairs by one domain on one proposal, all domains
-    /// keep the same one.
-    fn add_conflicting_votes(&mut self, it: &ConflictingVotes, changed: &mut GovernanceChanges) -> Result<(), Refusal> {
-        let proposal = it.proposal.claimed().ok_or(GovernanceError::Signature("proposal"))?;
-        let elector = it.first.claimed().ok_or(GovernanceError::Signature("vote"))?.elector;
-        let digest = it.proposal.digest();
-        let id = proposal.federation.unwrap_or(FederationId(digest.0));
+    /// Adds two votes that contradict each other. Of several such pairs by one domain on one proposal, the pair with
+    /// the smallest id is kept, so that all domains keep the same one.
+    fn add_conflicting_votes(
+        &mut self,
+        votes: &ConflictingVotes,
+        changed: &mut GovernanceChanges,
+    ) -> Result<(), Refusal> {
+        let proposal = votes.proposal.claimed().ok_or(GovernanceError::Signature("proposal"))?;
+        let elector = votes.first.claimed().ok_or(GovernanceError::Signature("vote"))?.elector;
+        let digest = votes.proposal.digest();
+        let id = federation_of(proposal, digest);
         let entry = self.federations.get_mut(&id).ok_or_else(|| Refusal::from(Code::NotFound))?;
-        let (key, name) = ((digest, elector), conflict_id(it));
-        let known = entry.conflicting_votes.get(&key).map(conflict_id);
-        if known.map_or(entry.conflicting_votes.len() >= MAX_CONFLICTING_VOTES, |known| known <= name) {
+
+        let key = (digest, elector);
+        let known_id = entry.conflicting_votes.get(&key).map(conflict_id);
+        let is_wanted = match known_id {
+            Some(known_id) => conflict_id(votes) < known_id,
+            None => entry.conflicting_votes.len() < MAX_CONFLICTING_VOTES,
+        };
+        if !is_wanted {
             return Ok(());
         }
+
         // Without this check, anybody could fabricate evidence for domains that have no vote.
         if !entry.ballot(proposal, &digest)?.electorate.contains(&elector) {
             return Err(GovernanceError::NoElector(elector).into());
         }
-        it.proposal.open(&proposal.teller).map_err(|_| GovernanceError::Signature("proposal"))?;
-        let [first, second] = [&it.first, &it.second].map(|vote| {
-            let claimed = vote.claimed().ok_or(GovernanceError::Signature("vote"))?;
-            is_issuer(&it.list, claimed.elector, claimed.by, claimed.at)?;
-            vote.open(&claimed.by).map_err(|_| GovernanceError::Signature("vote"))
-        });
-        let (first, second) = (first?, second?);
-        let same = first.elector == second.elector && first.proposal == digest && second.proposal == digest;
-        if !same || first.decision == second.decision || *it != sort_votes(it.clone()) {
+        votes.proposal.open(&proposal.teller).map_err(|_| GovernanceError::Signature("proposal"))?;
+        let first = verify_voter(&votes.first, &votes.list)?;
+        let second = verify_voter(&votes.second, &votes.list)?;
+        let on_same_question = first.elector == second.elector && first.proposal == digest && second.proposal == digest;
+        if !on_same_question || first.decision == second.decision || *votes != sort_votes(votes.clone()) {
             return Err(Refusal::new(
                 Code::Malformed,
                 "invalid report of conflicting votes: these votes do not contradict each other",
             ));
         }
-        entry.conflicting_votes.insert(key, it.clone());
-        changed.obsolete.extend(known.map(|known| (id, known)));
-        changed.messages.push((id, GovernanceMessage::Contradicted(Box::new(it.clone()))));
+
+        entry.conflicting_votes.insert(key, votes.clone());
+        if let Some(known_id) = known_id {
+            changed.obsolete.push((id, known_id));
+        }
+        changed.messages.push((id, GovernanceMessage::Contradicted(Box::new(votes.clone()))));
         Ok(())
     }
 }
 
-fn conflict_id(it: &ConflictingVotes) -> Digest {
-    GovernanceMessage::Contradicted(Box::new(it.clone())).id()
+/// Returns the federation that a proposal belongs to. A new federation's id is the digest of the proposal to create it.
+fn federation_of(proposal: &Proposal, digest: Digest) -> FederationId {
+    proposal.federation.unwrap_or(FederationId(digest.0))
+}
+
+/// Verifies that an issuer of the voting domain has signed a vote, and returns the vote's content.
+fn verify_voter<'a>(vote: &'a Signed<Vote>, list: &Signed<IssuerList>) -> Result<&'a Vote, GovernanceError> {
+    let claimed = vote.claimed().ok_or(GovernanceError::Signature("vote"))?;
+    check_issuer(list, claimed.elector, claimed.by, claimed.at)?;
+    vote.open(&claimed.by).map_err(|_| GovernanceError::Signature("vote"))
+}
+
+/// Returns the id of the message that reports these votes.
+fn conflict_id(votes: &ConflictingVotes) -> Digest {
+    GovernanceMessage::Contradicted(Box::new(votes.clone())).id()
 }
 
 /// Puts the vote with the smaller digest first: nobody can tell which was cast first, and the id must be the same
 /// everywhere.
-fn sort_votes(mut it: ConflictingVotes) -> ConflictingVotes {
-    if it.second.digest() < it.first.digest() {
-        std::mem::swap(&mut it.first, &mut it.second);
+fn sort_votes(mut votes: ConflictingVotes) -> ConflictingVotes {
+    if votes.second.digest() < votes.first.digest() {
+        std::mem::swap(&mut votes.first, &mut votes.second);
     }
-    it
+    votes
 }

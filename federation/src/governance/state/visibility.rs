@@ -8,10 +8,7 @@ use rear_proto::{
     governance::{Ballot, Change, ConflictingVotes, Decision, GovernanceMessage, Proposal},
 };
 
-use super::{
-    GovernanceState,
-    entry::{FederationEntry, State},
-};
+use super::{GovernanceState, entry::State};
 use crate::governance::{DecisionLog, Membership};
 
 impl GovernanceState {
@@ -19,21 +16,25 @@ impl GovernanceState {
 
     /// Returns the federations that a domain may see.
     pub fn visible_federations(&self, domain: &DomainKey) -> impl Iterator<Item = FederationId> {
-        let shown = |entry: &FederationEntry| !entry.visible_messages(domain).is_empty();
-        self.federations.iter().filter(move |(_, entry)| shown(entry)).map(|(id, _)| *id)
+        self.federations.iter().filter(move |(_, entry)| !entry.visible_messages(domain).is_empty()).map(|(id, _)| *id)
     }
 
-    /// Returns the ids of all messages of a federation that a domain may see, and of the votes inside contradictions,
-    /// since domains may have received the two votes in different orders.
+    /// Returns the ids of all messages of a federation that a domain may see.
+    ///
+    /// This includes the ids of both votes in each contradiction. Domains may have received the two votes in different
+    /// orders, and so have kept different ones as the vote that counts.
     pub fn message_ids(&self, id: &FederationId, viewer: &DomainKey) -> BTreeSet<Digest> {
-        let messages = self.federations.get(id).map(|entry| entry.visible_messages(viewer)).unwrap_or_default();
-        let votes = messages.iter().filter_map(|message| match message {
-            GovernanceMessage::Contradicted(it) => Some([it.first.digest(), it.second.digest()]),
-            GovernanceMessage::Proposed { .. } | GovernanceMessage::Voted { .. } | GovernanceMessage::Decided(_) => {
-                None
+        let Some(entry) = self.federations.get(id) else { return BTreeSet::new() };
+
+        let mut ids = BTreeSet::new();
+        for message in entry.visible_messages(viewer) {
+            ids.insert(message.id());
+            if let GovernanceMessage::Contradicted(votes) = &message {
+                ids.insert(votes.first.digest());
+                ids.insert(votes.second.digest());
             }
-        });
-        votes.flatten().chain(messages.iter().map(GovernanceMessage::id)).collect()
+        }
+        ids
     }
 
     /// Returns the messages that a domain may see and does not have, decisions first, up to about `most` bytes.
@@ -45,15 +46,22 @@ impl GovernanceState {
         most: usize,
     ) -> Vec<GovernanceMessage> {
         let Some(entry) = self.federations.get(id) else { return Vec::new() };
+
+        let mut missing = Vec::new();
         let mut bytes = 0;
-        let missing = entry.visible_messages(viewer).into_iter().filter(|message| !have.contains(&message.id()));
+        for message in entry.visible_messages(viewer) {
+            if have.contains(&message.id()) {
+                continue;
+            }
+            // The first message is included whatever its size, or a large one could never be sent.
+            let is_first = bytes == 0;
+            bytes += message.size();
+            if !is_first && bytes > most {
+                break;
+            }
+            missing.push(message);
+        }
         missing
-            .take_while(|message| {
-                let is_first = bytes == 0;
-                bytes += message.size();
-                is_first || bytes <= most
-            })
-            .collect()
     }
 
     /// Returns the domains that take part in a federation: members, former members, and those that are invited.
@@ -68,8 +76,8 @@ impl GovernanceState {
             let membership = log.membership();
             parties.extend(membership.members.keys().chain(membership.former_members.keys()));
         }
-        if let Some(Change::CreateFederation { members, .. }) =
-            entry.failed.as_ref().and_then(|failed| failed.claimed()?.proposal.claimed()).map(|it| &it.purpose)
+        if let Some(proposal) = entry.failed_proposal()
+            && let Change::CreateFederation { members, .. } = &proposal.purpose
         {
             parties.extend(members.iter().map(|domain| domain.key));
         }
@@ -85,10 +93,11 @@ impl GovernanceState {
 
     /// Returns the ids of all messages, each with its federation.
     pub fn all_message_ids(&self) -> BTreeSet<(FederationId, Digest)> {
-        let of = |(id, entry): (&FederationId, &FederationEntry)| -> Vec<_> {
-            entry.all().iter().map(|message| (*id, message.id())).collect()
-        };
-        self.federations.iter().flat_map(of).collect()
+        let mut ids = BTreeSet::new();
+        for (id, entry) in &self.federations {
+            ids.extend(entry.all_messages().iter().map(|message| (*id, message.id())));
+        }
+        ids
     }
 
     /// Returns all known federations with their state.
@@ -101,18 +110,22 @@ impl GovernanceState {
     /// # Errors
     /// When the federation does not exist.
     pub fn chronicle(&self, id: &FederationId) -> Result<&DecisionLog, Refusal> {
-        let entry = self.federations.get(id);
-        entry.and_then(|entry| entry.log.as_ref()).ok_or_else(|| {
-            let text = match entry.map(FederationEntry::state) {
-                Some(State::Failed) => "the federation was not created",
-                Some(_) => "the vote on creating the federation is still open",
-                None => "there is no such federation",
-            };
-            Refusal::new(Code::NotFound, text)
-        })
+        let Some(entry) = self.federations.get(id) else {
+            return Err(Refusal::new(Code::NotFound, "there is no such federation"));
+        };
+        if let Some(log) = &entry.log {
+            return Ok(log);
+        }
+        let text = if entry.state() == State::Failed {
+            "the federation was not created"
+        } else {
+            "the vote on creating the federation is still open"
+        };
+        Err(Refusal::new(Code::NotFound, text))
     }
 
-    /// Returns the open proposals of a federation, with the votes so far.
+    /// Returns the open proposals of a federation: the digest, the content and the ballot of each, and the votes so far
+    /// (`true` for yes).
     pub fn open(
         &self,
         id: &FederationId,
@@ -123,12 +136,11 @@ impl GovernanceState {
         })
     }
 
-    /// Returns all decisions of a federation, each after those that it builds on. Anybody can verify the federation
-    /// with them.
+    /// Returns all decisions of a federation, each after the decisions that it builds on. Anybody can verify the
+    /// federation with them.
     pub fn record(&self, id: &FederationId) -> Vec<&Signed<Decision>> {
         let Some(entry) = self.federations.get(id) else { return Vec::new() };
-        let decided = entry.log.iter().flat_map(|log| log.all_decisions().map(|(_, it)| it));
-        decided.chain(&entry.failed).collect()
+        entry.all_decisions().collect()
     }
 
     /// Returns the contradicting votes in a federation.
@@ -138,7 +150,7 @@ impl GovernanceState {
 
     /// Returns whether two domains are both members of an active federation.
     pub fn share_federation(&self, one: &DomainKey, other: &DomainKey) -> bool {
-        let logs = self.federations.values().filter_map(|entry| entry.log.as_ref());
-        logs.into_iter().any(|log| log.is_member(one) && log.is_member(other))
+        let mut logs = self.federations.values().filter_map(|entry| entry.log.as_ref());
+        logs.any(|log| log.is_member(one) && log.is_member(other))
     }
 }
