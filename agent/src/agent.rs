@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use kernel::{NodeId, OutgoingRequestId, Rng, Ticket, Time, Wake};
 use manager_messages::ToDiscovery;
 use rear_proto::{Code, RecordError, RequestMessage, Table, Trace, local::NodeIdentity};
+use vfabric::messages::RuntimeEvent;
 
 use crate::{
     command::CommandResponse,
@@ -21,7 +22,8 @@ use crate::{
     trace::StepCollector,
 };
 
-/// Limit for pending requests of each of the two kinds: far more than there are peers to ask at once.
+/// Limit for the pending requests to other nodes, and separately for those to the remote parties of contracts. It is
+/// far more than there are peers to ask at once.
 const MAX_PENDING_REQUESTS: usize = 65_536;
 
 /// Makes a node's decisions: all managers with the queue of their inputs.
@@ -29,9 +31,9 @@ const MAX_PENDING_REQUESTS: usize = 65_536;
 pub struct Agent {
     managers: Managers,
     queue: InputQueue,
-    /// When each manager's next timer is due, and which of these times may have changed. This saves asking all
-    /// managers.
+    /// When each manager's next timer is due. This cache saves asking all managers after every event.
     wakes: [Option<Wake>; ALL.len()],
+    /// For each manager, whether its entry in `wakes` may be out of date.
     changed: [bool; ALL.len()],
     stories: StepCollector,
     /// Requests to other nodes that wait for a response.
@@ -45,7 +47,8 @@ pub struct Agent {
 #[derive(Debug)]
 struct PendingRequest {
     sender: Sender,
-    /// The sender's number for the request.
+    /// The sending manager's number for the request. Each manager counts its own requests, so the host gets another
+    /// number, which is unique on this node.
     request_id: OutgoingRequestId,
     to: NodeId,
     trace: Trace,
@@ -57,7 +60,8 @@ kernel::rebase!(PendingRequest: sent);
 impl Agent {
     /// Makes an agent with empty state.
     pub fn new(config: Config, identity: NodeIdentity, rng: Rng) -> Self {
-        let (me, role) = (identity.signer.id(), identity.role);
+        let me = identity.signer.id();
+        let role = identity.role;
         Self {
             managers: Managers::new(config, identity, rng),
             queue: InputQueue::default(),
@@ -89,11 +93,13 @@ impl Agent {
     pub fn start(&mut self, now: Time, starts: u32) -> Batch {
         self.changed = [true; ALL.len()];
         let mut batch = Batch::default();
+
         // Federation starts first, because it provides the credentials; managers that depend on others start last.
         let started = routed(route::federation, |out| self.managers.federation.start(now, starts, out));
         self.managers.library.start(now, starts);
         self.deliver(now, started, &mut batch);
         self.announce_identity(now, Vec::new());
+
         self.managers.link_data();
         let started = routed(route::rear, |out| self.managers.rear.start(now, starts, out));
         self.deliver(now, started, &mut batch);
@@ -104,10 +110,13 @@ impl Agent {
         let started = routed(route::contract, |out| self.managers.contract.start(now, starts, out));
         self.deliver(now, started, &mut batch);
         self.run(now, &mut batch);
-        let started = routed(route::federation, |out| {
+
+        // Federation frees the quota of any order that Contract has forgotten in the restart.
+        let reconciled = routed(route::federation, |out| {
             self.managers.federation.reconcile(now, self.managers.contract.orders(), out)
         });
-        self.deliver(now, started, &mut batch);
+        self.deliver(now, reconciled, &mut batch);
+
         let started = routed(route::orchestrator, |out| self.managers.orchestrator.start(now, starts, out));
         self.deliver(now, started, &mut batch);
         self.with_networks(now, |networks, tables| networks.start(tables, starts));
@@ -121,8 +130,8 @@ impl Agent {
         self.finish_batch(now, batch)
     }
 
-    /// Removes the contracts of an archive that is safely stored, given its signed manifest. The batch responds to `ticket` as to a
-    /// release.
+    /// Removes the contracts of an archive that is safely stored, given the archive's signed manifest. The batch
+    /// responds to `ticket` in the same way as to [`Command::Release`](crate::Command::Release).
     pub fn remove_archived(&mut self, now: Time, ticket: Ticket, manifest: &[u8]) -> Batch {
         self.changed = [true; ALL.len()];
         let (rows, result) = match self.managers.contract.remove_archived(manifest) {
@@ -150,7 +159,7 @@ impl Agent {
         self.wakes.iter().flatten().min().copied()
     }
 
-    /// Updates the times of the managers whose next timer may have changed.
+    /// Updates `wakes` for the managers whose next timer may have changed.
     fn plan_wakes(&mut self) {
         for &manager in ALL {
             if std::mem::take(&mut self.changed[manager as usize]) {
@@ -161,9 +170,11 @@ impl Agent {
 
     /// Runs all timers that are due.
     pub fn wake(&mut self, now: Time) -> Batch {
+        // A timer may start a run of a schedule, which a node that was removed from its domain must refuse.
         let removal = self.removal();
         self.managers.orchestrator.refuse_runs(removal);
         self.with_networks(now, |networks, tables| networks.wake(tables));
+
         let mut batch = Batch::default();
         for &manager in ALL {
             if self.wakes[manager as usize].is_some_and(|(at, _)| at <= now) {
@@ -190,10 +201,10 @@ impl Agent {
         if let Event::Command { ticket, command } = &event
             && let Some((lines, next)) = self.kept_log(command)
         {
-            return batch
-                .outputs
-                .push(Output::Respond { ticket: *ticket, result: Ok(CommandResponse::Logs(lines, next)) });
+            batch.outputs.push(Output::Respond { ticket: *ticket, result: Ok(CommandResponse::Logs(lines, next)) });
+            return;
         }
+
         let input = match event {
             Event::PeerUp { party } => ManagerInput::Federation(federation::Input::PeerUp { party }),
             Event::PeerDown { node } => ManagerInput::Federation(federation::Input::PeerDown { node }),
@@ -213,7 +224,8 @@ impl Agent {
             Event::DuplicateKey { by, refused, address } => {
                 ManagerInput::Federation(federation::Input::DuplicateReported { by, refused, address })
             }
-            // Each rating takes a row, so strangers could flood the ratings table and displace others.
+            // Ignore round trips to strangers. REAR stores a rating for each peer that is measured, so strangers could
+            // flood the table of ratings and displace known peers.
             Event::RoundTrip { peer, .. } if !self.managers.federation.knows(now, &peer) => return,
             Event::RoundTrip { peer, span } => ManagerInput::Rear(rear::Input::RoundTrip { peer, span }),
             Event::Request { ticket, from, message } => return self.handle_request(now, ticket, from, *message, batch),
@@ -227,21 +239,16 @@ impl Agent {
             Event::Metered { contract, up, down, streams } => {
                 ManagerInput::Network(network::Input::Metered { contract, up, down, streams })
             }
-            Event::Runtime(vfabric::messages::RuntimeEvent::EngineDisk { has_room }) => {
+            // The runtime's events about capacity go to REAR, and those about instances to the Virtual Fabric.
+            Event::Runtime(RuntimeEvent::EngineDisk { has_room }) => {
                 ManagerInput::Rear(rear::Input::EngineDisk { has_room })
             }
-            Event::Runtime(vfabric::messages::RuntimeEvent::Engine(state)) => {
-                ManagerInput::Rear(rear::Input::Engine(state))
-            }
-            Event::Runtime(vfabric::messages::RuntimeEvent::OutsideUse(sample)) => {
-                ManagerInput::Rear(rear::Input::OutsideUse(*sample))
-            }
-            Event::Runtime(vfabric::messages::RuntimeEvent::Preempted { allocation }) => {
+            Event::Runtime(RuntimeEvent::Engine(state)) => ManagerInput::Rear(rear::Input::Engine(state)),
+            Event::Runtime(RuntimeEvent::OutsideUse(sample)) => ManagerInput::Rear(rear::Input::OutsideUse(*sample)),
+            Event::Runtime(RuntimeEvent::Preempted { allocation }) => {
                 ManagerInput::Rear(rear::Input::Preempted(allocation))
             }
-            Event::Runtime(vfabric::messages::RuntimeEvent::NoRoom { allocation }) => {
-                ManagerInput::Rear(rear::Input::NoRoom(allocation))
-            }
+            Event::Runtime(RuntimeEvent::NoRoom { allocation }) => ManagerInput::Rear(rear::Input::NoRoom(allocation)),
             Event::Runtime(event) => ManagerInput::Vfabric(vfabric::Input::Runtime(event)),
             Event::Exposed { request, port, url } => {
                 ManagerInput::Vfabric(vfabric::Input::Exposed { request, port, url })
@@ -278,16 +285,17 @@ impl Agent {
 
     /// Tells REAR and Discovery the domain and addresses of this node, for the offers that it shows to others.
     fn announce_identity(&mut self, now: Time, addresses: Vec<String>) {
-        if let Some(status) = self.managers.federation.status(now) {
-            let domain = status.domain;
-            let outer = self.managers.federation.own_domain().outer_addresses();
-            if !outer.is_empty() {
-                self.queue.push(ManagerInput::Discovery(discovery::Input::OuterAddresses(outer)));
-            }
-            let named = discovery::Input::Named { domain: domain.clone(), addresses: addresses.clone() };
-            self.queue.push(ManagerInput::Discovery(named));
-            self.queue.push(ManagerInput::Rear(rear::Input::Named { domain, addresses }));
+        let Some(status) = self.managers.federation.status(now) else { return };
+        let domain = status.domain;
+
+        let outer = self.managers.federation.own_domain().outer_addresses();
+        if !outer.is_empty() {
+            self.queue.push(ManagerInput::Discovery(discovery::Input::OuterAddresses(outer)));
         }
+
+        let named = discovery::Input::Named { domain: domain.clone(), addresses: addresses.clone() };
+        self.queue.push(ManagerInput::Discovery(named));
+        self.queue.push(ManagerInput::Rear(rear::Input::Named { domain, addresses }));
     }
 
     /// Lets the managers handle inputs until the queue is empty.
@@ -297,7 +305,8 @@ impl Agent {
             let destinations = self.managers.handle(now, input);
             self.deliver(now, destinations, batch);
         }
-        // Inputs and requests come in bursts, so an idle agent frees their memory.
+
+        // Inputs and requests come in bursts, so an idle agent frees their memory. An empty map would keep some.
         self.queue.free_memory();
         if self.requests.is_empty() {
             self.requests = BTreeMap::new();
@@ -316,10 +325,11 @@ impl Agent {
                 Destination::Output(output) => batch.outputs.push(output),
                 Destination::Expose { request, target, name, port } => {
                     let local = self.managers.orchestrator.local_port(request, &name);
-                    batch.outputs.push(match self.managers.orchestrator.protocol(request, &name) {
+                    let output = match self.managers.orchestrator.protocol(request, &name) {
                         orchestrator::intent::Protocol::Tcp => Output::Expose { request, target, name, port, local },
                         orchestrator::intent::Protocol::Udp => Output::ExposeUdp { request, target, name, port, local },
-                    });
+                    };
+                    batch.outputs.push(output);
                 }
                 Destination::StepDone(trace, action) => {
                     batch.actions.push(action);
@@ -337,16 +347,19 @@ impl Agent {
                     self.fabric_requests.remove(&id);
                 }
                 Destination::SendRequest { sender, request_id, to, request, deadline, trace } => {
-                    // The host reports a result for each request in time. If one were forgotten, it must not stay
-                    // forever.
+                    // The host should report a result for each request. In case it doesn't, keep the table from growing
+                    // forever by treating the oldest request as timed out.
                     if self.requests.len() >= MAX_PENDING_REQUESTS
-                        && let Some(oldest) = self.requests.first_key_value().map(|(id, _)| *id)
+                        && let Some((&oldest, _)) = self.requests.first_key_value()
                     {
                         self.handle_response(now, oldest, Err(Code::Timeout.into()));
                     }
+
                     self.next_request += 1;
                     let id = OutgoingRequestId(self.next_request);
                     self.requests.insert(id, PendingRequest { sender, request_id, to: to.node, trace, sent: now });
+
+                    // `tell` asks the receiver to return the steps that it performs for this request.
                     let tell = self.stories.is_followed(trace);
                     let body = Box::new(RequestMessage { request, tell, extensions: Default::default() });
                     batch.outputs.push(Output::SendRequest { request_id: id, to, body, deadline });
@@ -364,6 +377,8 @@ impl Agent {
         self.run(now, &mut batch);
         self.note_changed_intents(now, &batch);
         self.plan_wakes();
+
+        // Only with an empty queue have all managers completed their steps for a request.
         for output in &mut batch.outputs {
             match output {
                 Output::Reply { ticket, response } => response.steps = self.stories.take_steps(*ticket),

@@ -35,7 +35,8 @@ pub enum Command {
     Delete(IntentId),
     /// Delete an intent and its data, or the data alone if the intent is deleted.
     DeleteWithData(IntentId),
-    /// Delete the data that providers keep for an intent; a live one that waits for it starts empty.
+    /// Delete the data that providers keep for an intent. A live intent that is waiting for that data starts without
+    /// it.
     DeleteData(IntentId),
     /// Start a deleted or failed intent again, with the data that its providers keep.
     Restore(IntentId),
@@ -83,7 +84,7 @@ pub enum Command {
         term: Span,
         /// The time within which it will be used.
         activate_within: Span,
-        /// The key of the order, random.
+        /// A random key that identifies the order.
         key: Key,
     },
     /// Purchase a held reservation.
@@ -92,7 +93,7 @@ pub enum Command {
     Renew(ContractId),
     /// End a reservation, a contract or an allocation.
     Release([u8; 16]),
-    /// The same, and remove the data that this node keeps for the customer.
+    /// End a reservation, a contract or an allocation, and remove the data that this node keeps for the customer.
     ReleaseWithData([u8; 16]),
     /// Make a token for a new node.
     Invite {
@@ -128,15 +129,15 @@ pub enum Command {
     PartnerRemove {
         /// The partner's name.
         name: String,
-        /// Whether to remove it together with everything that exists between the two domains. Otherwise that prevents
-        /// the removal.
+        /// Whether to remove the partner together with everything that exists between the two domains. Without this,
+        /// the removal is refused while anything exists between them.
         force: bool,
     },
     /// Manage zones or partners, as an operator.
     Operate(OperatorCommand),
     /// Make a proposal in a federation of domains, or vote on one.
     Govern(FederationAction),
-    /// Create, end or run a subscription. The partner does not know of it.
+    /// Create, end or run a subscription that polls for offers. The partner does not know of the subscription.
     Follow(PullCommand),
     /// Change the library.
     Library(library::Command),
@@ -176,6 +177,6 @@ pub enum CommandResponse {
     Governed(Digest),
     /// The subscription that was created, ended or run.
     Followed(PullId),
-    /// The library has changed; the number of a new subscription.
+    /// The library has changed. If the command has created a subscription, this has its number.
     Library(Option<library::SubscriptionId>),
 }

@@ -49,13 +49,13 @@ pub enum Event {
     Addresses(Vec<String>),
     /// The node's own name, for people.
     Named(String),
-    /// A node reports that another one runs with this node's key.
+    /// A node reports a duplicate: another node that runs with this node's key.
     DuplicateKey {
         /// The reporting node, authenticated by the connection.
         by: NodeId,
-        /// Whether the reporting node accepts the other one and refuses this one.
+        /// Whether the reporting node accepts the duplicate and refuses this node.
         refused: bool,
-        /// The other one's address, as the reporting node sees it.
+        /// The duplicate's address, as the reporting node sees it.
         address: String,
     },
     /// A request from another node. It is decoded and within limits, and its signatures are verified.
@@ -143,9 +143,9 @@ pub enum Event {
         /// The command.
         command: Box<Command>,
     },
-    /// Reports whether the disk has room for promises.
+    /// Reports whether the disk has room for the rows that new promises, such as contracts, need.
     Storage {
-        /// Whether it has.
+        /// Whether the disk has room.
         ok: bool,
     },
     /// Reports the GPUs of this machine, after each check.
@@ -198,9 +198,10 @@ pub enum Output {
     TestAddresses(Party),
     /// Close all connections to this node, and refuse new ones.
     Block(NodeId),
-    /// Whether this node is a member, whose connections no stranger may crowd out.
+    /// Note whether the given node is a member. Strangers must not crowd out the connections of members.
     Trust(NodeId, bool),
-    /// The role of a node in this domain, if it has one. Supernodes introduce members to each other for hole punching.
+    /// Note the role of a node in this domain; `None` if it has none. The transport needs the roles because supernodes
+    /// introduce members to each other for hole punching.
     Membership(NodeId, Option<Role>),
     // -- to the tunnel ----------------------------------------------------------------------------------
     /// Accept streams of this contract.
@@ -312,11 +313,11 @@ impl Output {
         Self::Reply { ticket, response: Box::new(response) }
     }
 
-    /// Returns whether this makes a promise, and must therefore wait until all rows before it are on the disk.
+    /// Returns whether this output makes a promise, and must therefore wait until all rows before it are on the disk.
     ///
-    /// Requests need not wait, except for RELEASE: a node that has declared something over must not forget that in a
-    /// crash. The same holds for an Undeploy, and for the end of a workload. An order to a runtime, here or at the
-    /// remote party, waits for the contract that it is based on.
+    /// Most requests need not wait. RELEASE does, because a node that has declared a contract over must not forget that
+    /// in a crash. The same holds for an Undeploy, and for the report that a workload has ended. An order to a runtime,
+    /// here or at the remote party, waits for the contract that it is based on.
     pub fn promises(&self) -> bool {
         match self {
             Self::SendRequest { body, .. } => match body.request {
@@ -372,9 +373,10 @@ impl Output {
                 | FabricResponse::Done
                 | FabricResponse::Refused(_) => false,
             },
-            // A task that must not run twice is stored before a worker gets it, and all orders keep their sequence.
+            // A task that must not run twice has to be stored before a worker gets it. The other orders for jobs wait
+            // too, so that all orders stay in sequence.
             Self::Job(_) => true,
-            // A notification carries a statement.
+            // A notification to a partner carries a statement, which this node must not forget.
             Self::Respond { .. } | Self::NotifyPartner(_) => true,
             Self::Runtime(command) => !matches!(command, RuntimeCommand::ReadLogs { .. }),
             Self::KeepConnected(_)

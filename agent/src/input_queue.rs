@@ -29,14 +29,17 @@ impl InputQueue {
     /// Removes and returns the next input.
     pub(crate) fn pop(&mut self) -> Option<ManagerInput> {
         let Some(rng) = &mut self.shuffle else { return self.inputs.pop_front() };
+
+        // Draw one of the managers that have inputs, and take that manager's oldest input.
         let waiting: BTreeSet<_> = self.inputs.iter().map(ManagerInput::manager).collect();
         let drawn = usize::try_from(rng.below(waiting.len() as u64)).ok()?;
         let manager = *waiting.iter().nth(drawn)?;
-        let at = self.inputs.iter().position(|input| input.manager() == manager)?;
-        self.inputs.remove(at)
+        let position = self.inputs.iter().position(|input| input.manager() == manager)?;
+        self.inputs.remove(position)
     }
 
-    /// Frees the memory of the empty queue: inputs come in bursts.
+    /// Frees the memory of the empty queue. Inputs come in bursts, so the queue would otherwise stay as large as the
+    /// largest burst.
     pub(crate) fn free_memory(&mut self) {
         self.inputs = VecDeque::new();
     }

@@ -1,7 +1,11 @@
 //! The invariants, each written once, with the scope in which it can be checked.
 //!
-//! *node*: on one node, after each event. *world*: between nodes that know each other's contracts. *quiet*: when
-//! nothing is pending and all leases have passed.
+//! The documentation of each check begins with the invariant's number, which a [`Violation`] repeats, and one of these
+//! scopes:
+//!
+//! - *node*: the invariant holds on one node, after each event.
+//! - *world*: it holds between nodes that know each other's contracts.
+//! - *quiet*: it holds once nothing is pending and all leases have passed.
 
 use std::collections::BTreeMap;
 
@@ -54,7 +58,8 @@ impl Grants {
     }
 
     fn check_quotas(&mut self, managers: &Managers) -> Result<(), Violation> {
-        let (federation, mut all) = (&managers.federation, BTreeMap::new());
+        let federation = &managers.federation;
+        let mut all = BTreeMap::new();
         for (partner, link) in federation.interconnect().links() {
             for (zone, _) in federation.interconnect().zones() {
                 let used = without_storage(
@@ -64,6 +69,7 @@ impl Grants {
                 if used.is_zero() {
                     continue;
                 }
+
                 let before = self.used.get(&(*partner, zone.clone())).copied().unwrap_or(used);
                 if let Some(over) = new_excess(&link.quota(zone).limit, &before, &used) {
                     let what = format!("partner {} in zone {zone}: {over}", link.name());
@@ -81,11 +87,16 @@ const fn without_storage(all: &Resources, exempt: Quantity) -> Resources {
     Resources { storage: all.storage.saturating_sub(exempt), ..*all }
 }
 
-/// Describes the first resource that exceeds `most` and has grown since `before`.
+/// Describes the first resource of `taken` that exceeds `most` and has grown since `before`.
 fn new_excess(most: &Resources, before: &Resources, taken: &Resources) -> Option<String> {
-    let mut over =
-        Resource::ALL.into_iter().filter(|it| taken.of(*it) > most.of(*it) && taken.of(*it) > before.of(*it));
-    over.next().map(|it| format!("{it} usage ({}) exceeds the limit of {}", taken.of(it), most.of(it)))
+    for resource in Resource::ALL {
+        let amount = taken.of(resource);
+        let limit = most.of(resource);
+        if amount > limit && amount > before.of(resource) {
+            return Some(format!("{resource} usage ({amount}) exceeds the limit of {limit}"));
+        }
+    }
+    None
 }
 
 /// 6, *node*: everything that a partner has bought here from zones was counted against its quotas.
@@ -95,18 +106,21 @@ fn new_excess(most: &Resources, before: &Resources, taken: &Resources) -> Option
 /// # Errors
 /// The first partner that has bought more than was counted.
 pub fn check_accounted(managers: &Managers, of: impl Fn(&NodeId) -> Option<DomainKey>) -> Result<(), Violation> {
-    let sum = |sum: &mut Resources, part: &Resources| *sum = sum.saturating_add(part);
     let mut sold: BTreeMap<DomainKey, Resources> = BTreeMap::new();
-    let live = managers.contract.contracts().filter(|it| it.state.is_live() && it.role == Side::Provider);
-    for contract in live {
-        if let Some(partner) = of(&contract.buyer) {
-            sum(sold.entry(partner).or_default(), &contract.partition);
+    for contract in managers.contract.contracts() {
+        if contract.state.is_live()
+            && contract.role == Side::Provider
+            && let Some(partner) = of(&contract.buyer)
+        {
+            let total = sold.entry(partner).or_default();
+            *total = total.saturating_add(&contract.partition);
         }
     }
+
     for (partner, sold) in sold {
         let mut taken = Resources::default();
         for (zone, _) in managers.federation.interconnect().zones() {
-            sum(&mut taken, &managers.federation.zones().taken(&partner, zone));
+            taken = taken.saturating_add(&managers.federation.zones().taken(&partner, zone));
         }
         if let Err(short) = taken.holds(&sold) {
             let what = format!(
@@ -124,7 +138,8 @@ pub fn check_accounted(managers: &Managers, of: impl Fn(&NodeId) -> Option<Domai
 /// # Errors
 /// The first order with two different contracts.
 pub fn check_agreement(nodes: &[&Managers]) -> Result<(), Violation> {
-    // A contract's id is derived from its bytes, so the order tells which contracts should be equal.
+    // Match contracts by their orders. A contract's id is derived from its bytes, so two copies that differ would also
+    // have different ids.
     let mut known: BTreeMap<(NodeId, Key), Digest> = BTreeMap::new();
     for managers in nodes {
         for contract in managers.contract.contracts() {
@@ -164,37 +179,43 @@ pub fn check_both_or_neither(nodes: &[&Managers]) -> Result<(), Violation> {
 /// # Errors
 /// The first contract without its counterpart.
 pub fn check_relay(managers: &Managers) -> Result<(), Violation> {
-    let violation = |what| Err(Violation { number: 4, what });
-    let live = || managers.contract.contracts().filter(|contract| contract.state.is_live());
+    let live: Vec<_> = managers.contract.contracts().filter(|contract| contract.state.is_live()).collect();
+
+    // For the digest of each bought contract that is resold, the sold contract that it backs.
     let mut backs: BTreeMap<Digest, ContractId> = BTreeMap::new();
-    for front in live().filter(|contract| contract.role == Side::Provider) {
+    for front in live.iter().filter(|contract| contract.role == Side::Provider) {
         let Some(backed_by) = front.backed_by else { continue };
-        if !live().any(|back| back.role == Side::Consumer && back.digest == backed_by) {
-            return violation(format!(
+        if !live.iter().any(|back| back.role == Side::Consumer && back.digest == backed_by) {
+            let what = format!(
                 "contract {} is still in force, but the purchased contract whose capacity it resells is not",
                 front.id
-            ));
+            );
+            return Err(Violation { number: 4, what });
         }
         if let Some(other) = backs.insert(backed_by, front.id) {
-            return violation(format!(
-                "contracts {other} and {} both resell the capacity of the same purchased contract",
-                front.id
-            ));
+            let what =
+                format!("contracts {other} and {} both resell the capacity of the same purchased contract", front.id);
+            return Err(Violation { number: 4, what });
         }
     }
-    let forwarding = managers.rear.living().filter(|it| matches!(it.role, rear::Role::Forwarding { .. }));
-    let (chains, allocations) = (backs.len(), forwarding.count());
+
+    let chains = backs.len();
+    let allocations =
+        managers.rear.living().filter(|allocation| matches!(allocation.role, rear::Role::Forwarding { .. })).count();
     if chains != allocations {
-        return violation(format!(
+        let what = format!(
             "there are {chains} relayed contracts but {allocations} allocations of type Forwarding; \
              the numbers must be equal"
-        ));
+        );
+        return Err(Violation { number: 4, what });
     }
-    // A bought contract that this node does not use itself must back another one.
-    for back in live().filter(|contract| contract.role == Side::Consumer) {
-        let used = managers.rear.living().any(|it| it.contract == Some(back.id));
-        if !used && !backs.contains_key(&back.digest) {
-            return violation(format!("contract {} was bought, but is neither used nor resold", back.id));
+
+    // A bought contract that this node does not use itself must back a sold contract.
+    for back in live.iter().filter(|contract| contract.role == Side::Consumer) {
+        let is_used = managers.rear.living().any(|allocation| allocation.contract == Some(back.id));
+        if !is_used && !backs.contains_key(&back.digest) {
+            let what = format!("contract {} was bought, but is neither used nor resold", back.id);
+            return Err(Violation { number: 4, what });
         }
     }
     Ok(())
@@ -206,41 +227,48 @@ pub fn check_relay(managers: &Managers) -> Result<(), Violation> {
 /// This may last for a lease; then both have ended, or both are active again. Chains with a node that is not in
 /// `nodes` are ignored.
 pub fn without_far_end(nodes: &[&Managers]) -> Vec<ContractId> {
+    // For the digest of each contract: its seller, the digest of the contract that backs it, and its id.
     let mut sellers: BTreeMap<Digest, (&Managers, Option<Digest>, ContractId)> = BTreeMap::new();
     for managers in nodes {
         for contract in managers.contract.contracts().filter(|contract| contract.role == Side::Provider) {
             sellers.insert(contract.digest, (managers, contract.backed_by, contract.id));
         }
     }
-    let active = |managers: &Managers, contract: ContractId| {
-        let mut living = managers.rear.living();
-        living.any(|it| it.contract == Some(contract) && it.status == Status::Active)
-    };
-    let mut apart = Vec::new();
+
+    let mut unmatched = Vec::new();
     for managers in nodes {
         for contract in managers.contract.contracts().filter(|contract| contract.role == Side::Consumer) {
-            let is_end = managers.rear.living().any(|it| {
-                let virtual_node = matches!(it.role, rear::Role::VirtualNode { .. });
-                virtual_node && it.contract == Some(contract.id) && it.status == Status::Active
+            let has_active_virtual_node = managers.rear.living().any(|allocation| {
+                matches!(allocation.role, rear::Role::VirtualNode { .. })
+                    && allocation.contract == Some(contract.id)
+                    && allocation.status == Status::Active
             });
-            if !is_end {
+            if !has_active_virtual_node {
                 continue;
             }
+
+            // Follow the chain through the relays to the provider. Each contract names the digest of the one that backs
+            // it, so there can't be a cycle.
             let mut digest = contract.digest;
-            // Each contract names the digest of the one that backs it, so there can't be a cycle.
             while let Some(&(seller, backed_by, id)) = sellers.get(&digest) {
-                match backed_by {
-                    Some(next) => digest = next,
-                    None if active(seller, id) => break,
-                    None => {
-                        apart.push(contract.id);
-                        break;
+                let Some(next) = backed_by else {
+                    if !has_active_allocation(seller, id) {
+                        unmatched.push(contract.id);
                     }
-                }
+                    break;
+                };
+                digest = next;
             }
         }
     }
-    apart
+    unmatched
+}
+
+fn has_active_allocation(managers: &Managers, contract: ContractId) -> bool {
+    managers
+        .rear
+        .living()
+        .any(|allocation| allocation.contract == Some(contract) && allocation.status == Status::Active)
 }
 
 /// 5, *world*: a node sees only those flavours of another domain that this domain shows to the node's own domain.
@@ -255,25 +283,27 @@ pub fn check_exposed(
     own_domain: &DomainKey,
     shows: impl Fn(&DomainKey, &FlavourId) -> bool,
 ) -> Result<(), Violation> {
-    let mut foreign = managers.discovery.candidates(now).map(|it| it.flavour).filter(|it| it.domain.key != *own_domain);
-    match foreign.find(|flavour| !shows(&flavour.domain.key, &flavour.origin)) {
-        None => Ok(()),
-        Some(flavour) => {
+    for candidate in managers.discovery.candidates(now) {
+        let flavour = candidate.flavour;
+        let is_foreign = flavour.domain.key != *own_domain;
+        if is_foreign && !shows(&flavour.domain.key, &flavour.origin) {
             let what = format!(
                 "flavour {} of domain {} is visible to domain {own_domain}, which it is not shared with",
                 flavour.id, flavour.domain.key
             );
-            Err(Violation { number: 5, what })
+            return Err(Violation { number: 5, what });
         }
     }
+    Ok(())
 }
 
-/// 9, *node*: no query visits a node twice: a repeat by the same requester gets the same response, and any other is
-/// told of the loop.
+/// 9, *node*: no query visits a node twice. If the same requester repeats a query, it gets the same response. Any other
+/// requester is told that the query has gone round in a loop.
 #[derive(Debug, Default)]
 pub struct Queries {
+    /// The queries that were answered since the last call of `turn`, each with its first requester.
     answered: BTreeMap<QueryId, NodeId>,
-    /// The queries from before the last turn.
+    /// The same for the period before that call.
     before: BTreeMap<QueryId, NodeId>,
 }
 
@@ -291,7 +321,8 @@ impl Queries {
         Err(Violation { number: 9, what: format!("query {query} was answered for {first}, and again for {asker}") })
     }
 
-    /// Forgets the queries that were not answered since the turn before the last one: no query circulates for long.
+    /// Starts a new period, and forgets the queries that were not answered in the period that has just ended. No query
+    /// circulates for long, so older queries don't matter.
     pub fn turn(&mut self) {
         self.before = std::mem::take(&mut self.answered);
     }
@@ -302,18 +333,21 @@ impl Queries {
 /// # Errors
 /// The first allocation, flavour, contract or router that shows otherwise.
 pub fn check_nothing_held(managers: &Managers) -> Result<(), Violation> {
-    let violation = |what| Err(Violation { number: 3, what });
     if let Some(allocation) = managers.rear.living().next() {
-        return violation(format!("allocation {} ({}) was not released", allocation.id, allocation.role.name()));
+        let what = format!("allocation {} ({}) was not released", allocation.id, allocation.role.name());
+        return Err(Violation { number: 3, what });
     }
     if let Some(book) = managers.rear.books().find(|book| !book.taken.is_zero() || book.available != book.base) {
-        return violation(format!("flavour {}: only {} of {} available", book.flavour, book.available, book.base));
+        let what = format!("flavour {}: only {} of {} available", book.flavour, book.available, book.base);
+        return Err(Violation { number: 3, what });
     }
     if let Some(contract) = managers.contract.contracts().find(|contract| contract.state.is_live()) {
-        return violation(format!("contract {} is still {}", contract.id, contract.state.name()));
+        let what = format!("contract {} is still {}", contract.id, contract.state.name());
+        return Err(Violation { number: 3, what });
     }
     if let Some(router) = managers.network.routers().next() {
-        return violation(format!("the router of contract {} still exists", router.contract));
+        let what = format!("the router of contract {} still exists", router.contract);
+        return Err(Violation { number: 3, what });
     }
     Ok(())
 }

@@ -92,30 +92,43 @@ managers! {
 }
 
 impl Managers {
-    /// Returns the name of a workload that would lose the data of its volumes if this node were drained, because it keeps none.
+    /// Returns the name of a workload that would lose the data in its volumes if this node were drained, because this
+    /// node keeps no data after the workload's allocation has ended.
     pub fn endangered_by_drain(&self) -> Option<String> {
-        let first = self.vfabric.provider().with_data().find(|instance| !self.rear.keeps_data(&instance.allocation));
-        first.map(|instance| instance.workload)
+        let instance =
+            self.vfabric.provider().with_data().find(|instance| !self.rear.keeps_data(&instance.allocation))?;
+        Some(instance.workload)
     }
 
-    /// Before REAR and Contract start: gives each what the rows of the other say about data.
+    /// Gives REAR and Contract what each other's rows say about workloads' data. Call this before the two start.
     pub(crate) fn link_data(&mut self) {
         let Self { rear, contract, federation, .. } = self;
-        rear.complete_sales(|buyer, id| {
-            let is_abroad = id.is_some_and(|id| contract.is_abroad(&id));
-            let relayed = if is_abroad { Customer::Foreign } else { Customer::Domain };
-            (federation.customer_behind(&buyer, id).unwrap_or(relayed), id.and_then(|id| contract.data_name(&id)))
+
+        // Earlier versions stored sales without their customer and without the name of the customer's data.
+        rear.complete_sales(|buyer, contract_id| {
+            let is_abroad = contract_id.is_some_and(|id| contract.is_abroad(&id));
+            let default_customer = if is_abroad { Customer::Foreign } else { Customer::Domain };
+            let customer = federation.customer_behind(&buyer, contract_id).unwrap_or(default_customer);
+            let data_name = contract_id.and_then(|id| contract.data_name(&id));
+            (customer, data_name)
         });
+
         rear.restore_places(|id| contract.remote_data(id));
-        rear.data_names().for_each(|(name, allocation)| contract.restore_data_name(name, allocation));
+        for (name, allocation) in rear.data_names() {
+            contract.restore_data_name(name, allocation);
+        }
     }
 
     /// Creates all managers with empty state.
     pub(crate) fn new(mut config: Config, identity: NodeIdentity, mut rng: Rng) -> Self {
         let me = identity.signer.id();
-        (config.orchestrator.lease, config.vfabric.lease) = (config.contract.lease, config.contract.lease);
+
+        // Copy the settings that belong to one manager, but that others have to know too.
+        config.orchestrator.lease = config.contract.lease;
+        config.vfabric.lease = config.contract.lease;
         config.orchestrator.keep_data = config.rear.keep_data;
         config.orchestrator.becomes_overdue = config.rear.becomes_overdue();
+
         Self {
             orchestrator: orchestrator::Manager::new(config.orchestrator, me),
             rear: rear::Manager::new(config.rear, me, identity.domain),
@@ -131,6 +144,8 @@ impl Managers {
     /// Restores a row of the manager that stores it.
     pub(crate) fn restore(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
         match table {
+            // The table `Starts` also has rows of other kinds, which are told apart by their keys. Those that belong to
+            // no manager are the host's or the executors'.
             Table::Starts if contract::is_own_start_row(key) => self.contract.restore(table, key, value),
             Table::Starts if key == rear::LENDING_KEY || key.starts_with(rear::EVICTION_PREFIX) => {
                 self.rear.restore(table, key, value)

@@ -3,6 +3,9 @@
 //! A message from one manager to another is defined in `manager_messages`, and is delivered unchanged. Effects that
 //! become several messages, or that the agent handles itself, have match arms of their own.
 //!
+//! There is one function for each manager, named after it. Each match arm evaluates to the effect's `last` destination,
+//! which is usually its only one. An effect with several destinations pushes the earlier ones to `out` first.
+//!
 //! There is no wildcard arm, so a new effect does not compile until it has a destination.
 
 use kernel::{OutgoingRequestId, RequestId, Span, Ticket};
@@ -23,7 +26,7 @@ pub(crate) enum Sender {
     Federation,
 }
 
-/// An input for one manager. Large ones are in boxes, so that the queue stays small.
+/// An input for one manager. Large inputs are boxed, so that the entries of the queue stay small.
 #[derive(Debug)]
 pub(crate) enum ManagerInput {
     Federation(federation::Input),
@@ -54,13 +57,15 @@ pub(crate) enum Destination {
     Reply { ticket: Ticket, answer: Response },
     /// The response to the remote party of a contract; its steps are added in the same way.
     FabricReply { ticket: Ticket, response: Box<FabricResponseMessage> },
-    /// A request to the remote party of a contract was made.
+    /// A request to the remote party of a contract was made. The agent remembers the request's story until the response
+    /// arrives.
     FabricRequestOpened { id: u64, trace: Trace },
-    /// Such a request got its response, or was never sent.
+    /// A request to the remote party of a contract got its response, or was never sent.
     FabricRequestClosed { id: u64 },
     /// An output for the daemon.
     Output(Output),
-    /// Makes a replica's port reachable on this machine; the orchestrator knows the local port.
+    /// Makes a replica's port reachable on this machine. The agent completes this into an output by asking the
+    /// orchestrator for the local port and the protocol.
     Expose { request: RequestId, target: Target, name: String, port: u16 },
     /// A row to store.
     Row(Row),
@@ -72,12 +77,15 @@ pub(crate) enum Destination {
 pub(crate) fn routed<E>(route: fn(E, &mut Vec<Destination>), call: impl FnOnce(&mut Vec<E>)) -> Vec<Destination> {
     let mut effects = Vec::new();
     call(&mut effects);
+
     let mut destinations = Vec::with_capacity(effects.len());
-    effects.into_iter().for_each(|effect| route(effect, &mut destinations));
+    for effect in effects {
+        route(effect, &mut destinations);
+    }
     destinations
 }
 
-/// Delivers the messages for each manager as its inputs.
+/// Lets `message.into()` turn a message for a manager into the destination that delivers it as that manager's input.
 macro_rules! manager_messages {
     ($($message:ident => $variant:ident $manager:ident),* $(,)?) => {$(
         impl From<$message> for Destination {
@@ -146,6 +154,8 @@ pub(crate) fn discovery(effect: discovery::Effect, out: &mut Vec<Destination>) {
         E::Respond { ticket, found } => {
             Destination::Output(Output::Respond { ticket, result: Ok(CommandResponse::Discovered(Box::new(found))) })
         }
+        // A partner's order for a flavour in a zone must fit into the partner's quota, so Federation counts the order
+        // before Contract gets it.
         E::Resolved { allocation: order, quota_order: Some(quota_order), route } => {
             ToFederation::TakeQuota { order, quota_order, route }.into()
         }
@@ -198,14 +208,15 @@ pub(crate) fn contract(effect: contract::Effect, out: &mut Vec<Destination>) {
 
 pub(crate) fn library(effect: library::Effect, out: &mut Vec<Destination>) {
     use library::Effect as E;
-    out.push(match effect {
+    let last = match effect {
         E::Respond { ticket, result } => {
             Destination::Output(Output::Respond { ticket, result: result.map(CommandResponse::Library) })
         }
         E::Keep(row) => Destination::Row(row),
         E::AskPartner(id, subscription) => Destination::Output(Output::AskLibrary(id, subscription)),
         E::Changed { manifest } => Destination::Output(Output::Changed(Watch::Revision(manifest))),
-    });
+    };
+    out.push(last);
 }
 
 pub(crate) fn network(effect: network::Effect, out: &mut Vec<Destination>) {
@@ -214,7 +225,7 @@ pub(crate) fn network(effect: network::Effect, out: &mut Vec<Destination>) {
         E::Contract(message) => message.into(),
         E::Vfabric(message) => message.into(),
         E::Install(route) => Destination::Output(Output::Install(route)),
-        E::Join(junction) => Destination::Output(Output::Join(junction)),
+        E::Join(route) => Destination::Output(Output::Join(route)),
         E::Remove { contract } => Destination::Output(Output::Remove { contract }),
         E::SendRequest { id, contract, message, deadline } => {
             Destination::Output(Output::SendContractRequest { id, contract, message, deadline })
@@ -290,9 +301,9 @@ pub(crate) fn federation(effect: federation::Effect, out: &mut Vec<Destination>)
             }
             out.push(ToDiscovery::EndpointUp { party, role, realm }.into());
             out.push(ToContract::PeerUp { node }.into());
-            out.push(Destination::Manager(ManagerInput::Orchestrator(Box::new(
-                orchestrator::Input::CapacityMayBeAvailable,
-            ))));
+            // The member may have capacity for an intent that is waiting.
+            let hint = orchestrator::Input::CapacityMayBeAvailable;
+            out.push(Destination::Manager(ManagerInput::Orchestrator(Box::new(hint))));
             ToVfabric::PeerUp { node }.into()
         }
         E::MemberGone { node, removed } => {
@@ -313,20 +324,23 @@ pub(crate) fn federation(effect: federation::Effect, out: &mut Vec<Destination>)
         E::KeepConnected(party) => Destination::Output(Output::KeepConnected(party)),
         E::NotifyPartner(news) => Destination::Output(Output::NotifyPartner(news)),
         E::CheckDuplicate(party) => Destination::Output(Output::ProbeDuplicate(party)),
-        E::Respond { ticket, result } => Destination::Output(Output::Respond {
-            ticket,
-            result: result.map(|response| match response {
-                federation::messages::CommandResponse::Invited(token) => CommandResponse::Invited(Box::new(token)),
-                federation::messages::CommandResponse::Removed => CommandResponse::Removed,
-                federation::messages::CommandResponse::PartnerInvited(token) => {
-                    CommandResponse::PartnerInvited(Box::new(token))
-                }
-                federation::messages::CommandResponse::PartnerChanged(view) => CommandResponse::Partner(Box::new(view)),
-                federation::messages::CommandResponse::Operated(operated) => CommandResponse::Operated(operated),
-                federation::messages::CommandResponse::Governed(proposal) => CommandResponse::Governed(proposal),
-            }),
-        }),
+        E::Respond { ticket, result } => {
+            Destination::Output(Output::Respond { ticket, result: result.map(federation_response) })
+        }
         E::Keep(row) => Destination::Row(row),
     };
     out.push(last);
+}
+
+/// Converts Federation's response to a command into the agent's.
+fn federation_response(response: federation::messages::CommandResponse) -> CommandResponse {
+    use federation::messages::CommandResponse as R;
+    match response {
+        R::Invited(token) => CommandResponse::Invited(Box::new(token)),
+        R::Removed => CommandResponse::Removed,
+        R::PartnerInvited(token) => CommandResponse::PartnerInvited(Box::new(token)),
+        R::PartnerChanged(view) => CommandResponse::Partner(Box::new(view)),
+        R::Operated(operated) => CommandResponse::Operated(operated),
+        R::Governed(proposal) => CommandResponse::Governed(proposal),
+    }
 }

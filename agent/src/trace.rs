@@ -1,4 +1,8 @@
 //! Collects the steps of stories, for the response to another node or for the orchestrator.
+//!
+//! A *story* is the record of one workflow, such as the placement of a replica, and a *step* is an action that a
+//! manager has completed in it. The orchestrator stores this node's *own* stories. A step that this node performs while
+//! it *serves* another node's request travels back to that node with the response.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +13,8 @@ use rear_proto::{
     story::{Action, MAX_STEPS, StepNode},
 };
 
-/// Limit for the stories followed at once. Beyond it, the oldest is dropped, and loses only its steps.
+/// Limit for the stories that are followed at once. Beyond it, the oldest story is dropped. Its work goes on, and only
+/// the record of its steps is lost.
 const MAX_STORIES: usize = 16_384;
 
 /// The stories that this node is part of.
@@ -60,9 +65,11 @@ impl StepCollector {
         }
     }
 
-    /// Records a completed step. If the story is this node's own, returns the step, which the caller must record.
+    /// Records a completed step. If the story is this node's own, returns the step, which the caller must pass to the
+    /// orchestrator.
     pub(crate) fn record(&mut self, now: Time, trace: Trace, action: Action) -> Option<Step> {
-        let step = |at| Step { action, node: StepNode::Node(self.me), manager: action.manager(), at };
+        let node = StepNode::Node(self.me);
+        let manager = action.manager();
         match trace {
             Trace::None => None,
             Trace::Own(story) => {
@@ -70,14 +77,14 @@ impl StepCollector {
                     self.own.pop_first();
                 }
                 let began = *self.own.entry(story).or_insert(now);
-                Some(step(now.since(began)))
+                Some(Step { action, node, manager, at: now.since(began) })
             }
             Trace::Served(ticket) => {
                 if let Some(served) = self.served.get_mut(&ticket)
                     && served.wants_steps
                     && served.steps.len() < MAX_STEPS
                 {
-                    served.steps.push(step(now.since(served.arrived)));
+                    served.steps.push(Step { action, node, manager, at: now.since(served.arrived) });
                 }
                 None
             }
@@ -93,6 +100,8 @@ impl StepCollector {
             // An empty map would keep its memory.
             self.served = BTreeMap::new();
         }
+
+        // Other domains must not learn the ids of this domain's nodes.
         if crosses_border {
             for step in &mut steps {
                 if let StepNode::Node(node) = step.node {
@@ -103,19 +112,23 @@ impl StepCollector {
         steps
     }
 
-    /// Returns the letter that stands for a node of this domain in other domains.
+    /// Returns the label that stands for a node of this domain in other domains: "SP" for the provider's supernode, "K"
+    /// for a catalogue, and "P" for a provider.
     fn public_label(&self, node: &NodeId) -> &'static str {
+        if *node != self.me {
+            return "P";
+        }
         match self.role {
-            _ if *node != self.me => "P",
             Role::Supernode => "SP",
             Role::Catalogue => "K",
             Role::Node => "P",
         }
     }
 
-    /// Moves the times of steps that came with a response into the span between the request and the response. Returns
-    /// the steps of this node's own story, which the caller must record; those for another node's request are kept
-    /// for its response.
+    /// Adds the steps that came with the response to a request that was `sent` at that time.
+    ///
+    /// If the story is this node's own, returns the steps, which the caller must pass to the orchestrator. Steps for
+    /// another node's request are kept for the response to that request.
     pub(crate) fn add_response_steps(
         &mut self,
         now: Time,
@@ -124,28 +137,32 @@ impl StepCollector {
         mut steps: Vec<Step>,
     ) -> Vec<Step> {
         steps.truncate(MAX_STEPS);
-        let mut move_steps = |began: Time| {
-            for step in &mut steps {
-                step.at = (sent + step.at).min(now).since(began);
-            }
-        };
         match trace {
             Trace::None => Vec::new(),
             Trace::Own(story) => {
                 let Some(began) = self.own.get(&story) else { return Vec::new() };
-                move_steps(*began);
+                move_steps(&mut steps, *began, sent, now);
                 steps
             }
             Trace::Served(ticket) => {
                 if let Some(served) = self.served.get_mut(&ticket)
                     && served.wants_steps
                 {
-                    move_steps(served.arrived);
+                    move_steps(&mut steps, served.arrived, sent, now);
                     served.steps.extend(steps);
                     served.steps.truncate(MAX_STEPS);
                 }
                 Vec::new()
             }
         }
+    }
+}
+
+/// Converts the times of another node's steps, which count from the arrival of the request there, so that they count
+/// from when the story `began` on this node. Each step ends up between the times when the request was `sent` and its
+/// response was `received`.
+fn move_steps(steps: &mut [Step], began: Time, sent: Time, received: Time) {
+    for step in steps {
+        step.at = (sent + step.at).min(received).since(began);
     }
 }

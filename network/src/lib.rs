@@ -14,10 +14,26 @@
 //!                              └─────────┘
 //! ```
 //!
-//! Messages and streams of a contract without a router are refused, in both directions. The same applies to messages
-//! under joined contracts, since a relay never sends any in the channel. The manager does not inspect traffic or decide
-//! whether a contract lives. It stores no rows: after a restart Contract deploys the routers again, with the same keys,
-//! since these are derived.
+//! The *tunnel* is the executor that carries the streams. Messages and streams of a contract without a router are
+//! refused, in both directions. The same applies to messages under joined contracts, since a relay never sends any in
+//! the channel. The manager does not inspect traffic or decide whether a contract lives. It stores no rows: after a
+//! restart Contract deploys the routers again, and they get the same keys, because the keys are derived.
+//!
+//! # Its part in the protocol
+//!
+//! This manager takes no part in LIST_FLAVOURS (see the crate `discovery`) or RESERVE_FLAVOUR (see `contract`), which
+//! travel outside any contract's channel. Once RESERVE_FLAVOUR has produced a contract, it performs these steps, all in
+//! `manager.rs`:
+//!
+//! | step | function |
+//! |---|---|
+//! | the buyer and the seller each deploy a virtual router | `deploy` |
+//! | a relay deploys one router that joins the contract that it sold to the contract that it bought | `join` |
+//! | the Virtual Fabric's requests are passed into and out of the channel | `handle_message`, `handle_peer_request` |
+//! | a relay's contract counts as active, because traffic has passed in both directions | `handle_traffic` |
+//! | the router is removed when its contract ends | `remove` |
+//!
+//! # Files
 //!
 //! | file | purpose |
 //! |---|---|

@@ -1,13 +1,16 @@
 //! The manager: one router for each live contract, or for the two contracts that a relay joins.
+//!
+//! A relay resells capacity. Its *front* contract is the one that it has sold, and its *back* contract is the one that
+//! it has bought to back that sale.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{
-    ClockCorrection, ContractId, NodeId, Time, Wake,
+    ClockCorrection, ContractId, NodeId, Ticket, Time, Wake,
     planted::{self, Bug},
 };
 use manager_messages::{Partner, ToContract, ToNetwork, ToVfabric};
-use rear_proto::{Action, Code, Refusal, Signer, Trace, local::Side, tunnel};
+use rear_proto::{Action, Code, Refusal, Signer, Trace, fabric::FabricRequestMessage, local::Side, tunnel};
 
 use crate::{
     config::Config,
@@ -18,17 +21,18 @@ use crate::{
 /// The virtual routers of a node.
 #[derive(Debug)]
 pub struct Manager {
-    /// They read the tables of other managers, so the agent passes inputs to them and wakes them directly.
+    /// The networks of federations. They read the tables of other managers, so the agent passes inputs to them and
+    /// wakes them directly, instead of through this manager.
     pub networks: Networks,
     config: Config,
     signer: Signer,
-    /// By contract; a router that joins two contracts is listed under its front contract, the one that this node sold.
+    /// The routers, by contract. A router that joins two contracts is listed under its front contract.
     routers: BTreeMap<ContractId, Router>,
     /// The front contract of each back contract.
     fronts: BTreeMap<ContractId, ContractId>,
     /// The supernodes of suspended partners. The routers of the contracts that they have bought pass nothing.
     ///
-    /// A relay can't read the streams that it forwards, so it can't let harmless ones through.
+    /// There are no exceptions for harmless streams, because a relay can't read the streams that it forwards.
     suspended: BTreeSet<NodeId>,
 }
 
@@ -37,7 +41,9 @@ pub struct Manager {
 struct Router {
     destination: Destination,
     streams: u32,
+    /// Bytes towards the provider.
     up: u64,
+    /// Bytes towards the consumer.
     down: u64,
 }
 
@@ -51,6 +57,7 @@ enum Destination {
 }
 
 impl Destination {
+    /// Returns whether this node has sold the router's contract to one of these nodes.
     fn is_sold_to(&self, nodes: &BTreeSet<NodeId>) -> bool {
         match self {
             Self::Local(route) => route.side == Side::Provider && nodes.contains(&route.peer.node),
@@ -71,7 +78,8 @@ impl Destination {
         match self {
             Self::Local(route) => cx.emit(Effect::Remove { contract: route.contract }),
             Self::Forward(route) => {
-                cx.emit_all([Effect::Remove { contract: route.front }, Effect::Remove { contract: route.back }]);
+                cx.emit(Effect::Remove { contract: route.front });
+                cx.emit(Effect::Remove { contract: route.back });
             }
         }
     }
@@ -80,7 +88,7 @@ impl Destination {
 /// A virtual router, for tables and the API.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RouterView {
-    /// Its contract; at a relay the one that this node sold.
+    /// The router's contract; at a relay, the contract that this node sold.
     pub contract: ContractId,
     /// At a relay: the contract under which streams are forwarded.
     pub backed_by: Option<ContractId>,
@@ -136,11 +144,13 @@ impl Manager {
 
     /// Deploys a router for a contract that ends at this node.
     fn deploy(&mut self, cx: &mut Context<'_>, route: Route, trace: Trace) {
-        let (contract, side) = (route.contract, route.side);
+        let contract = route.contract;
+        // A contract has only one router, so remove any router that joins this contract to another.
         if self.local_route(&contract).is_none() {
             self.remove(cx, contract);
         }
-        let action = match side {
+
+        let action = match route.side {
             Side::Consumer => Action::BuyerRouterDeployed,
             Side::Provider => Action::SellerRouterDeployed,
         };
@@ -149,12 +159,13 @@ impl Manager {
 
     /// Deploys a router that joins two contracts.
     fn join(&mut self, cx: &mut Context<'_>, route: RelayRoute, trace: Trace) {
-        let (front, back) = (route.front, route.back);
+        let RelayRoute { front, back, .. } = route;
         // A contract that backs itself would forward its streams in a loop.
         if front == back {
             return;
         }
-        // A contract has only one router: an existing one under either contract is replaced.
+
+        // A contract has only one router, so replace any other router under either contract.
         if self.fronts.get(&back) != Some(&front) {
             self.remove(cx, front);
             self.remove(cx, back);
@@ -163,8 +174,8 @@ impl Manager {
         self.put(cx, front, Destination::Forward(route), Action::SellerRouterDeployed, trace);
     }
 
-    /// Adds or updates a router. The tunnel is only told if the router is new or has changed, for example if a peer has new
-    /// addresses.
+    /// Adds or updates a router. The tunnel is only told if the router is new or has changed, for example because a
+    /// peer has new addresses.
     fn put(
         &mut self,
         cx: &mut Context<'_>,
@@ -181,12 +192,14 @@ impl Manager {
                 cx.emit(Effect::StepDone(trace, action));
             }
         }
+
+        // The router of a suspended partner stays closed until `follow_suspensions` opens it.
         if !destination.is_sold_to(&self.suspended) {
             destination.open(cx);
         }
     }
 
-    /// Removes the router of a contract; at a relay, of either of its two contracts.
+    /// Removes the router of a contract. At a relay, this may be either the front or the back contract.
     fn remove(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         let front = self.fronts.get(&contract).copied().unwrap_or(contract);
         let Some(router) = self.routers.remove(&front) else { return };
@@ -202,8 +215,11 @@ impl Manager {
         for partner in partners.iter().filter(|partner| partner.is_suspended) {
             suspended.extend(&partner.supernodes);
         }
+
         for Router { destination, .. } in self.routers.values() {
-            match (destination.is_sold_to(&self.suspended), destination.is_sold_to(&suspended)) {
+            let was_suspended = destination.is_sold_to(&self.suspended);
+            let is_suspended = destination.is_sold_to(&suspended);
+            match (was_suspended, is_suspended) {
                 (false, true) => destination.close(cx),
                 (true, false) => destination.open(cx),
                 (false, false) | (true, true) => {}
@@ -235,14 +251,58 @@ impl Manager {
             ToNetwork::Closed { .. } if planted::is(Bug::KeepRouter) => {}
             ToNetwork::Closed { contract } => self.remove(cx, contract),
             ToNetwork::Partners(partners) => self.follow_suspensions(cx, &partners),
-            ToNetwork::Send { id, contract, message, deadline } => cx.emit(match self.local_route(&contract) {
-                Some(_) => Effect::SendRequest { id, contract, message, deadline },
-                None => Effect::Response { id, response: Err(no_router(contract)) },
-            }),
-            ToNetwork::SendComponent { id, contract, digest } => cx.emit(match self.local_route(&contract) {
-                Some(_) => Effect::SendComponent { id, contract, digest },
-                None => Effect::Response { id, response: Err(no_router(contract)) },
-            }),
+            ToNetwork::Send { id, contract, message, deadline } => {
+                if self.local_route(&contract).is_some() {
+                    cx.emit(Effect::SendRequest { id, contract, message, deadline });
+                } else {
+                    cx.emit(Effect::Response { id, response: Err(no_router(contract)) });
+                }
+            }
+            ToNetwork::SendComponent { id, contract, digest } => {
+                if self.local_route(&contract).is_some() {
+                    cx.emit(Effect::SendComponent { id, contract, digest });
+                } else {
+                    cx.emit(Effect::Response { id, response: Err(no_router(contract)) });
+                }
+            }
+        }
+    }
+
+    /// Passes a request from the remote party of a contract to the Virtual Fabric, or refuses it.
+    fn handle_peer_request(
+        &self,
+        cx: &mut Context<'_>,
+        ticket: Ticket,
+        contract: ContractId,
+        message: Box<FabricRequestMessage>,
+        trace: Trace,
+    ) {
+        let Some(route) = self.local_route(&contract) else {
+            cx.emit(Effect::Refuse { ticket, refusal: no_router(contract) });
+            return;
+        };
+
+        // A suspended partner's request can still arrive, because a stream that was open at the suspension takes a
+        // moment to close. Refuse it as a timeout, after which the sender tries again.
+        if route.side == Side::Provider && self.suspended.contains(&route.peer.node) {
+            let refusal = Refusal::new(Code::Timeout, "the provider has suspended your access");
+            cx.emit(Effect::Refuse { ticket, refusal });
+            return;
+        }
+
+        cx.emit(Effect::Vfabric(ToVfabric::Received { ticket, contract, peer: route.peer.node, message, trace }));
+    }
+
+    /// Handles the tunnel's report of the traffic through a contract's router.
+    fn handle_traffic(&mut self, cx: &mut Context<'_>, contract: ContractId, up: u64, down: u64, streams: u32) {
+        // A router's last report may arrive after its removal.
+        let Some(router) = self.routers.get_mut(&contract) else { return };
+        let is_first_exchange = router.add_traffic(up, down, streams);
+
+        // At its two ends, a contract becomes active when the peering opens. A relay can't read the channel, so it
+        // counts the first traffic in both directions as the activation.
+        if is_first_exchange && matches!(router.destination, Destination::Forward(_)) {
+            cx.emit(Effect::Contract(ToContract::Activated { contract }));
         }
     }
 }
@@ -250,11 +310,15 @@ impl Manager {
 impl Router {
     /// Adds a traffic report. Returns whether traffic has now gone in both directions for the first time.
     fn add_traffic(&mut self, up: u64, down: u64, streams: u32) -> bool {
-        let before = self.up > 0 && self.down > 0;
+        let had_two_way_traffic = self.has_two_way_traffic();
         self.up = self.up.saturating_add(up);
         self.down = self.down.saturating_add(down);
         self.streams = streams;
-        !before && self.up > 0 && self.down > 0
+        !had_two_way_traffic && self.has_two_way_traffic()
+    }
+
+    const fn has_two_way_traffic(&self) -> bool {
+        self.up > 0 && self.down > 0
     }
 }
 
@@ -274,29 +338,11 @@ impl kernel::Manager for Manager {
         let cx = &mut Context::new(now, out);
         match input {
             Input::Manager(message) => self.handle_message(cx, message),
-            Input::PeerRequest { ticket, contract, message, trace } => cx.emit(match self.local_route(&contract) {
-                // A stream that was open at the suspension stays open for another moment. The sender tries again after a timeout.
-                Some(route) if route.side == Side::Provider && self.suspended.contains(&route.peer.node) => {
-                    Effect::Refuse {
-                        ticket,
-                        refusal: Refusal::new(Code::Timeout, "the provider has suspended your access"),
-                    }
-                }
-                Some(route) => {
-                    Effect::Vfabric(ToVfabric::Received { ticket, contract, peer: route.peer.node, message, trace })
-                }
-                None => Effect::Refuse { ticket, refusal: no_router(contract) },
-            }),
-            Input::PeerResponse { id, response } => cx.emit(Effect::Response { id, response }),
-            Input::Metered { contract, up, down, streams } => {
-                // A router's last report may arrive after its removal.
-                if let Some(router) = self.routers.get_mut(&contract)
-                    && router.add_traffic(up, down, streams)
-                    && matches!(router.destination, Destination::Forward(_))
-                {
-                    cx.emit(Effect::Contract(ToContract::Activated { contract }));
-                }
+            Input::PeerRequest { ticket, contract, message, trace } => {
+                self.handle_peer_request(cx, ticket, contract, message, trace);
             }
+            Input::PeerResponse { id, response } => cx.emit(Effect::Response { id, response }),
+            Input::Metered { contract, up, down, streams } => self.handle_traffic(cx, contract, up, down, streams),
         }
     }
 
@@ -304,6 +350,7 @@ impl kernel::Manager for Manager {
         self.networks.next_wake()
     }
 
+    /// Does nothing. Only the networks have timers, and the agent wakes those with [`Networks::wake`].
     fn wake(&mut self, _now: Time, _out: &mut Vec<Effect>) {}
 
     fn clock_set(&mut self, set: &ClockCorrection, _out: &mut Vec<Effect>) {

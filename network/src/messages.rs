@@ -99,11 +99,11 @@ pub enum Effect {
 pub struct RelayRoute {
     /// The contract that this node sold; traffic is counted under it.
     pub front: ContractId,
-    /// Its buyer: only this peer may open streams under it.
+    /// The buyer of `front`: only this peer may open streams under that contract.
     pub buyer: Party,
-    /// The contract that backs it.
+    /// The contract that this node bought to back `front`.
     pub back: ContractId,
-    /// Its seller: only this peer may open streams under it.
+    /// The seller of `back`: only this peer may open streams under that contract.
     pub seller: Party,
     /// Maximum number of open streams, both directions together.
     pub streams: u32,
@@ -125,6 +125,7 @@ pub struct Route {
     pub streams: u32,
 }
 
+/// Leaves out the keys, one of which is secret.
 impl std::fmt::Debug for Route {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Route")

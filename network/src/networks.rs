@@ -1,4 +1,8 @@
-//! The names of federations' networks, and the connections to them.
+//! The host names in federations' networks, and the connections to them.
+//!
+//! A workload *shares* ports under a name in a network, and the workloads of the network's *members*, which are
+//! domains, can connect to them. In this example, a worker connects to `trainer.alpha`. That *full* name consists of
+//! the *short* name `trainer` and the *suffix* `alpha`, which stands for the member that shares it.
 //!
 //! ```text
 //!  node of a worker          its supernode          supernode of alpha          node of the trainer
@@ -7,8 +11,9 @@
 //!        │ ────── Connect ─────► │ ────── Connect ────────► │ ────── Deliver ───────► │ ──► a replica
 //!        │ ◄═════════════════════════ Noise, between the two ends ══════════════════► │
 //! ```
-//! The ends are the nodes of the two intents; their workloads run anywhere, under contracts. The streams between the ends have no
-//! contract. The Federation Manager knows who may open them, and nothing here is stored.
+//! The two *ends* of a connection are the nodes that own the two intents. The workloads themselves may run anywhere,
+//! under contracts, but the streams between the ends have no contract. The Federation Manager knows who may open such
+//! streams. Nothing here is stored.
 //!
 //! | file | purpose |
 //! |---|---|
@@ -35,13 +40,15 @@ use rear_proto::{Code, Refusal, Signer};
 pub use self::interface::{Action, Call, Hop, Input, Members, Replica, Reply, SharedPorts, Tables, Task};
 use self::wire::{Connection, Request, Response};
 
-/// Time between two checks of an open connection: it ends this soon after a domain or a workload has left the network.
+/// Time between two checks of an open connection. A connection ends at most this long after its domain or its workload
+/// has left the network.
 const RIGHTS_INTERVAL: Span = Span::secs(5);
 
-/// This node's part in networks. It has no timer while it uses none.
+/// This node's part in networks. A node that uses no network has no timers for them.
 pub struct Networks {
     signer: Signer,
     sharing: sharing::Sharing,
+    /// The networks whose names this node polls for its workloads.
     followed: BTreeMap<String, using::Followed>,
     directory: directory::Directory,
     members: members::MemberNames,
@@ -49,6 +56,7 @@ pub struct Networks {
     followers: BTreeMap<Ticket, Vec<String>>,
     /// The calls that wait for the names of other members.
     surveys: BTreeMap<Ticket, supernode::Survey>,
+    /// The open connections, by the tickets of the calls that opened them.
     connections: BTreeMap<Ticket, Right>,
     /// The requests that are under way, each with the nodes to try after a refusal.
     attempts: BTreeMap<Task, (Hop, Vec<NodeId>)>,
@@ -56,10 +64,13 @@ pub struct Networks {
     actions: Vec<Action>,
 }
 
-/// The reason why this node carries a connection.
+/// The reason why this node carries a connection. The connection ends when the reason no longer holds.
 enum Right {
+    /// A replica of this node uses the network.
     Uses { replica: Replica, network: String },
+    /// This node is a supernode, and forwards the connection for a peer that may use the network.
     Forwards { peer: NodeId, connection: Connection },
+    /// An intent of this node shares the port.
     Shares(Connection),
 }
 
@@ -67,9 +78,11 @@ enum Right {
 enum Timer {
     /// Announces the shared names if they have changed.
     Settle,
-    /// Announces them again.
+    /// Announces the shared names again, before the supernodes forget them.
     Refresh,
+    /// Asks for the names of this network.
     Poll(String),
+    /// Checks whether this connection is still allowed.
     Check(Ticket),
 }
 
@@ -144,25 +157,33 @@ impl Networks {
         Ok(())
     }
 
-    /// Sends a request to one node after the other, until one accepts it.
+    /// Sends a request to the first of `nodes`. If that node refuses, `attempted` tries the others in turn.
     fn attempt(&mut self, tables: &dyn Tables, task: Task, nodes: &[NodeId], request: Request, timeout: Span) {
         let Some((&to, others)) = nodes.split_first() else {
             let refusal = Refusal::new(Code::Unavailable, "no supernode of the domain is connected");
             return self.conclude(tables, task, Response::Refused(refusal));
         };
+
         let hop = Hop { task: task.clone(), to, request, timeout };
-        self.actions.push(match task {
+        let action = match task {
+            // The caller sends the request for a connection itself, because the same stream then carries the data.
             Task::Call(ticket) if self.connections.contains_key(&ticket) => {
                 Action::Reply(ticket, Reply::Dial(hop.clone()))
             }
             Task::Call(_) | Task::Poll(_) | Task::Announcement => Action::Send(hop.clone()),
-        });
+        };
+        self.actions.push(action);
         self.attempts.insert(task, (hop, others.to_vec()));
     }
 
+    /// Handles the response to an attempt: tries the next node after a refusal, and concludes the task otherwise.
     fn attempted(&mut self, tables: &dyn Tables, task: Task, from: NodeId, response: Response) {
-        let Some((hop, others)) = self.attempts.get(&task).filter(|(hop, _)| hop.to == from).cloned() else { return };
-        self.attempts.remove(&task);
+        let is_awaited = self.attempts.get(&task).is_some_and(|(hop, _)| hop.to == from);
+        if !is_awaited {
+            return;
+        }
+        let Some((hop, others)) = self.attempts.remove(&task) else { return };
+
         if matches!(response, Response::Refused(_)) && !others.is_empty() {
             self.attempt(tables, task, &others, hop.request, hop.timeout);
         } else {
@@ -173,42 +194,59 @@ impl Networks {
     /// Passes the response of the last attempt to its task.
     fn conclude(&mut self, tables: &dyn Tables, task: Task, mut response: Response) {
         if let Response::Names(names) = &mut response {
+            // This node's own supernode sends full names, which have two labels.
             names.retain(|entry| entry.is_valid(2));
         }
+
         match (task, response) {
             (Task::Poll(network), response) => self.polled(tables, network, response.into_names()),
             (Task::Call(ticket), Response::Refused(refusal)) => {
-                // The sentence of a failure may name a node of this domain.
+                // Tell a peer only the code of a refusal. The text may name a node of this domain, which other domains
+                // must not learn.
                 let is_for_peer = matches!(self.connections.get(&ticket), Some(Right::Forwards { .. }));
-                self.finish(ticket, Response::Refused(if is_for_peer { refusal.code().into() } else { refusal }));
+                let refusal = if is_for_peer { refusal.code().into() } else { refusal };
+                self.finish(ticket, Response::Refused(refusal));
             }
             (Task::Call(ticket), response) if !self.connections.contains_key(&ticket) => self.finish(ticket, response),
+            // The call of an accepted connection stays open, so that a refusal can end the connection later.
             (Task::Call(_) | Task::Announcement, _) => {}
         }
     }
 
     /// Carries a connection for as long as its right lasts.
     fn admit(&mut self, tables: &dyn Tables, ticket: Ticket, right: Right) {
-        // Shared ports are too costly to poll, so their withdrawal sets the timer.
+        // Connections to this node's shared ports aren't checked at intervals, because listing those ports reads all
+        // intents. Instead, `announce` sets the timer when a port is no longer shared.
         if !matches!(right, Right::Shares(_)) {
             self.timers.set(Timer::Check(ticket), tables.now() + RIGHTS_INTERVAL);
         }
         self.connections.insert(ticket, right);
     }
 
+    /// Ends a connection if its right no longer holds.
     fn check(&mut self, tables: &dyn Tables, ticket: Ticket) {
         let Some(right) = self.connections.remove(&ticket) else { return };
-        let refusal = match &right {
-            Right::Uses { replica, network } => {
-                (!tables.networks_of(replica).contains(network)).then(|| Code::NotAMember.into())
-            }
-            Right::Forwards { peer, connection } => self.route(tables, peer, connection).err(),
-            Right::Shares(connection) => sharing::replicas(&tables.shared(), connection).err(),
-        };
-        match refusal {
-            Some(refusal) => self.finish(ticket, Response::Refused(refusal)),
-            None => self.admit(tables, ticket, right),
+        match self.verify(tables, &right) {
+            Ok(()) => self.admit(tables, ticket, right),
+            Err(refusal) => self.finish(ticket, Response::Refused(refusal)),
         }
+    }
+
+    fn verify(&self, tables: &dyn Tables, right: &Right) -> Result<(), Refusal> {
+        match right {
+            Right::Uses { replica, network } => {
+                if !tables.networks_of(replica).contains(network) {
+                    return Err(Code::NotAMember.into());
+                }
+            }
+            Right::Forwards { peer, connection } => {
+                self.route(tables, peer, connection)?;
+            }
+            Right::Shares(connection) => {
+                sharing::replicas(&tables.shared(), connection)?;
+            }
+        }
+        Ok(())
     }
 
     /// Sends the last reply to a call.

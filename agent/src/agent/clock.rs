@@ -10,7 +10,7 @@ use super::Agent;
 use crate::{event::Batch, managers::ALL, route::ManagerInput};
 
 impl Agent {
-    /// Tells Federation and Contract that the clock jumped.
+    /// Tells Federation that the clock has jumped, and returns the same input for Contract, which the caller queues.
     pub(super) fn clock_jumped(&mut self) -> ManagerInput {
         self.queue.push(ManagerInput::Federation(federation::Input::ClockJumped));
         ManagerInput::Contract(contract::Input::ClockJumped)
@@ -25,26 +25,27 @@ impl Agent {
         self.changed = [true; ALL.len()];
         self.stories.rebase(set);
         self.requests.rebase(set);
-        self.fabric_requests.values_mut().for_each(|(_, at)| at.rebase(set));
+        for (_, sent) in self.fabric_requests.values_mut() {
+            sent.rebase(set);
+        }
     }
 
     /// Adds a note on a wrong clock to the reason why a workload was not placed, if the clock may be the cause.
-    pub(super) fn add_clock_hint(&self, input: ManagerInput) -> ManagerInput {
+    pub(super) fn add_clock_hint(&self, mut input: ManagerInput) -> ManagerInput {
         let Some(trouble) = self.managers.federation.peers().clock_trouble() else { return input };
-        let ManagerInput::Orchestrator(input) = input else { return input };
-        let explained = match *input {
-            Input::Manager(ToOrchestrator::Failed { request, refusal })
-                if refusal.code() == Code::ClockSkew
-                    || (trouble.may_be_own() && matches!(refusal.code(), Code::Unavailable | Code::Timeout)) =>
-            {
-                // The refusing node compares only two clocks; this node knows which of them differs from the others.
-                let text = refusal.text().replace(contract::CLOCK_REMEDY, "");
-                let mut explained = Refusal::new(refusal.code(), format!("{text}; {trouble}"));
-                explained.retry_after = refusal.retry_after;
-                Input::Manager(ToOrchestrator::Failed { request, refusal: explained })
-            }
-            other => other,
-        };
-        ManagerInput::Orchestrator(Box::new(explained))
+        let ManagerInput::Orchestrator(boxed) = &mut input else { return input };
+        let Input::Manager(ToOrchestrator::Failed { refusal, .. }) = &mut **boxed else { return input };
+
+        let code = refusal.code();
+        let may_be_own_clock = trouble.may_be_own() && matches!(code, Code::Unavailable | Code::Timeout);
+        if code == Code::ClockSkew || may_be_own_clock {
+            // Replace the general advice in the refusal. The refusing node could only compare two clocks, whereas this
+            // node knows which of the two differs from the clocks of its other peers.
+            let text = refusal.text().replace(contract::CLOCK_REMEDY, "");
+            let mut explained = Refusal::new(code, format!("{text}; {trouble}"));
+            explained.retry_after = refusal.retry_after;
+            *refusal = explained;
+        }
+        input
     }
 }

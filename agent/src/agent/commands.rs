@@ -1,7 +1,7 @@
 //! Turns the operator's commands into inputs for the managers.
 
 use federation::commands::{CommandContext, OperatorCommand, UsedContract};
-use kernel::Ticket;
+use kernel::{IntentId, Ticket};
 use orchestrator::view::LogPlace;
 use rear_proto::{Code, Refusal, local::Side, workload::LogLine};
 
@@ -9,7 +9,8 @@ use super::Agent;
 use crate::{command::Command, route::ManagerInput};
 
 impl Agent {
-    /// Returns the log lines that the operator requests, if the replica has ended and its intent stores them.
+    /// Returns the log lines that the operator requests, and the number of the next line, if the replica has ended and
+    /// its intent stores the lines. Returns `None` for any other command, which a manager has to handle.
     pub(super) fn kept_log(&self, command: &Command) -> Option<(Vec<LogLine>, u64)> {
         let Command::Logs { intent, workload, from, wait: _ } = command else { return None };
         match self.managers.orchestrator.log_of(intent, workload.as_deref())?.place {
@@ -20,11 +21,8 @@ impl Agent {
 
     /// Returns the refusal of new intents and orders, if this node was removed from its domain.
     pub(super) fn removal(&self) -> Option<Refusal> {
-        self.managers
-            .federation
-            .own_domain()
-            .removal()
-            .map(|removal| Refusal::new(Code::NotAMember, removal.to_string()))
+        let removal = self.managers.federation.own_domain().removal()?;
+        Some(Refusal::new(Code::NotAMember, removal.to_string()))
     }
 
     /// Returns the input for a command.
@@ -37,27 +35,23 @@ impl Agent {
         {
             return Err(refusal);
         }
-        let intents = |input| ManagerInput::Orchestrator(Box::new(input));
-        Ok(match command {
+
+        let input = match command {
             Command::Submit { id, intent, contract } => {
-                intents(orchestrator::Input::Submit { ticket, id, intent, contract })
+                to_orchestrator(orchestrator::Input::Submit { ticket, id, intent, contract })
             }
-            Command::Update { id, intent } => intents(orchestrator::Input::Update { ticket, id, intent }),
-            Command::Delete(id) => intents(orchestrator::Input::Delete { ticket, id, deletes_data: false }),
-            Command::DeleteWithData(id) => intents(orchestrator::Input::Delete { ticket, id, deletes_data: true }),
-            Command::DeleteData(id) => intents(orchestrator::Input::DeleteData { ticket, id }),
-            Command::Restore(id) => intents(orchestrator::Input::Restore { ticket, id }),
-            Command::Control(id, control) => intents(orchestrator::Input::Control { ticket, id, control }),
+            Command::Update { id, intent } => to_orchestrator(orchestrator::Input::Update { ticket, id, intent }),
+            Command::Delete(id) => to_orchestrator(orchestrator::Input::Delete { ticket, id, deletes_data: false }),
+            Command::DeleteWithData(id) => {
+                to_orchestrator(orchestrator::Input::Delete { ticket, id, deletes_data: true })
+            }
+            Command::DeleteData(id) => to_orchestrator(orchestrator::Input::DeleteData { ticket, id }),
+            Command::Restore(id) => to_orchestrator(orchestrator::Input::Restore { ticket, id }),
+            Command::Control(id, control) => to_orchestrator(orchestrator::Input::Control { ticket, id, control }),
             Command::Logs { intent, workload, from, wait } => {
-                let request = self.managers.orchestrator.request_of(&intent, workload.as_deref()).ok_or_else(|| {
-                    let hint = self.managers.orchestrator.schedule_log_hint(intent, workload.as_deref());
-                    let hint = hint.or_else(|| self.managers.orchestrator.waiting_hint(&intent, workload.as_deref()));
-                    let which = workload.map_or_else(String::new, |name| format!(" with a service '{name}'"));
-                    Refusal::new(
-                        Code::NotFound,
-                        hint.unwrap_or_else(|| format!("there is no running workload {intent}{which}")),
-                    )
-                })?;
+                let Some(request) = self.managers.orchestrator.request_of(&intent, workload.as_deref()) else {
+                    return Err(Refusal::new(Code::NotFound, self.explain_missing_log(intent, workload.as_deref())));
+                };
                 ManagerInput::Vfabric(vfabric::Input::Logs { ticket, request, from, wait })
             }
             Command::Discover { selector, k, explain } => {
@@ -103,13 +97,15 @@ impl Agent {
                 ManagerInput::Federation(federation::Input::PartnerRemove { ticket, name, force, uses })
             }
             Command::Operate(verb) => {
-                // The guarantees of a zone depend on its nodes' offers.
+                // The guarantees of a zone depend on its nodes' offers, which only Discovery knows. So copy the offers
+                // for the commands that share a zone.
                 let is_share = matches!(
                     verb,
                     OperatorCommand::Share { .. } | OperatorCommand::ShareAll { .. } | OperatorCommand::Lend { .. }
                 );
-                let offers = is_share.then(|| self.managers.discovery.offers_of_domain().cloned().collect());
-                let known = CommandContext { uses: self.contracts_in_use(), offers: offers.unwrap_or_default() };
+                let offers =
+                    if is_share { self.managers.discovery.offers_of_domain().cloned().collect() } else { Vec::new() };
+                let known = CommandContext { uses: self.contracts_in_use(), offers };
                 ManagerInput::Federation(federation::Input::OperatorCommand { ticket, verb: Box::new(verb), known })
             }
             Command::Follow(command) => ManagerInput::Discovery(discovery::Input::PullCommand { ticket, command }),
@@ -123,16 +119,39 @@ impl Agent {
             Command::Govern(act) => {
                 ManagerInput::Federation(federation::Input::FederationAction { ticket, act: Box::new(act) })
             }
-        })
+        };
+        Ok(input)
+    }
+
+    /// Returns the reason why an intent, or the named workload of it, has no replica whose log could be read.
+    fn explain_missing_log(&self, intent: IntentId, workload: Option<&str>) -> String {
+        if let Some(hint) = self.managers.orchestrator.schedule_log_hint(intent, workload) {
+            return hint;
+        }
+        if let Some(hint) = self.managers.orchestrator.waiting_hint(&intent, workload) {
+            return hint;
+        }
+        let which = match workload {
+            Some(name) => format!(" with a service '{name}'"),
+            None => String::new(),
+        };
+        format!("there is no running workload {intent}{which}")
     }
 
     /// Returns the live contracts that this node has bought, with the partner's zone if it is known.
     fn contracts_in_use(&self) -> Vec<UsedContract> {
-        let live = self.managers.contract.contracts().filter(|it| it.state.is_live() && it.role == Side::Consumer);
-        live.map(|it| {
-            let zone = self.managers.discovery.zone_of(&it.seller, it.flavour);
-            UsedContract { seller: it.seller, zone: zone.and_then(|zone| zone.parse().ok()), contract: it.id }
-        })
-        .collect()
+        let mut used = Vec::new();
+        for contract in self.managers.contract.contracts() {
+            if contract.state.is_live() && contract.role == Side::Consumer {
+                let zone_name = self.managers.discovery.zone_of(&contract.seller, contract.flavour);
+                let zone = zone_name.and_then(|name| name.parse().ok());
+                used.push(UsedContract { seller: contract.seller, zone, contract: contract.id });
+            }
+        }
+        used
     }
+}
+
+fn to_orchestrator(input: orchestrator::Input) -> ManagerInput {
+    ManagerInput::Orchestrator(Box::new(input))
 }

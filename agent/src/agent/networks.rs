@@ -1,5 +1,7 @@
 //! Connects the networks of the Network Manager with the host, and with the tables of the other managers.
 
+use std::collections::BTreeMap;
+
 use federation::NetworkAccess;
 use kernel::{NodeId, Time};
 use network::networks::{Action, Input, Members, Networks, Replica, SharedPorts, Tables, wire};
@@ -12,17 +14,21 @@ use crate::{
     managers::{ManagerId, Managers},
 };
 
+// An announcement must be able to carry all the ports that an intent may share. The two crates don't know each other,
+// so their limits are compared here.
 const _: () = assert!(orchestrator::intent::MAX_SHARED_PORTS <= wire::MAX_SHARED_PORTS);
 
 impl Agent {
-    /// Handles an input about the networks of federations. It changes no rows, but may change [`next_wake`](Self::next_wake).
+    /// Handles an input about the networks of federations. It changes no rows, but may change
+    /// [`next_wake`](Self::next_wake).
     pub fn handle_network_input(&mut self, now: Time, input: Input) {
         self.with_networks(now, |networks, tables| networks.handle(tables, input));
         self.plan_wakes();
     }
 
-    /// Returns the work for networks that has come up since the last call. A host with networks calls this after each batch and
-    /// each network input; others can ignore it.
+    /// Returns the work for networks that has come up since the last call.
+    ///
+    /// A host that supports networks calls this after each batch and each network input. Other hosts can ignore it.
     pub fn take_network_actions(&mut self) -> Vec<Action> {
         self.managers.network.networks.take_actions()
     }
@@ -37,6 +43,7 @@ impl Agent {
         }
     }
 
+    /// Calls the networks with read access to the tables of the other managers.
     pub(super) fn with_networks(&mut self, now: Time, call: impl FnOnce(&mut Networks, &dyn Tables)) {
         let Managers { network, federation, orchestrator, vfabric, .. } = &mut self.managers;
         call(&mut network.networks, &OtherManagers { now, federation, orchestrator, vfabric });
@@ -65,21 +72,33 @@ impl Tables for OtherManagers<'_> {
     }
 
     fn access(&self, peer: &NodeId, network: &str) -> Result<Option<Members>, Refusal> {
-        Ok(match self.federation.network_access(self.now, peer, network)? {
-            NetworkAccess::OwnNode { own_suffix, others } => Some(Members { own_suffix, others }),
-            NetworkAccess::Partner => None,
-        })
+        match self.federation.network_access(self.now, peer, network)? {
+            NetworkAccess::OwnNode { own_suffix, others } => Ok(Some(Members { own_suffix, others })),
+            NetworkAccess::Partner => Ok(None),
+        }
     }
 
     fn shared(&self) -> SharedPorts {
-        let replica = |Backend { on, workload, port }| (Replica { on, workload }, port);
-        let port = |PortView { port, backends }| (port, backends.into_iter().map(replica).collect());
-        let names = self.orchestrator.shared_names().into_iter();
-        names.map(|it| ((it.network, it.name), it.ports.into_iter().map(port).collect())).collect()
+        let mut shared = SharedPorts::new();
+        for shared_name in self.orchestrator.shared_names() {
+            let mut ports = BTreeMap::new();
+            for PortView { port, backends } in shared_name.ports {
+                let replicas =
+                    backends.into_iter().map(|Backend { on, workload, port }| (Replica { on, workload }, port));
+                ports.insert(port, replicas.collect());
+            }
+            shared.insert((shared_name.network, shared_name.name), ports);
+        }
+        shared
     }
 
     fn networks_of(&self, replica: &Replica) -> Vec<String> {
-        let request = self.vfabric.consumer().request_at(replica.on, &replica.workload);
-        request.and_then(|request| self.orchestrator.services(request)).map(|it| it.networks).unwrap_or_default()
+        if let Some(request) = self.vfabric.consumer().request_at(replica.on, &replica.workload)
+            && let Some(services) = self.orchestrator.services(request)
+        {
+            services.networks
+        } else {
+            Vec::new()
+        }
     }
 }

@@ -14,7 +14,8 @@ use crate::{
 };
 
 impl Agent {
-    /// Checks the sender's permission for a request, then routes or refuses the request. Managers rely on this check.
+    /// Has Federation check the sender's permission for a request, and then routes or refuses the request. The managers
+    /// rely on this check.
     pub(super) fn handle_request(
         &mut self,
         now: Time,
@@ -31,18 +32,17 @@ impl Agent {
             }
         };
         self.managers.federation.record_contact(now, &from);
-        let to_federation =
-            |request| ManagerInput::Federation(federation::Input::PeerRequest { ticket, from, request });
+
         let trace = self.stories.start_steps(now, ticket, message.tell, crosses_border(&caller));
         let brings_offers = matches!(message.request, Request::Advertise(_));
         let input = match message.request {
-            Request::Hello(hello) => to_federation(FederationRequest::Hello(Box::new(hello))),
-            Request::Join(join) => to_federation(FederationRequest::Join(Box::new(join))),
-            Request::Accept(accept) => to_federation(FederationRequest::Accept(Box::new(accept))),
-            Request::Partners(partners) => to_federation(FederationRequest::Partners(Box::new(partners))),
-            Request::Statement(statement) => to_federation(FederationRequest::Statement(statement)),
-            Request::Keeping(keeping) => to_federation(FederationRequest::Keeping(keeping)),
-            Request::Minutes(minutes) => to_federation(FederationRequest::Minutes(Box::new(minutes))),
+            Request::Hello(hello) => to_federation(ticket, from, FederationRequest::Hello(Box::new(hello))),
+            Request::Join(join) => to_federation(ticket, from, FederationRequest::Join(Box::new(join))),
+            Request::Accept(accept) => to_federation(ticket, from, FederationRequest::Accept(Box::new(accept))),
+            Request::Partners(partners) => to_federation(ticket, from, FederationRequest::Partners(Box::new(partners))),
+            Request::Statement(statement) => to_federation(ticket, from, FederationRequest::Statement(statement)),
+            Request::Keeping(keeping) => to_federation(ticket, from, FederationRequest::Keeping(keeping)),
+            Request::Minutes(minutes) => to_federation(ticket, from, FederationRequest::Minutes(Box::new(minutes))),
             request @ (Request::List(_)
             | Request::Advertise(_)
             | Request::Refresh(_)
@@ -68,35 +68,44 @@ impl Agent {
             }),
         };
         self.queue.push(input);
+
+        // The new offers may suit an intent that is waiting for capacity.
         if brings_offers {
             self.queue.push(ManagerInput::Orchestrator(Box::new(orchestrator::Input::CapacityMayBeAvailable)));
         }
     }
 
-    /// Delivers a response to the manager that sent the request, after the steps that came with it.
+    /// Records the steps that came with a response, and delivers the response to the manager that sent the request.
     pub(super) fn handle_response(
         &mut self,
         now: Time,
         request_id: OutgoingRequestId,
         response: Result<Box<ResponseMessage>, Refusal>,
     ) {
-        // A repeated or unexpected response has no effect.
-        let Some(PendingRequest { sender, request_id, to, trace, sent }) = self.requests.remove(&request_id) else {
+        // A repeated or unexpected response has no effect. From here on, `request_id` is the manager's own number.
+        let Some(PendingRequest { sender, request_id, to: from, trace, sent }) = self.requests.remove(&request_id)
+        else {
             return;
         };
-        let answer = response.map(|response| {
-            self.managers.federation.record_contact(now, &to);
-            let steps = self.stories.add_response_steps(now, trace, sent, response.steps);
-            self.record(trace, steps);
-            response.answer
-        });
-        // Contract rates a seller that refuses differently from one that did not respond.
+
+        let answer = match response {
+            Ok(response) => {
+                self.managers.federation.record_contact(now, &from);
+                let steps = self.stories.add_response_steps(now, trace, sent, response.steps);
+                self.record(trace, steps);
+                Ok(response.answer)
+            }
+            Err(refusal) => Err(refusal),
+        };
+        // Discovery and Federation get a peer's refusal as an error, like a missing response. Contract has to tell the
+        // two apart, because a seller that refuses is rated differently from a seller that doesn't respond.
         let answer = match answer {
             Ok(Response::Refused(refusal)) if sender != Sender::Contract => Err(refusal),
             answer => answer,
         };
-        let (from, took) = (to, now.since(sent));
-        self.queue.push(match sender {
+
+        let took = now.since(sent);
+        let input = match sender {
             Sender::Discovery => {
                 ManagerInput::Discovery(discovery::Input::PeerResponse { request_id, from, answer, took })
             }
@@ -104,10 +113,12 @@ impl Agent {
             Sender::Federation => {
                 ManagerInput::Federation(federation::Input::PeerResponse { request_id, from, answer })
             }
-        });
+        };
+        self.queue.push(input);
     }
 
-    /// Delivers a response of the remote party of a contract to Network, after the steps that came with it.
+    /// Records the steps that came with a response of the remote party of a contract, and delivers the response to
+    /// Network.
     pub(super) fn handle_fabric_response(
         &mut self,
         now: Time,
@@ -115,11 +126,11 @@ impl Agent {
         response: Result<Box<FabricResponseMessage>, Refusal>,
     ) {
         let (trace, sent) = self.fabric_requests.remove(&id).unwrap_or((Trace::None, now));
-        let response = response.map(|mut response| {
+        let mut response = response.map(|boxed| *boxed);
+        if let Ok(response) = &mut response {
             let steps = self.stories.add_response_steps(now, trace, sent, std::mem::take(&mut response.steps));
             self.record(trace, steps);
-            *response
-        });
+        }
         self.queue.push(ManagerInput::Network(network::Input::PeerResponse { id, response }));
     }
 
@@ -129,6 +140,10 @@ impl Agent {
             self.queue.push(ManagerInput::Orchestrator(Box::new(orchestrator::Input::Recorded { trace, step })));
         }
     }
+}
+
+fn to_federation(ticket: Ticket, from: NodeId, request: FederationRequest) -> ManagerInput {
+    ManagerInput::Federation(federation::Input::PeerRequest { ticket, from, request })
 }
 
 /// Returns whether a response to this caller leaves the domain.

@@ -6,22 +6,26 @@ use kernel::{NodeId, Span, Time};
 
 use super::wire::{Entry, MAX_DOMAIN_NAMES, MAX_NAMES};
 
-/// Time between two announcements of a node. A restarted supernode knows all names again after it.
+/// Time between two announcements of a node. A supernode that has restarted knows all names again after this time.
 pub(super) const ANNOUNCE_INTERVAL: Span = Span::secs(5);
-/// How long an announcement lasts: two may get lost.
+/// How long an announcement is valid. This is just over three intervals, so that two announcements in a row may get
+/// lost.
 const LIFETIME: Span = Span::secs(16);
 
-/// The last announcement of each node: its end, and the names with their networks.
+/// The last announcement of each node: when it expires, and the names with their networks.
 #[derive(Debug, Default)]
 pub(super) struct Directory(BTreeMap<NodeId, (Time, Vec<(String, Entry)>)>);
 
 impl Directory {
-    /// Replaces the names of a node. Drops invalid ones, and those above the limit.
+    /// Replaces the names of a node. Drops invalid names, and any names above the limit.
     pub(super) fn record(&mut self, now: Time, node: NodeId, mut names: Vec<(String, Entry)>) {
+        // A node announces short names, which have one label.
         names.retain(|(_, entry)| entry.is_valid(1));
         names.truncate(MAX_NAMES);
         self.0.insert(node, (now + LIFETIME, names));
-        self.0.retain(|_, (ends, names)| is_valid(now, *ends) && !names.is_empty());
+
+        // The directory has no timer, so expired announcements are removed here.
+        self.0.retain(|_, (expires, names)| is_valid(now, *expires) && !names.is_empty());
     }
 
     /// Returns the names in a network, each once.
@@ -34,30 +38,37 @@ impl Directory {
         self.entries(now, network).find(|(_, entry)| entry.key == *key).map(|(node, _)| node)
     }
 
+    /// Returns the valid entries of a network, each with the node that has announced it.
     fn entries(&self, now: Time, network: &str) -> impl Iterator<Item = (NodeId, &Entry)> {
-        let valid = self.0.iter().filter(move |(_, (ends, _))| is_valid(now, *ends));
+        let valid = self.0.iter().filter(move |(_, (expires, _))| is_valid(now, *expires));
         valid.flat_map(move |(node, (_, names))| {
-            names.iter().filter(move |(of, _)| of == network).map(move |(_, entry)| (*node, entry))
+            let in_network = names.iter().filter(move |(entry_network, _)| entry_network == network);
+            in_network.map(move |(_, entry)| (*node, entry))
         })
     }
 }
 
-/// Returns each name of a domain once, up to the limit. If several nodes share a name, one with a ready port has it.
+/// Returns each name of a domain once, up to the limit. If several nodes share a name, the first entry with a ready
+/// port wins, or else the first entry.
 pub(super) fn each_once<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<Entry> {
-    let is_ready = |entry: &Entry| entry.ports.iter().any(|(_, is_ready)| *is_ready);
     let mut names = BTreeMap::new();
     for entry in entries {
         let known = names.entry(&entry.name).or_insert(entry);
-        if !is_ready(known) && is_ready(entry) {
+        if !has_ready_port(known) && has_ready_port(entry) {
             *known = entry;
         }
     }
     names.into_values().take(MAX_DOMAIN_NAMES).cloned().collect()
 }
 
-/// Returns whether an announcement with this end counts. One from before the clock was set back must not last longer.
-fn is_valid(now: Time, ends: Time) -> bool {
-    now < ends && ends <= now + LIFETIME + LIFETIME
+fn has_ready_port(entry: &Entry) -> bool {
+    entry.ports.iter().any(|(_, is_ready)| *is_ready)
+}
+
+/// Returns whether an announcement that expires at this time still counts.
+fn is_valid(now: Time, expires: Time) -> bool {
+    // An expiry too far ahead shows that the clock has been set back, which must not prolong the announcement.
+    now < expires && expires <= now + LIFETIME + LIFETIME
 }
 
 #[cfg(test)]
@@ -70,7 +81,8 @@ mod tests {
 
     #[test]
     fn name_leads_to_a_ready_node_until_its_announcement_ends() {
-        let (mut directory, now) = (Directory::default(), Time(1000));
+        let mut directory = Directory::default();
+        let now = Time(1000);
         let keys = |directory: &Directory, at, network| -> Vec<u8> {
             directory.names(at, network).iter().map(|entry| entry.key[0]).collect()
         };

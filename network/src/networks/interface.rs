@@ -14,24 +14,26 @@ pub trait Tables {
     fn role(&self, node: &NodeId) -> Option<Role>;
     /// Returns the domain's supernodes that this node can use, the preferred one first.
     fn supernodes(&self) -> Vec<NodeId>;
-    /// Returns the members that a peer may reach through this supernode; `None` for a partner, which only reaches this domain.
+    /// Returns the members that a peer may reach through this supernode; `None` if the peer belongs to a partner, and
+    /// so may only reach this domain.
     ///
     /// # Errors
     /// If the peer may not use the network.
     fn access(&self, peer: &NodeId, network: &str) -> Result<Option<Members>, Refusal>;
-    /// Returns the ports that this node's intents share. It reads all intents.
+    /// Returns the ports that this node's intents share. This is expensive, because it reads all intents.
     fn shared(&self) -> SharedPorts;
     /// Returns the networks that a replica uses.
     fn networks_of(&self, replica: &Replica) -> Vec<String>;
 }
 
-/// The replicas that accept connections, by network and name, and by port. Each comes with the port on which it listens.
+/// The replicas that accept connections, first by network and name, and then by shared port. Each replica comes with
+/// the port on which it listens.
 pub type SharedPorts = BTreeMap<(String, String), BTreeMap<u16, Vec<(Replica, u16)>>>;
 
-/// The members of a network, by the last part of their names.
+/// The members of a network, by their *suffixes*: the last label of the full names that each member shares.
 pub struct Members {
     pub own_suffix: String,
-    /// Each with its connected supernodes.
+    /// The connected supernodes of each other member.
     pub others: BTreeMap<String, Vec<NodeId>>,
 }
 
@@ -60,27 +62,28 @@ pub enum Call {
     List(String),
     /// Asks for the names of these networks, and for each change.
     Follow(Vec<String>),
-    /// Connects a replica to a name that it has found by following. `client` is the public key of this end.
+    /// Connects a replica to a name from the replies to [`Call::Follow`]. `client` is the public key of this end.
     Connect { replica: Replica, name: String, port: u16, client: [u8; 32] },
 }
 
-/// Work for the host. None of it waits for stored rows.
+/// Work for the host. No action has to wait for rows to be stored.
 pub enum Action {
     /// Send a request, and report the response.
     Send(Hop),
-    /// Pass a reply to a caller. It replaces the earlier ones.
+    /// Pass a reply to a caller. The reply replaces any earlier replies to the same call.
     Reply(Ticket, Reply),
     /// Log that workloads can't get the names of a network.
     Warn { network: String, refusal: Refusal },
 }
 
+/// A reply to a [`Call`].
 #[derive(Clone)]
 pub enum Reply {
-    /// A refusal also ends the caller's open connection.
+    /// The response to the call. A refusal also ends the caller's open connection.
     Response(Response),
     /// Send a request, and carry the connection on its stream. Only a refusal must be reported.
     Dial(Hop),
-    /// Decrypt the connection with the name's secret key and the client's public one, and carry it to a replica.
+    /// Decrypt the connection with the name's secret key and the client's public key, and carry it to a replica.
     Deliver { replica: Replica, port: u16, secret: [u8; 32], client: [u8; 32] },
 }
 

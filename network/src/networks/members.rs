@@ -1,4 +1,6 @@
-//! The names that a supernode has got from the other members of networks. They outlast a restart of a member's supernode.
+//! The names that a supernode has got from the other members of networks.
+//!
+//! They are kept for a while, so that a member's names don't disappear while the member's supernode restarts.
 
 use std::collections::BTreeMap;
 
@@ -7,47 +9,76 @@ use rear_proto::{Code, Refusal};
 
 use super::{directory::each_once, wire::Entry};
 
-/// How long the names of a member outlast its last response: a restart of its supernode, and the next announcements to that.
+/// How long the names of a member outlast its last response. This is enough for the member's supernode to restart, and
+/// for the member's nodes to announce their names to it again.
 const LIFETIME: Span = Span::secs(30);
 
 /// The response of each supernode of a member.
 type Responses = Vec<(NodeId, Result<Vec<Entry>, Refusal>)>;
 
-/// The last names of each member, by network and by the last part of the names.
+/// The last names of each member, by network and by the member's suffix.
 #[derive(Default)]
 pub(super) struct MemberNames(BTreeMap<(String, String), Listing>);
 
+/// The names of one member in one network.
 struct Listing {
+    /// When the names were received.
     at: Time,
     names: Vec<Entry>,
     /// The supernodes that have sent names.
     sources: Vec<NodeId>,
-    /// Whether a later request has found no supernode.
+    /// Whether a later request has got a list from none of the member's supernodes.
     has_failed: bool,
 }
 
 impl MemberNames {
-    /// Records the responses of a member's supernodes, and returns its names.
+    /// Records the responses of a member's supernodes, and returns the member's names.
     pub(super) fn record(&mut self, now: Time, network: &str, suffix: &str, responses: &Responses) -> Vec<Entry> {
-        // A listing from before the clock was set back must not last longer.
+        // Drop expired listings. A listing from the future shows that the clock has been set back, which must not
+        // prolong the listing.
         self.0.retain(|_, listing| now < listing.at + LIFETIME && listing.at <= now + LIFETIME);
+
+        let mut entries = Vec::new();
+        let mut sources = Vec::new();
+        let mut has_responded = false;
+        let mut has_left = false;
+        for (supernode, response) in responses {
+            match response {
+                Ok(list) => {
+                    has_responded = true;
+                    if !list.is_empty() {
+                        sources.push(*supernode);
+                    }
+                    // A member sends short names, which have one label.
+                    entries.extend(list.iter().filter(|entry| entry.is_valid(1)));
+                }
+                Err(refusal) if refusal.code() == Code::NotAMember => has_left = true,
+                Err(_) => {}
+            }
+        }
+        let names = each_once(entries.into_iter());
+
         let key = (network.to_owned(), suffix.to_owned());
-        let lists = || responses.iter().filter_map(|(node, response)| Some((*node, response.as_ref().ok()?)));
-        let names = each_once(lists().flat_map(|(_, names)| names).filter(|entry| entry.is_valid(1)));
-        let has_left = responses.iter().any(|(_, it)| it.as_ref().is_err_and(|it| it.code() == Code::NotAMember));
-        if let Some(last) = self.0.get_mut(&key).filter(|_| names.is_empty() && !has_left) {
-            last.has_failed |= lists().next().is_none();
-            // After its restart, a supernode responds before it knows the names again.
+        if names.is_empty()
+            && !has_left
+            && let Some(last) = self.0.get_mut(&key)
+        {
+            if !has_responded {
+                last.has_failed = true;
+            }
+            // After a failure, don't believe an empty list either: a supernode that has restarted responds before it
+            // knows the names again.
             if last.has_failed {
                 return last.names.clone();
             }
         }
-        let sources = lists().filter(|(_, names)| !names.is_empty()).map(|(node, _)| node).collect();
+
         self.0.insert(key, Listing { at: now, names: names.clone(), sources, has_failed: false });
         names
     }
 
-    /// Moves the supernodes of a member that have sent its last names to the front, so that connections wait for no silent one.
+    /// Moves the supernodes that have sent a member's last names to the front, so that a connection doesn't wait for a
+    /// silent supernode first.
     pub(super) fn sort(&self, network: &str, suffix: &str, supernodes: &mut [NodeId]) {
         if let Some(listing) = self.0.get(&(network.to_owned(), suffix.to_owned())) {
             supernodes.sort_by_key(|node| !listing.sources.contains(node));

@@ -9,15 +9,17 @@ use super::{
     wire::{Connection, Entry, HOP_TIMEOUT, MAX_NAMES, Request, Response, not_shared},
 };
 
-/// Pause after a change of an intent. Changes come in bursts, and each look at the shared names reads all intents.
+/// Pause between a change of an intent and the next announcement. Changes come in bursts, and each look at the shared
+/// names reads all intents.
 const SETTLE: Span = Span::millis(100);
 /// Pause after a supernode has missed an announcement.
 const ANNOUNCE_RETRY_PAUSE: Span = Span::secs(1);
 
 #[derive(Default)]
 pub(super) struct Sharing {
-    /// The number of this run. Each run has other keys.
+    /// The number of this run of the node. The keys of the shared names are different in each run.
     run: u32,
+    /// The names in the last announcement, each with its network.
     announced: Vec<(String, Entry)>,
     /// The supernodes whose responses to the last announcement are missing.
     awaited: Vec<NodeId>,
@@ -39,27 +41,39 @@ impl Networks {
         }
     }
 
+    /// Announces the shared names to the supernodes. `cause` is the timer that has expired.
     pub(super) fn announce(&mut self, tables: &dyn Tables, cause: Timer) {
-        // An announcement must not overtake the one before it.
+        // An announcement must not overtake the one before it, so wait until all supernodes have responded.
         if !self.sharing.awaited.is_empty() {
-            return self.timers.set(cause, tables.now() + SETTLE);
+            self.timers.set(cause, tables.now() + SETTLE);
+            return;
         }
+
+        // End the connections to ports that are no longer shared, but not at once: the last response of a workload that
+        // has ended may still be on its way.
         let shared = tables.shared();
         for (ticket, right) in &self.connections {
-            if matches!(right, Right::Shares(connection) if replicas(&shared, connection).is_err()) {
-                // The last response of an ended workload may still be on its way.
+            if let Right::Shares(connection) = right
+                && replicas(&shared, connection).is_err()
+            {
                 self.timers.set_earlier(Timer::Check(*ticket), tables.now() + RIGHTS_INTERVAL);
             }
         }
-        let names = shared.into_iter().take(MAX_NAMES).map(|((network, name), ports)| {
+
+        let mut names = Vec::new();
+        for ((network, name), ports) in shared.into_iter().take(MAX_NAMES) {
             let ports = ports.iter().map(|(port, replicas)| (*port, !replicas.is_empty())).collect();
             let key = self.signer.public(&self.secret_of(&network, &name));
-            (network, Entry { name, ports, key })
-        });
-        let names: Vec<_> = names.collect();
-        if names == self.sharing.announced && (cause == Timer::Settle || names.is_empty()) {
+            names.push((network, Entry { name, ports, key }));
+        }
+
+        // Unchanged names are only repeated to keep them from expiring, which an empty list doesn't need.
+        let have_changed = names != self.sharing.announced;
+        let needs_refresh = cause != Timer::Settle && !names.is_empty();
+        if !have_changed && !needs_refresh {
             return;
         }
+
         self.sharing.awaited = tables.supernodes();
         for &to in &self.sharing.awaited {
             let request = Request::Announce(names.clone());
@@ -70,6 +84,7 @@ impl Networks {
         self.sharing.announced = names;
     }
 
+    /// Handles a supernode's response to an announcement.
     pub(super) fn announced(&mut self, tables: &dyn Tables, supernode: NodeId, response: &Response) {
         self.sharing.awaited.retain(|node| *node != supernode);
         if matches!(response, Response::Refused(_)) {
@@ -88,10 +103,16 @@ impl Networks {
         if tables.role(&peer) != Some(Role::Supernode) {
             return Err(Code::NotAMember.into());
         }
+
         let shared = tables.shared();
         let ready = replicas(&shared, &connection)?;
-        let (replica, port) = ready[self.sharing.delivered.checked_rem(ready.len()).ok_or(Code::Unavailable)?].clone();
+        if ready.is_empty() {
+            return Err(Code::Unavailable.into());
+        }
+        // The ready replicas get the connections in rotation.
+        let (replica, port) = ready[self.sharing.delivered % ready.len()].clone();
         self.sharing.delivered = self.sharing.delivered.wrapping_add(1);
+
         let secret = self.secret_of(&connection.network, &connection.name);
         let client = connection.client;
         self.actions.push(Action::Reply(ticket, Reply::Deliver { replica, port, secret, client }));
@@ -99,13 +120,15 @@ impl Networks {
         Ok(())
     }
 
+    /// Returns the secret key of a shared name.
     fn secret_of(&self, network: &str, name: &str) -> [u8; 32] {
         let run = self.sharing.run.to_be_bytes();
         self.signer.derive("tombolo shared name 1", &[&run, network.as_bytes(), name.as_bytes()])
     }
 }
 
-/// Returns the replicas that can accept a connection, unless its port is not shared.
+/// Returns the replicas that can accept a connection, each with the port on which it listens. Refuses the connection if
+/// its port is not shared.
 pub(super) fn replicas<'a>(
     shared: &'a SharedPorts,
     connection: &Connection,

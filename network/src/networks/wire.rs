@@ -6,20 +6,22 @@ use serde::{Deserialize, Serialize};
 
 /// Maximum number of names of one domain in one network, so that no member displaces the names of the others.
 pub const MAX_DOMAIN_NAMES: usize = 64;
-/// Maximum number of names that a node announces, and that a workload finds: with those of its intent, they fit into one list of
-/// services.
+/// Maximum number of names that a node announces, and that a workload finds. Together with the names of the workload's
+/// own intent, they fit into one list of services.
 pub const MAX_NAMES: usize = 256;
-/// Maximum number of ports of a name: all that a workload may share.
+/// Maximum number of ports under one name. It is enough for all the ports that a workload may share.
 pub const MAX_SHARED_PORTS: usize = 16;
 /// Maximum length of a request and of a response: [`MAX_NAMES`] of the longest names, with room for extensions.
 pub const MAX_REQUEST: u32 = 128 << 10;
 pub const MAX_RESPONSE: u32 = MAX_REQUEST;
-/// Maximum length of a partner's request. Partners announce nothing, so it has two labels and two keys, and room for extensions.
+/// Maximum length of a partner's request. Partners announce nothing, so their largest request has two labels and two
+/// keys. The rest is room for extensions.
 pub const MAX_PARTNER_REQUEST: u32 = 4 << 10;
 
 /// How long a node may take to respond without asking another one.
 pub(super) const HOP_TIMEOUT: Span = Span::secs(3);
-/// How long a replica may take to accept a connection, as for services of its own intent.
+/// How long a replica may take to accept a connection. The same limit applies to connections between the services of
+/// one intent.
 const REPLICA_TIMEOUT: Span = Span::secs(5);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,11 +35,12 @@ pub struct Envelope<T> {
 pub enum Request {
     /// To a supernode of the own domain: all names that the sender shares, each with its network.
     Announce(Vec<(String, Entry)>),
-    /// To a supernode. A node of its domain gets the full names of all members, a partner the short ones of this domain.
+    /// To a supernode: asks for the names in a network. A node of the supernode's domain gets the full names of all
+    /// members, whereas a partner gets the short names of the supernode's domain.
     List { network: String },
-    /// To a supernode. After [`Response::Done`], the two ends encrypt the stream.
+    /// To a supernode: opens a connection. After [`Response::Done`], the two ends encrypt the stream.
     Connect(Connection),
-    /// From a supernode to the node of its domain that has announced the name. It continues like `Connect`.
+    /// From a supernode to the node of its domain that has announced the name. The stream continues as after `Connect`.
     Deliver(Connection),
 }
 
@@ -51,11 +54,12 @@ pub enum Response {
 /// A shared name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Short, as `trainer`, or full, as `trainer.alpha`.
+    /// A short name, such as `trainer`, or a full name, such as `trainer.alpha`.
     pub name: String,
-    /// Each with whether a replica accepts connections there.
+    /// The shared ports, each with whether a replica is ready to accept connections there.
     pub ports: Vec<(u16, bool)>,
-    /// The X25519 key of the node that shares it. Each name has another, so partners can't tell the nodes apart.
+    /// The X25519 key of the node that shares the name. A node uses a different key for each name, so that partners
+    /// can't tell the domain's nodes apart.
     pub key: [u8; 32],
 }
 
@@ -63,7 +67,7 @@ pub struct Entry {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Connection {
     pub network: String,
-    /// Full up to the first supernode, and short after it.
+    /// The full name on the way to the first supernode, and the short name from there on.
     pub name: String,
     pub port: u16,
     /// The key of the [`Entry`].
@@ -87,8 +91,9 @@ impl Response {
 }
 
 impl Entry {
-    /// Returns whether the name consists of `parts` DNS labels, and the ports are within the limit. Names end up in the files
-    /// of workloads.
+    /// Returns whether the name consists of `parts` DNS labels, and the ports are within the limit.
+    ///
+    /// Names come from other domains and end up in the files of workloads, so they must not contain anything else.
     pub(super) fn is_valid(&self, parts: usize) -> bool {
         self.name.split('.').count() == parts
             && self.name.split('.').all(|part| partner_name(part).is_ok())
@@ -135,7 +140,8 @@ mod tests {
     #[test]
     fn encoding_is_stable() {
         let connection = Connection { network: "n".into(), name: "a".into(), port: 80, key: [7; 32], client: [8; 32] };
-        let (key, client) = ("07".repeat(32), "08".repeat(32));
+        let key = "07".repeat(32);
+        let client = "08".repeat(32);
         let requests = [
             (Request::Announce(vec![("n".into(), entry("a"))]), format!("0001016e0161015001{key}00")),
             (Request::List { network: "n".into() }, "01016e00".to_owned()),
