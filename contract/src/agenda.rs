@@ -1,5 +1,6 @@
-//! What the parts are waiting for: timers, and responses of other nodes. All parts share one agenda, which therefore decides the
-//! order of work that is due at the same time.
+//! What the parts of the manager are waiting for: timers, and the responses of other nodes.
+//!
+//! All parts share one agenda, which therefore decides the order of work that is due at the same time.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ use crate::{
 pub(crate) struct Agenda {
     /// Tasks that are due at a time.
     pub(crate) tasks: Timers<Task>,
-    /// Time limits that run out.
+    /// Time limits that run out. They are kept apart from the tasks, because a clock jump suspends only the limits.
     pub(crate) expiries: Timers<Expiry>,
     /// Requests that wait for a response.
     requests: BTreeMap<OutgoingRequestId, Purpose>,
@@ -59,11 +60,11 @@ pub(crate) enum Purpose {
     Renew(ContractId),
     /// RELEASE for this order.
     Release(OrderName),
-    /// RELEASE that asks the next hop to vacate what backs this sale.
+    /// RELEASE that asks the next hop to vacate the contract that backs this sale.
     Vacate(OrderName),
     /// RELEASE that withdraws a standby order.
     WithdrawStandby,
-    /// KEEPALIVE.
+    /// KEEPALIVE, with the time when it was sent and the contracts that it names.
     Keepalive { sent: Time, contracts: Vec<ContractId> },
 }
 
@@ -100,7 +101,7 @@ pub(crate) enum Expiry {
     Hold(OrderName),
     /// The time to activate a contract.
     Activation(ContractId),
-    /// The time for which an unused sale is firm.
+    /// The time for which an unused sale is firm: guaranteed not to be cancelled for another order.
     Firm(OrderName),
     /// A contract's lease.
     Lease(ContractId),

@@ -1,11 +1,13 @@
-//! Archives: signed files with contracts that have ended, which the ledger then drops. Pure functions over rows and bytes.
+//! Archives: signed files to which ended contracts are moved from the ledger. These are pure functions over rows and
+//! bytes.
 //!
 //! ```text
 //! file     = magic[8] length:u32 manifest[length] row*
 //! row      = table:u8 key_length:u32 key value_length:u32 value       as in the ledger; numbers are little endian
 //! manifest = the node's signature over the digest of the rows, and over a list of their contracts
 //! ```
-//! The ledger names each archive by the digest of its manifest. It drops contracts only for a manifest that the node has signed.
+//! The ledger records each archive under the digest of its manifest. It only drops contracts for a manifest that the
+//! node has signed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,11 +19,12 @@ use crate::record::{ContractRecord, rows_that_delete};
 
 /// The start of a file; the last character is the version of the format.
 const MAGIC: &[u8; 8] = b"tombarc1";
-/// The start of the keys that name archives in the table `starts`; the digest follows.
+/// The prefix of the keys that record archives in the table `starts`. The manifest's digest follows it.
 pub(crate) const KEY_PREFIX: &[u8] = b"archive";
 
-/// Contracts and bytes from which a file is full: its manifest must fit a call of the API, and its rows the memory of a small node.
+/// The number of contracts at which a file is full, because its manifest must fit into one call of the API.
 pub const FILE_CONTRACTS: usize = 10_000;
+/// The number of bytes at which a file is full, because its rows must fit into the memory of a small node.
 const FILE_BYTES: usize = 32 << 20;
 
 /// The entry of an archive in the ledger.
@@ -64,7 +67,7 @@ impl Signable for Manifest {
 /// Why bytes are not the expected archive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ArchiveError {
-    /// They don't have the format.
+    /// The bytes don't have the format of an archive.
     #[error("it is not an archive, or was written by a newer tombolo")]
     Format,
     /// The signature is invalid.
@@ -97,7 +100,7 @@ impl Removal {
     /// Reads a manifest.
     ///
     /// # Errors
-    /// If it is none, or `node` has not signed it.
+    /// If the bytes are not a manifest, or `node` has not signed the manifest.
     pub fn of(manifest: &[u8], node: &NodeId) -> Result<Self, ArchiveError> {
         let signed: Signed<Manifest> = codec::decode(manifest).map_err(|_| ArchiveError::Format)?;
         let manifest = signed.open(node).map_err(|_| ArchiveError::Signature)?;
@@ -108,7 +111,7 @@ impl Removal {
         self.contracts.iter().map(|(id, _)| id)
     }
 
-    /// Returns the batch that names the archive, and deletes its contracts.
+    /// Returns the batch of rows that deletes the archive's contracts from the ledger, and records the archive there.
     pub fn rows(&self) -> Vec<Row> {
         let deleted = self.contracts.iter().flat_map(|(id, renewals)| rows_that_delete(*id, *renewals));
         deleted.chain([Row::put(Table::Starts, self.record.key(), &self.record)]).collect()
@@ -122,20 +125,23 @@ impl Manifest {
 }
 
 impl ArchiveRecord {
-    /// Reads a row of a ledger, if it names an archive.
+    /// Reads a row of a ledger. `None` unless the row is the readable record of an archive.
     pub fn of(table: Table, key: &[u8], value: &[u8]) -> Option<Self> {
-        (table == Table::Starts && key.starts_with(KEY_PREFIX)).then(|| decode(table, value).ok())?
+        if table != Table::Starts || !key.starts_with(KEY_PREFIX) {
+            return None;
+        }
+        decode(table, value).ok()
     }
 
     fn key(&self) -> Vec<u8> {
         [KEY_PREFIX, self.digest.as_bytes()].concat()
     }
 
-    /// Checks that a file is this archive, and that `node` has signed it. Returns the rows that put its contracts back, when they
-    /// follow those of the ledger.
+    /// Checks that a file is this archive, and that `node` has signed it. Returns rows that, appended to the ledger's
+    /// own rows, put the archive's contracts back.
     ///
     /// # Errors
-    /// If it is another file, or was changed.
+    /// If the file is not this archive, or was changed.
     pub fn open(&self, file: &[u8], node: &NodeId) -> Result<Vec<Row>, ArchiveError> {
         let mut rest = file.strip_prefix(MAGIC).ok_or(ArchiveError::Format)?;
         let manifest = take_bytes(&mut rest).ok_or(ArchiveError::Changed)?;
@@ -144,6 +150,8 @@ impl ArchiveRecord {
         if manifest.record(signed.digest()) != *self || manifest.rows != Digest::of(rest) {
             return Err(ArchiveError::Changed);
         }
+
+        // With its contracts back in the ledger, the archive must no longer explain why any contract is missing.
         let mut rows = vec![Row::drop(Table::Starts, self.key())];
         while !rest.is_empty() {
             rows.push(take_row(&mut rest).ok_or(ArchiveError::Format)?);
@@ -156,85 +164,112 @@ impl ArchiveRecord {
 struct Ended<'a> {
     start: Time,
     end: Time,
+    /// At a relay: the contract that this one is joined with.
     joined: Option<ContractId>,
-    /// That of the contract, then its renewals.
+    /// The contract's own row, followed by the rows of its renewals. Each is a table, a key and a value.
     rows: Vec<(Table, &'a [u8], &'a [u8])>,
 }
 
-/// Packs the contracts that ended before a time into archives, oldest first. `rows` are the present ones of a ledger.
+/// Packs the contracts that ended before a time into archives, oldest first. `rows` are the current rows of a ledger.
 ///
-/// Leaves out contracts that it can't read, and those whose RELEASE may still be repeated.
+/// Leaves out contracts that can't be read, and those whose RELEASE may still be repeated.
 pub fn pack<'a>(
     rows: impl IntoIterator<Item = (Table, &'a [u8], &'a [u8])>,
     before: Time,
     signer: &'a Signer,
 ) -> impl Iterator<Item = NewArchive> + 'a {
     let mut ended = ended_before(rows, before);
-    let order: BTreeSet<(Time, ContractId)> = ended.iter().map(|(id, it)| (it.end, *id)).collect();
-    let mut order = order.into_iter();
-    std::iter::from_fn(move || {
-        let (mut contracts, mut bytes) = (Vec::new(), 0);
-        while contracts.len() < FILE_CONTRACTS && bytes < FILE_BYTES {
-            let Some((_, id)) = order.next() else { break };
-            let Some(first) = ended.remove(&id) else { continue };
-            // A relay's two contracts go together or not at all: an audit needs the bought one for the sold one.
-            let joined = match first.joined.map(|other| ended.remove_entry(&other)) {
-                Some(None) => continue,
-                joined => joined.flatten(),
-            };
-            for (id, contract) in [(id, first)].into_iter().chain(joined) {
-                bytes += contract.rows.iter().map(|(_, _, value)| value.len()).sum::<usize>();
-                contracts.push((id, contract));
-            }
-        }
-        sign(&contracts, signer)
-    })
+    let by_end: BTreeSet<(Time, ContractId)> = ended.iter().map(|(id, contract)| (contract.end, *id)).collect();
+    let mut oldest_first = by_end.into_iter().map(|(_, id)| id);
+    std::iter::from_fn(move || sign(&take_one_file(&mut ended, &mut oldest_first), signer))
 }
 
+/// Takes as many contracts out of `ended` as one file holds, in the order of `ids`.
+fn take_one_file<'a>(
+    ended: &mut BTreeMap<ContractId, Ended<'a>>,
+    ids: &mut impl Iterator<Item = ContractId>,
+) -> Vec<(ContractId, Ended<'a>)> {
+    let mut contracts = Vec::new();
+    let mut bytes = 0;
+    while contracts.len() < FILE_CONTRACTS && bytes < FILE_BYTES {
+        let Some(id) = ids.next() else { break };
+        // The contract may already have been taken, together with the contract that it is joined with.
+        let Some(contract) = ended.remove(&id) else { continue };
+
+        // A relay's two contracts are archived together or not at all, because an audit needs the bought contract in
+        // order to verify the sold one.
+        let joined = contract.joined;
+        let mut together = vec![(id, contract)];
+        if let Some(joined_id) = joined {
+            let Some(joined) = ended.remove(&joined_id) else { continue };
+            together.push((joined_id, joined));
+        }
+
+        for (id, contract) in together {
+            bytes += contract.rows.iter().map(|(_, _, value)| value.len()).sum::<usize>();
+            contracts.push((id, contract));
+        }
+    }
+    contracts
+}
+
+/// Returns the contracts that ended before a time, with their rows.
 fn ended_before<'a>(
     rows: impl IntoIterator<Item = (Table, &'a [u8], &'a [u8])>,
     before: Time,
 ) -> BTreeMap<ContractId, Ended<'a>> {
-    let (mut ended, mut renewals) = (BTreeMap::new(), Vec::new());
+    let mut ended = BTreeMap::new();
+    let mut renewals = Vec::new();
     for row @ (table, key, value) in rows {
         let Some(id) = key.first_chunk().copied().map(ContractId) else { continue };
         if table == Table::Renewals {
             renewals.push((id, row));
         } else if table == Table::Contracts
             && let Ok(record) = decode::<ContractRecord>(table, value)
-            && let (Some(end), Some(contract)) = (record.end, record.contract.claimed())
+            && let Some(end) = record.end
+            && let Some(contract) = record.contract.claimed()
         {
-            // The other party may go on without contact for that long, and learns of the end from this node.
-            let told = if end.untold { end.at + contract.away().unwrap_or_default() } else { end.at };
-            if told < before {
+            // If the other party hasn't confirmed the end, it may carry on without contact for the away time. Until
+            // then, this node needs the contract in order to tell that party of the end.
+            let known_by = if end.untold { end.at + contract.away().unwrap_or_default() } else { end.at };
+            if known_by < before {
                 let joined = record.link.map(|link| link.other);
                 ended.insert(id, Ended { start: contract.start, end: end.at, joined, rows: vec![row] });
             }
         }
     }
+
     for (id, row) in renewals {
-        ended.entry(id).and_modify(|contract| contract.rows.push(row));
+        if let Some(contract) = ended.get_mut(&id) {
+            contract.rows.push(row);
+        }
     }
     ended
 }
 
 /// Returns the archive of these contracts, unless there are none.
 fn sign(contracts: &[(ContractId, Ended<'_>)], signer: &Signer) -> Option<NewArchive> {
-    let all = || contracts.iter().map(|(_, contract)| contract);
     let period = Period {
-        first_start: all().map(|it| it.start).min()?,
-        last_start: all().map(|it| it.start).max()?,
-        last_end: all().map(|it| it.end).max()?,
+        first_start: contracts.iter().map(|(_, contract)| contract.start).min()?,
+        last_start: contracts.iter().map(|(_, contract)| contract.start).max()?,
+        last_end: contracts.iter().map(|(_, contract)| contract.end).max()?,
     };
+
     let mut rows = Vec::new();
-    for (table, key, value) in all().flat_map(|it| &it.rows) {
-        rows.push(table.number());
-        put_bytes(&mut rows, key);
-        put_bytes(&mut rows, value);
+    for (_, contract) in contracts {
+        for (table, key, value) in &contract.rows {
+            rows.push(table.number());
+            put_bytes(&mut rows, key);
+            put_bytes(&mut rows, value);
+        }
     }
-    let contracts = contracts.iter().map(|(id, it)| (*id, it.rows.len() as u32 - 1)).collect();
+
+    // Every row of a contract but the first is a renewal.
+    let contracts = contracts.iter().map(|(id, contract)| (*id, contract.rows.len() as u32 - 1)).collect();
     let signed = Signed::new(Manifest { node: signer.id(), period, contracts, rows: Digest::of(&rows) }, signer);
-    let (manifest, record) = (codec::encode(&signed), signed.claimed()?.record(signed.digest()));
+    let manifest = codec::encode(&signed);
+    let record = signed.claimed()?.record(signed.digest());
+
     let mut bytes = MAGIC.to_vec();
     put_bytes(&mut bytes, &manifest);
     bytes.append(&mut rows);
@@ -242,20 +277,27 @@ fn sign(contracts: &[(ContractId, Ended<'_>)], signer: &Signer) -> Option<NewArc
 }
 
 fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    // The ledger's format has the same limit.
+    // The length fits into a `u32`, because the ledger's format has the same limit.
     out.extend_from_slice(&(bytes.len() as u32).to_le_bytes());
     out.extend_from_slice(bytes);
 }
 
+/// Takes a length and that many bytes from the front of `input`. `None` if `input` is too short.
 fn take_bytes<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (length, rest) = input.split_first_chunk()?;
-    let bytes;
-    (bytes, *input) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+    let (bytes, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+    *input = rest;
     Some(bytes)
 }
 
+/// Takes a row from the front of `input`. `None` if it is incomplete, or is neither a contract nor a renewal.
 fn take_row(input: &mut &[u8]) -> Option<Row> {
-    let table = Table::from_number(*input.split_off_first()?);
-    let table = table.filter(|table| matches!(table, Table::Contracts | Table::Renewals))?;
-    Some(Row { table, key: take_bytes(input)?.to_vec(), value: Some(take_bytes(input)?.to_vec()) })
+    let table = Table::from_number(*input.split_off_first()?)?;
+    if !matches!(table, Table::Contracts | Table::Renewals) {
+        return None;
+    }
+
+    let key = take_bytes(input)?.to_vec();
+    let value = take_bytes(input)?.to_vec();
+    Some(Row { table, key, value: Some(value) })
 }

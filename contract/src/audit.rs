@@ -30,7 +30,8 @@ pub struct Comparison {
     pub problems: Vec<Problem>,
     /// Number of contracts that one party never used, and the other may have dropped.
     pub dropped: usize,
-    /// Number of contracts that were not compared: one party may have them in an archive whose rows are not among its own.
+    /// Number of contracts that were not compared, because one party may have moved them to an archive that wasn't
+    /// given together with its ledger.
     pub archived: usize,
 }
 
@@ -95,7 +96,8 @@ pub struct LedgerCopy<'a> {
     /// The node that wrote it, if known.
     pub owner: Option<NodeId>,
     pub rows: &'a [Row],
-    /// The last time recorded in it. Later events can't be missing from it. Without a time, every event counts.
+    /// The last time recorded in the copy. Later events aren't reported as missing from it. With `None`, the copy must
+    /// contain every event.
     pub until: Option<Time>,
 }
 
@@ -107,6 +109,7 @@ struct DecodedContract {
 }
 
 impl DecodedContract {
+    /// Returns the party whose ledger contains this record.
     const fn owner(&self) -> NodeId {
         match self.record.side {
             Side::Consumer => self.order.buyer,
@@ -114,6 +117,7 @@ impl DecodedContract {
         }
     }
 
+    /// Returns the contract's other party.
     const fn other(&self) -> NodeId {
         match self.record.side {
             Side::Consumer => self.order.seller,
@@ -125,12 +129,14 @@ impl DecodedContract {
 /// Tolerance for the difference between two parties' clocks plus a message's travel time.
 const CLOCKS: Span = Span::secs(30);
 
-/// Verifies every contract, renewal and hold in these rows; the last row of a key counts. With a domain's key, also
-/// verifies the endorsement of each seller's tunnel key: by the seller's own proof of membership, or by a supernode
-/// of that domain or another.
+/// Verifies every contract, renewal and hold in these rows. If a key has several rows, the last one counts.
+///
+/// With a domain's key, this also verifies that each seller's tunnel key is endorsed, either by the seller's own proof
+/// of membership, or by a supernode of that domain or another.
 pub fn verify<'a>(rows: impl IntoIterator<Item = &'a Row>, domain: Option<&DomainKey>) -> Audit {
     let mut ledger = DecodedLedger::read(rows);
     let mut found = std::mem::take(&mut ledger.problems);
+
     let mut orders: BTreeMap<Digest, ContractId> = BTreeMap::new();
     for (id, stored) in &ledger.contracts {
         verify_contract(*id, stored, domain, &mut found);
@@ -146,8 +152,11 @@ pub fn verify<'a>(rows: impl IntoIterator<Item = &'a Row>, domain: Option<&Domai
         verify_renewals(*id, ledger.contracts.get(id), renewals, &mut found);
     }
     for (name, hold) in &ledger.holds {
-        verify_hold(name, hold, &mut found);
+        if let Err(text) = verify_hold(name, hold) {
+            found.push(Problem { contract: None, kind: ProblemKind::BadHold, text });
+        }
     }
+
     let renewals = ledger.renewals.values().map(BTreeMap::len).sum();
     Audit { contracts: ledger.contracts.len(), renewals, problems: found }
 }
@@ -155,7 +164,9 @@ pub fn verify<'a>(rows: impl IntoIterator<Item = &'a Row>, domain: Option<&Domai
 /// Finds contradictions between the ledgers of two parties about their common contracts.
 ///
 /// A contract that only the seller has is no contradiction once it has ended: the response was lost, and the contract
-/// lapsed. A contract that only the buyer has always is one, because a seller stores a contract before it responds.
+/// expired. A contract that only the buyer has is always a contradiction, because a seller stores a contract before it
+/// responds.
+///
 /// If a ledger has no contracts, its owner can't be derived from the rows; use [`contradictions_of`] for that.
 pub fn contradictions<'a>(
     ours: impl IntoIterator<Item = &'a Row>,
@@ -164,7 +175,7 @@ pub fn contradictions<'a>(
     contradictions_of(None, ours, None, theirs)
 }
 
-/// Does the same with known owners, so that a ledger without contracts can be compared too.
+/// Like [`contradictions`], but with known owners, so that a ledger without contracts can be compared too.
 pub fn contradictions_of<'a>(
     us: Option<NodeId>,
     ours: impl IntoIterator<Item = &'a Row>,
@@ -174,24 +185,24 @@ pub fn contradictions_of<'a>(
     compare_all((us, DecodedLedger::read(ours)), (them, DecodedLedger::read(theirs))).problems
 }
 
-/// Does the same for copies of different ages: events after the end of a copy are not missing from it.
+/// Like [`contradictions`], but for copies of different ages: an event after the end of a copy isn't missing from it.
 pub fn contradictions_between(ours: LedgerCopy<'_>, theirs: LedgerCopy<'_>) -> Vec<Problem> {
     compare_copies(ours, theirs).problems
 }
 
-/// Does the same, and also counts the contracts that one party has dropped or archived.
+/// Like [`contradictions_between`], but also counts the contracts that one party has dropped or archived.
 pub fn compare_copies(ours: LedgerCopy<'_>, theirs: LedgerCopy<'_>) -> Comparison {
-    let read =
-        |copy: LedgerCopy<'_>| (copy.owner, DecodedLedger { until: copy.until, ..DecodedLedger::read(copy.rows) });
-    compare_all(read(ours), read(theirs))
+    compare_all((ours.owner, DecodedLedger::read_copy(ours)), (theirs.owner, DecodedLedger::read_copy(theirs)))
 }
 
+/// Compares two ledgers, each given with its owner. An unknown owner is derived from the ledger's first contract.
 fn compare_all(
     (us, ours): (Option<NodeId>, DecodedLedger),
     (them, theirs): (Option<NodeId>, DecodedLedger),
 ) -> Comparison {
     let us = us.or_else(|| ours.contracts.values().next().map(DecodedContract::owner));
     let them = them.or_else(|| theirs.contracts.values().next().map(DecodedContract::owner));
+
     let mut found = Comparison::default();
     find_missing(&ours, (them, &theirs), ("this ledger", "the other"), &mut found);
     for (id, stored) in &ours.contracts {
@@ -205,16 +216,18 @@ fn compare_all(
 }
 
 impl DecodedLedger {
+    /// Decodes rows in the order in which they were written. A damaged row becomes one of the ledger's `problems`.
     fn read<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Self {
-        let mut last: BTreeMap<(Table, &[u8]), &[u8]> = BTreeMap::new();
+        let mut current: BTreeMap<(Table, &[u8]), &[u8]> = BTreeMap::new();
         for row in rows {
             match &row.value {
-                Some(value) => last.insert((row.table, &row.key), value),
-                None => last.remove(&(row.table, &row.key[..])),
+                Some(value) => current.insert((row.table, &row.key), value),
+                None => current.remove(&(row.table, &row.key[..])),
             };
         }
+
         let mut ledger = Self::default();
-        for ((table, key), value) in last {
+        for ((table, key), value) in current {
             if let Err(text) = ledger.read_row(table, key, value) {
                 ledger.problems.push(Problem { contract: None, kind: ProblemKind::Damaged, text });
             }
@@ -222,31 +235,42 @@ impl DecodedLedger {
         ledger
     }
 
+    fn read_copy(copy: LedgerCopy<'_>) -> Self {
+        Self { until: copy.until, ..Self::read(copy.rows) }
+    }
+
     fn read_row(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), String> {
-        let damaged = |what: &str| format!("a row of table '{}' {what}", table.name());
         match table {
             Table::Contracts => {
                 let record: ContractRecord = decode(table, value).map_err(|error| error.to_string())?;
-                let contract = record.contract.claimed().ok_or_else(|| damaged("contains no contract"))?.clone();
-                let order = contract.order.claimed().ok_or_else(|| damaged("contains a contract without an order"))?;
-                let order = order.clone();
+                let Some(contract) = record.contract.claimed().cloned() else {
+                    return Err(damaged(table, "contains no contract"));
+                };
+                let Some(order) = contract.order.claimed().cloned() else {
+                    return Err(damaged(table, "contains a contract without an order"));
+                };
                 let id = ContractId::from(record.contract.digest());
                 if id.as_bytes() != key {
-                    return Err(damaged(&format!("contains contract {id} under the wrong key")));
+                    return Err(damaged(table, &format!("contains contract {id} under the wrong key")));
                 }
                 self.by_order.entry(contract.order.digest()).or_insert(id);
                 self.contracts.insert(id, DecodedContract { record, contract, order });
             }
             Table::Renewals => {
                 let RenewalRecord { renewal } = decode(table, value).map_err(|error| error.to_string())?;
-                let (id, n) = key.split_first_chunk::<16>().ok_or_else(|| damaged("has a key that is too short"))?;
-                let n = n.try_into().map_err(|_| damaged("has a key that is not valid for a renewal"))?;
-                self.renewals.entry(ContractId(*id)).or_default().insert(u32::from_be_bytes(n), renewal);
+                let Some((id, number)) = key.split_first_chunk::<16>() else {
+                    return Err(damaged(table, "has a key that is too short"));
+                };
+                let Ok(number) = number.try_into() else {
+                    return Err(damaged(table, "has a key that is not valid for a renewal"));
+                };
+                self.renewals.entry(ContractId(*id)).or_default().insert(u32::from_be_bytes(number), renewal);
             }
             Table::Reservations => {
                 let hold: HoldRecord = decode(table, value).map_err(|error| error.to_string())?;
-                let name =
-                    OrderName::from_bytes(key).ok_or_else(|| damaged("has a key that is not valid for an order"))?;
+                let Some(name) = OrderName::from_bytes(key) else {
+                    return Err(damaged(table, "has a key that is not valid for an order"));
+                };
                 self.holds.insert(name, hold);
             }
             Table::Starts => self.removed.read_row(key, value)?,
@@ -262,49 +286,61 @@ impl DecodedLedger {
         contract.start + renewed.fold(contract.term, Span::plus)
     }
 
-    /// Verifies that the contract a relay bought covers the one it sold.
-    fn verify_backing(&self, id: ContractId, stored: &DecodedContract, found: &mut Vec<Problem>) {
-        let Some(digest) = stored.contract.backed_by.filter(|_| stored.record.side == Side::Provider) else { return };
-        let mut bad = |text: String| found.push(problem(id, ProblemKind::BadBacking, text));
+    /// Verifies that the contract which a relay bought (the back one) covers the contract that it sold (the front one).
+    fn verify_backing(&self, id: ContractId, front: &DecodedContract, found: &mut Vec<Problem>) {
+        // Only the relay's own ledger has the back contract.
+        if front.record.side != Side::Provider {
+            return;
+        }
+        let Some(digest) = front.contract.backed_by else { return };
         let back_id = ContractId::from(digest);
         let Some(back) = self.contracts.get(&back_id).filter(|back| back.record.side == Side::Consumer) else {
-            return bad(format!(
+            let text = format!(
                 "contract {id} resells the capacity of contract {back_id}, but the ledger has no record that this \
                  node bought that capacity"
-            ));
+            );
+            found.push(problem(id, ProblemKind::BadBacking, text));
+            return;
         };
-        let (front, back_contract) = (&stored.contract, &back.contract);
-        if stored.order.partition != back.order.partition {
-            bad(format!(
+
+        if front.order.partition != back.order.partition {
+            let text = format!(
                 "contract {id} resells the capacity bought under contract {back_id}, so both must be for the same \
                  amounts of resources, but the amounts differ"
-            ));
+            );
+            found.push(problem(id, ProblemKind::BadBacking, text));
         }
-        // Each time is by the clock of that contract's seller.
-        if front.start + CLOCKS < back_contract.start {
-            bad(format!(
+
+        // Each contract's times are by the clock of its own seller, so allow for a difference between the two clocks.
+        if front.contract.start + CLOCKS < back.contract.start {
+            let text = format!(
                 "contract {id} resells the capacity bought under contract {back_id}, but starts before it, when this \
                  node doesn't have the capacity yet"
-            ));
+            );
+            found.push(problem(id, ProblemKind::BadBacking, text));
         }
-        if self.end(&id, front) > self.end(&back_id, back_contract) + CLOCKS {
-            bad(format!(
+        if self.end(&id, &front.contract) > self.end(&back_id, &back.contract) + CLOCKS {
+            let text = format!(
                 "contract {id} resells the capacity bought under contract {back_id}, but ends after it, when this \
                  node no longer has the capacity"
-            ));
+            );
+            found.push(problem(id, ProblemKind::BadBacking, text));
         }
-        if back_contract.price.within(&front.price) != Some(true) {
-            bad(format!(
+
+        if back.contract.price.within(&front.contract.price) != Some(true) {
+            let text = format!(
                 "contract {id} resells the capacity bought under contract {back_id}, but has a lower price than this \
                  node pays for that capacity"
-            ));
+            );
+            found.push(problem(id, ProblemKind::BadBacking, text));
         }
-        if front.tunnel_key != back_contract.tunnel_key || stored.order.tunnel_key != back.order.tunnel_key {
-            bad(format!(
+        if front.contract.tunnel_key != back.contract.tunnel_key || front.order.tunnel_key != back.order.tunnel_key {
+            let text = format!(
                 "contract {id} resells the capacity bought under contract {back_id}, but the two contracts name \
                  different encryption keys; the keys must match for traffic between the borrower and the provider to \
                  be encrypted from end to end"
-            ));
+            );
+            found.push(problem(id, ProblemKind::BadBacking, text));
         }
     }
 
@@ -318,69 +354,88 @@ fn problem(contract: ContractId, kind: ProblemKind, text: String) -> Problem {
     Problem { contract: Some(contract), kind, text }
 }
 
+/// Returns the text for a damaged row.
+fn damaged(table: Table, what: &str) -> String {
+    format!("a row of table '{}' {what}", table.name())
+}
+
 fn verify_contract(id: ContractId, stored: &DecodedContract, domain: Option<&DomainKey>, found: &mut Vec<Problem>) {
     let DecodedContract { record, contract, order } = stored;
     if let Err(error) = Contract::verify(&record.contract, &order.buyer, &order.seller) {
         found.push(problem(id, ProblemKind::BadContract, format!("contract {id} is not valid: {error}")));
     }
-    if let Some(domain) = domain {
-        let any_domain = |_: &DomainKey| true;
-        let endorsement = &contract.endorsement;
-        if let Err(error) = endorsement.verify(&contract.tunnel_key, &order.seller, domain, any_domain, contract.start)
-        {
-            let text = format!(
-                "the provider's encryption key in contract {id} had no valid proof of ownership when the contract \
-                 started: {error}"
-            );
-            found.push(problem(id, ProblemKind::BadEndorsement, text));
-        }
+
+    let Some(domain) = domain else { return };
+    // Every other domain counts as a partner here, so that any domain's supernode may have endorsed the key.
+    let endorsed =
+        contract.endorsement.verify(&contract.tunnel_key, &order.seller, domain, |_: &DomainKey| true, contract.start);
+    if let Err(error) = endorsed {
+        let text = format!(
+            "the provider's encryption key in contract {id} had no valid proof of ownership when the contract \
+             started: {error}"
+        );
+        found.push(problem(id, ProblemKind::BadEndorsement, text));
     }
 }
 
+/// Verifies that a contract's renewals are numbered without gaps, and that each was validly signed during the term.
 fn verify_renewals(
     id: ContractId,
     stored: Option<&DecodedContract>,
     renewals: &BTreeMap<u32, Signed<Renewal>>,
     found: &mut Vec<Problem>,
 ) {
-    let mut bad = |text: String| found.push(problem(id, ProblemKind::BadRenewal, text));
     let Some(DecodedContract { record, contract, order }) = stored else {
-        return bad(format!("renewals of contract {id} exist, but the contract is missing"));
+        let text = format!("renewals of contract {id} exist, but the contract is missing");
+        found.push(problem(id, ProblemKind::BadRenewal, text));
+        return;
     };
+
     let mut end: Time = contract.start + contract.term;
     for (next, (n, signed)) in (1u32..).zip(renewals) {
         if *n != next {
-            return bad(format!("renewal {next} of contract {id} is missing"));
+            found.push(problem(id, ProblemKind::BadRenewal, format!("renewal {next} of contract {id} is missing")));
+            return;
         }
-        match Renewal::verify(signed, &record.contract.digest(), &order.buyer, &order.seller) {
+
+        let text = match Renewal::verify(signed, &record.contract.digest(), &order.buyer, &order.seller) {
             Ok((_, request)) if request.n != *n => {
-                bad(format!("renewal {n} of contract {id} was signed as renewal {}", request.n))
+                format!("renewal {n} of contract {id} was signed as renewal {}", request.n)
             }
             Ok((renewal, _)) if renewal.at > end || renewal.at < contract.start => {
-                bad(format!("renewal {n} of contract {id} was signed outside the contract's term"));
+                format!("renewal {n} of contract {id} was signed outside the contract's term")
             }
-            Ok((renewal, _)) => end = end + renewal.term,
-            Err(error) => bad(format!("renewal {n} of contract {id} is not valid: {error}")),
-        }
+            Ok((renewal, _)) => {
+                end = end + renewal.term;
+                continue;
+            }
+            Err(error) => format!("renewal {n} of contract {id} is not valid: {error}"),
+        };
+        found.push(problem(id, ProblemKind::BadRenewal, text));
     }
 }
 
-fn verify_hold(name: &OrderName, hold: &HoldRecord, found: &mut Vec<Problem>) {
+/// Verifies a hold that is stored under this name. The error describes what is wrong with it.
+fn verify_hold(name: &OrderName, hold: &HoldRecord) -> Result<(), String> {
     let key: Key = name.key;
-    let mut bad = |text: String| found.push(Problem { contract: None, kind: ProblemKind::BadHold, text });
     let signed = hold.reserved.claimed().map(|reserved| &reserved.order);
-    let Some((signed, order)) = signed.and_then(|signed| Some((signed, signed.claimed()?))) else {
-        return bad(format!("cannot read the signed record of reservation {key}"));
+    let order = signed.and_then(Signed::claimed);
+    let (Some(signed), Some(order)) = (signed, order) else {
+        return Err(format!("cannot read the signed record of reservation {key}"));
     };
+
     if order.buyer != name.buyer || order.key != key {
-        return bad(format!("the signed record of reservation {key} belongs to another order"));
+        return Err(format!("the signed record of reservation {key} belongs to another order"));
     }
     if let Err(error) = Reserved::verify(&hold.reserved, signed, &order.buyer, &order.seller) {
-        bad(format!("the signed record of reservation {key} is not valid: {error}"));
+        return Err(format!("the signed record of reservation {key} is not valid: {error}"));
     }
+    Ok(())
 }
 
-/// Finds the contracts of one party that the other party's ledger lacks.
+/// Finds the contracts in `ledger` that the ledger `other` lacks, although its `owner` is their other party.
+///
+/// `here` and `there` are what the two ledgers are called in the problems' texts.
 fn find_missing(
     ledger: &DecodedLedger,
     (owner, other): (Option<NodeId>, &DecodedLedger),
@@ -388,24 +443,29 @@ fn find_missing(
     found: &mut Comparison,
 ) {
     let mut archived = 0;
-    let lacking =
-        ledger.contracts.iter().filter(|(id, it)| Some(it.other()) == owner && !other.contracts.contains_key(id));
-    for (id, stored) in lacking {
+    for (id, stored) in &ledger.contracts {
+        if Some(stored.other()) != owner || other.contracts.contains_key(id) {
+            continue;
+        }
         if let Some(second) = other.by_order.get(&stored.contract.order.digest()) {
             let key = stored.order.key;
             let text = format!("order {key} has two different contracts: {id} in {here} and {second} in {there}");
             found.problems.push(problem(*id, ProblemKind::TwoContracts, text));
             continue;
         }
+        // A copy that is older than the contract can't contain it.
+        if !other.covers(stored.contract.start) {
+            continue;
+        }
+
         let text = match stored.record.side {
-            // The copy is older than the contract.
-            _ if !other.covers(stored.contract.start) => continue,
             Side::Consumer => {
                 format!("contract {id} is in {here} (the borrower's), but missing in {there} (the provider's)")
             }
             Side::Provider if stored.record.end.is_none() => {
                 format!("contract {id} is live in {here} (the provider's), but missing in {there} (the borrower's)")
             }
+            // The response may have been lost, so that the contract ended without the buyer ever seeing it.
             Side::Provider => continue,
         };
         match other.removed.explain(stored, ledger) {
@@ -414,6 +474,7 @@ fn find_missing(
             None => found.problems.push(problem(*id, ProblemKind::Missing, text)),
         }
     }
+
     found.archived += archived;
     let most = other.removed.archived();
     if archived > most {
@@ -425,19 +486,18 @@ fn find_missing(
     }
 }
 
+/// Reports a contract that has ended in one ledger, but is live in the other although that one should know of the end.
 fn compare_ends(
     id: ContractId,
     (ours, our_ledger): (&DecodedContract, &DecodedLedger),
     (theirs, their_ledger): (&DecodedContract, &DecodedLedger),
     found: &mut Vec<Problem>,
 ) {
-    // The other party may have been silent since the end, if the contract lasts without contact.
-    let is_known = |end: &End| !end.untold || ours.contract.away().is_none();
     let text = match (&ours.record.end, &theirs.record.end) {
-        (None, Some(end)) if our_ledger.covers(end.at) && is_known(end) => {
+        (None, Some(end)) if should_know_of_end(our_ledger, &ours.contract, end) => {
             format!("contract {id} is live in this ledger, but has ended in the other: {}", end.reason.name())
         }
-        (Some(end), None) if their_ledger.covers(end.at) && is_known(end) => {
+        (Some(end), None) if should_know_of_end(their_ledger, &ours.contract, end) => {
             format!("contract {id} has ended in this ledger ({}), but is live in the other", end.reason.name())
         }
         _ => return,
@@ -445,6 +505,15 @@ fn compare_ends(
     found.push(problem(id, ProblemKind::EndMismatch, text));
 }
 
+/// Returns whether `ledger` should contain the end of a contract, given the other party's record `end` of it.
+fn should_know_of_end(ledger: &DecodedLedger, contract: &Contract, end: &End) -> bool {
+    // If the contract lasts without contact, the parties may have been out of contact ever since the end.
+    let may_be_unaware = end.untold && contract.away().is_some();
+    ledger.covers(end.at) && !may_be_unaware
+}
+
+/// Reports the renewals in the buyer's ledger that the seller's ledger lacks, or has in a different form. A renewal
+/// that only the seller has is no contradiction, since the response may have been lost.
 fn compare_renewals(
     id: ContractId,
     stored: &DecodedContract,
@@ -456,15 +525,16 @@ fn compare_renewals(
         Side::Consumer => (ours, theirs),
         Side::Provider => (theirs, ours),
     };
-    let none = BTreeMap::new();
-    let sellers = seller.renewals.get(&id).unwrap_or(&none);
+
+    let at_seller = seller.renewals.get(&id);
     for (n, renewal) in buyer.renewals.get(&id).into_iter().flatten() {
-        match sellers.get(n) {
+        match at_seller.and_then(|renewals| renewals.get(n)) {
             Some(other) if other.digest() == renewal.digest() => {}
             Some(_) => {
                 let text = format!("renewal {n} of contract {id} differs between the two ledgers");
                 found.push(problem(id, ProblemKind::TwoContracts, text));
             }
+            // The seller's copy is older than the renewal.
             None if renewal.claimed().is_some_and(|renewal| !seller.covers(renewal.at)) => {}
             None => {
                 let text =

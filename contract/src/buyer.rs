@@ -1,9 +1,9 @@
-//! The buyer: this node's own orders, for itself or as a relay, until they are contracts.
+//! The buyer: this node's own orders, for itself or as a relay, until they become contracts.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `place.rs` | signs and sends RESERVE and PURCHASE |
-//! | `retry.rs` | retries them, or gives up |
+//! | `retry.rs` | retries those requests, or gives up |
 //! | `accept.rs` | verifies and stores the seller's holds and contracts |
 //! | `own_orders.rs`, `standbys.rs` | the orders with their tries, and the sellers that have standby orders |
 
@@ -35,13 +35,15 @@ use crate::{
 pub(crate) struct Buyer {
     orders: OwnOrders,
     standbys: Standbys,
-    /// The keys of orders that have ended. None of them is stored.
+    /// The keys of orders that have ended. They are only kept in memory.
     keys: Keys,
 }
 
-/// The reason to give up an order. The manager ends it, and tells whoever waits for it.
+/// The reason to give up an order. The manager then ends the order, and tells whoever waits for it.
 pub(crate) struct Failure {
+    /// What to tell whoever waits for the order.
     pub(crate) refusal: Refusal,
+    /// Whether the seller must get a RELEASE.
     pub(crate) notify: Notify,
     pub(crate) reason: EndReason,
 }
@@ -65,12 +67,12 @@ impl Buyer {
         &self.keys
     }
 
-    /// Restores a hold or a live contract, which no request waits for.
+    /// Restores the order of a hold or a live contract. After a restart, no request waits for it.
     pub(crate) fn restore(&mut self, key: Key, own_order: OwnOrder) {
         self.orders.add(key, own_order);
     }
 
-    /// Forgets an order, but remembers its key as used.
+    /// Forgets an order, but remembers its key as used. Returns the order, if it existed.
     pub(crate) fn forget(
         &mut self,
         now: Time,
@@ -94,7 +96,9 @@ impl Buyer {
         self.standbys.forget_seller(node);
     }
 
-    /// Withdraws a standby order from the sellers that this node has sent it to. If a message is lost, the order lapses.
+    /// Withdraws a standby order from the sellers that this node has sent it to.
+    ///
+    /// The RELEASE is sent only once. If it is lost, the standby order expires by itself.
     pub(crate) fn withdraw_standby(
         &mut self,
         cx: &mut Context<'_>,

@@ -137,8 +137,8 @@ kernel::settings! {
     }
 }
 
-/// Longest deadline that this node accepts from a requester; longer ones are cut. A refusal is remembered for twice
-/// the deadline.
+/// The longest deadline that this node accepts from a requester. Longer deadlines are shortened to this, which also
+/// limits how long a refusal is remembered: for twice the deadline.
 pub(crate) const MAX_DEADLINE: Span = Span::secs(60);
 
 /// Grace period after a request's deadline before the request counts as lost.
@@ -186,26 +186,32 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Returns the time without contact that this node grants for a new order.
+    /// Returns the away time that this node grants for a new order: how long the contract may last without contact.
     pub(crate) fn granted_away(&self, order: &Order) -> Span {
         order.away().unwrap_or_default().min(self.max_away)
     }
 
-    /// Returns the firm time for a promise that lapses after `lasts`; `None` if it is firm until then. At a relay, `backing` is the
-    /// rest of the next hop's firm time.
+    /// Returns the *firm time* of a hold or contract: how long it is guaranteed not to be cancelled while it is unused.
+    /// `None` if it is guaranteed until it expires, which happens after `lasts`.
+    ///
+    /// At a relay, `backing` is what is left of the next hop's firm time. The relay can't guarantee more than that.
     pub(crate) fn firm_time(&self, lasts: Span, backing: Option<Span>) -> Option<Span> {
-        let own = (self.unused_share < 100).then_some(self.unused_grace);
-        own.into_iter().chain(backing).min().filter(|firm| *firm < lasts)
+        // With a share of 100 %, this node never cancels an unused reservation for another order.
+        let own = if self.unused_share < 100 { Some(self.unused_grace) } else { None };
+        let shortest = [own, backing].into_iter().flatten().min();
+        shortest.filter(|firm| *firm < lasts)
     }
 
-    /// Returns the back-off between RELEASEs: short enough for several in a lease, and long to a party that `is_overdue`, since a
-    /// new connection to it causes the next one.
+    /// Returns the back-off between the tries of a RELEASE.
+    ///
+    /// It is normally short enough for several tries in one lease. It is long if the other party `is_overdue`, which
+    /// means silent for a whole lease, because a new connection to that party triggers the next try anyway.
     pub(crate) fn release_again(&self, is_overdue: bool) -> Backoff {
         let longest = if is_overdue { self.lease.times(10) } else { self.lease.divided(6) };
         Backoff { first: self.repeat_after, longest: self.repeat_after.max(longest) }
     }
 
-    /// Returns the term that this node grants for an ordered one.
+    /// Returns the term that this node grants to an order that asks for the term `ordered`.
     pub(crate) fn granted_term(&self, ordered: Span) -> Span {
         ordered.min(self.max_term).min(self.max_total_term)
     }
@@ -216,8 +222,8 @@ impl Config {
         self.lease.divided(3).max(Span::millis(10))
     }
 
-    /// Returns the refusal for a buyer that has used up its promises of this hour, with the time after which it may
-    /// retry.
+    /// Returns the refusal for a buyer that has reached its hourly limit of orders and renewals, with the time after
+    /// which the buyer may retry.
     pub(crate) fn too_many_orders(most: u32, retry_after: Span) -> Refusal {
         let text = format!("this borrower has reached the limit of {most} orders and renewals per hour");
         Refusal::new(Code::Overloaded, text).retry_after(retry_after)

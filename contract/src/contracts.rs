@@ -1,5 +1,5 @@
-//! All contracts of a node, bought and sold: the live ones, also indexed by their other party, and those that ended
-//! last.
+//! All contracts of a node, bought and sold: the live ones, which are also indexed by their other party, and the most
+//! recently ended ones.
 //!
 //! | file | contents |
 //! |---|---|
@@ -33,7 +33,7 @@ pub(crate) struct Contracts {
     shared: BTreeMap<NodeId, BTreeSet<ContractId>>,
     /// After a restart: renewals that were read before their contracts.
     early_renewals: BTreeMap<ContractId, BTreeMap<u32, Signed<Renewal>>>,
-    /// At a supernode: the current terms of partners, which KEEPALIVEs repeat.
+    /// At a supernode: the partners' current storage and CPU limits, which KEEPALIVEs repeat to the members.
     shares: Vec<Share>,
     rng: Rng,
 }
@@ -75,8 +75,9 @@ impl Contracts {
 
     /// Finds a live contract that this node sold to a customer. Relayed contracts do not count.
     pub(crate) fn sold_to(&self, customer: &NodeId, id: &ContractId) -> Option<&ContractEntry> {
-        let sold = self.live(id).filter(|it| it.record.side == Side::Provider && it.record.link.is_none())?;
-        (sold.order.buyer == *customer).then_some(sold)
+        let entry = self.live(id)?;
+        let is_own_capacity = entry.record.side == Side::Provider && entry.record.link.is_none();
+        if is_own_capacity && entry.order.buyer == *customer { Some(entry) } else { None }
     }
 
     /// Removes a contract after a restart; the caller restarts it and adds it again.
@@ -84,7 +85,8 @@ impl Contracts {
         self.by_id.remove(id)
     }
 
-    /// Beyond `most` ended contracts, the oldest stays in the ledger alone.
+    /// Notes that a contract has ended. At most `most` ended contracts stay in memory; older ones remain only in the
+    /// ledger.
     fn add_ended(&mut self, at: Time, id: ContractId, most: usize) {
         self.ended.insert((at, id));
         while self.ended.len() > most {
@@ -127,16 +129,17 @@ impl Contracts {
 
     /// Returns a node with its last known addresses.
     fn party(&self, node: NodeId) -> Party {
-        let seen = self.shared.get(&node).into_iter().flatten().filter_map(|id| self.get(id));
-        let addresses = seen.map(|entry| &entry.record.peer.addresses).find(|addresses| !addresses.is_empty());
+        let entries = self.shared.get(&node).into_iter().flatten().filter_map(|id| self.get(id));
+        let addresses = entries.map(|entry| &entry.record.peer.addresses).find(|addresses| !addresses.is_empty());
         Party { node, addresses: addresses.cloned().unwrap_or_default() }
     }
 
     // -- at a relay -------------------------------------------------------------------------------------
 
-    /// Notes that a neighbour of this relay named a contract in a KEEPALIVE that was active before this node
-    /// restarted. Returns whether both neighbours have done so: then both contracts are active again, since a relay
-    /// opens no peering itself.
+    /// Notes that the other party has confirmed a relayed contract that was active before this relay restarted. Returns
+    /// whether the other party of the joined contract has done so too.
+    ///
+    /// Both contracts then count as active again. A relay has to go by KEEPALIVEs, because it opens no peering itself.
     fn record_reconnect(&mut self, id: &ContractId) -> bool {
         let Some(entry) = self.get_mut(id) else { return false };
         let Some(link) = entry.record.link else { return false };
@@ -149,35 +152,39 @@ impl Contracts {
 
     // -- over a restart ---------------------------------------------------------------------------------
 
-    /// Returns whether a contract with this end stays in the ledger alone, since `most` others have ended later.
+    /// Returns whether a contract that ended at this time stays out of memory, because `most` others ended later.
     pub(crate) fn is_past(&self, ended: Time, id: ContractId, most: usize) -> bool {
         self.ended.len() >= most && self.ended.first().is_none_or(|oldest| (ended, id) < *oldest)
     }
 
     /// Restores a contract from its row.
     pub(crate) fn restore(&mut self, entry: ContractEntry, most: usize) {
-        let (id, end) = (entry.id, entry.record.end);
+        let id = entry.id;
+        let end = entry.record.end;
         self.by_id.insert(id, entry);
         if let Some(end) = end {
             self.add_ended(end.at, id, most);
         }
     }
 
-    /// Restores a renewal from its row, until all contracts are restored.
-    pub(crate) fn restore_renewal(&mut self, id: ContractId, n: u32, renewal: Signed<Renewal>) {
-        self.early_renewals.entry(id).or_default().insert(n, renewal);
+    /// Restores a renewal from its row. Rows arrive in any order, so the renewal is set aside until [`Self::restored`].
+    pub(crate) fn restore_renewal(&mut self, id: ContractId, number: u32, renewal: Signed<Renewal>) {
+        self.early_renewals.entry(id).or_default().insert(number, renewal);
     }
 
-    /// Returns the number of a contract's restored renewals, until all contracts are restored.
+    /// Returns the number of a contract's restored renewals. This only works before [`Self::restored`] is called.
     pub(crate) fn restored_renewals(&self, id: &ContractId) -> u32 {
-        self.early_renewals.get(id).and_then(BTreeMap::last_key_value).map_or(0, |(n, _)| *n)
+        self.early_renewals.get(id).and_then(BTreeMap::last_key_value).map_or(0, |(number, _)| *number)
     }
 
     /// Attaches the renewals to their contracts once all contracts are restored; returns the contracts' ids.
     pub(crate) fn restored(&mut self) -> Vec<ContractId> {
         for (id, renewals) in std::mem::take(&mut self.early_renewals) {
             let Some(entry) = self.by_id.get_mut(&id) else { continue };
-            for renewal in renewals.into_values().filter(|_| !planted::is(Bug::ForgetRenewals)) {
+            for renewal in renewals.into_values() {
+                if planted::is(Bug::ForgetRenewals) {
+                    continue;
+                }
                 let term = renewal.claimed().map_or(Span::ZERO, |renewal| renewal.term);
                 entry.add_renewal(renewal, term);
             }
@@ -190,7 +197,13 @@ impl Contracts {
     /// Adjusts all stored times to the new clock; returns the changed rows.
     pub(crate) fn rebase_times(&mut self, set: &ClockCorrection) -> Vec<Row> {
         self.ended.rebase(set);
-        let moved = self.by_id.values_mut().filter_map(|it| set.rebase_changes(&mut it.record).then(|| it.row()));
-        moved.collect()
+
+        let mut rows = Vec::new();
+        for entry in self.by_id.values_mut() {
+            if set.rebase_changes(&mut entry.record) {
+                rows.push(entry.row());
+            }
+        }
+        rows
     }
 }

@@ -1,4 +1,5 @@
-//! RENEW at a relay: the next hop signs first, then this node, and both renewals are stored in one batch.
+//! RENEW at a relay: the next hop renews the *back* contract first, and then this node renews the *front* contract for
+//! its requester. Both renewals are stored in one batch.
 
 use std::collections::BTreeMap;
 
@@ -47,10 +48,8 @@ impl ForwardedRenewals {
         self.0.len()
     }
 
-    /// Lets a repeated RENEW wait for the pending response; returns whether it was a repeat.
-    ///
-    /// # Errors
-    /// When another renewal of the same contract is pending, or too many callers wait.
+    /// Lets a repeated RENEW wait for the response to the pending one. Returns `false` if no renewal of the contract is
+    /// pending, so that the request must be treated as new.
     pub(crate) fn join(
         &mut self,
         cx: &mut Context<'_>,
@@ -62,6 +61,8 @@ impl ForwardedRenewals {
         let Some(entry) = contracts.get(front) else { return Ok(false) };
         let Some(link) = entry.record.link else { return Ok(false) };
         let Some(renewing) = self.0.get_mut(&link.other) else { return Ok(false) };
+
+        // No timer watches a forwarded renewal, so give up an overdue one here, when the requester tries again.
         if renewing.lost <= cx.now {
             self.fail(cx, &link.other, Code::Timeout.into());
             return Ok(false);
@@ -69,7 +70,8 @@ impl ForwardedRenewals {
         if renewing.request.digest() != renew.request.digest() {
             return Err(key_reused(&entry.name()));
         }
-        renewing.waiters.add_repeat(ticket).map(|()| true)
+        renewing.waiters.add_repeat(ticket)?;
+        Ok(true)
     }
 
     /// Requests the renewal of the back contract from the next hop.
@@ -82,26 +84,29 @@ impl ForwardedRenewals {
         Incoming { ticket, trace, .. }: Incoming,
         renew: &Renew,
     ) -> Result<(), Refusal> {
-        let not_found = || Refusal::from(Code::NotFound);
-        let request = renew.request.claimed().ok_or_else(not_found)?;
+        let request = renew.request.claimed().ok_or(Code::NotFound)?;
         let front = ContractId::from(request.contract);
-        let link = contracts.get(&front).and_then(|front| front.record.link).ok_or_else(not_found)?;
-        let back = contracts.live(&link.other).ok_or_else(not_found)?;
+        let link = contracts.get(&front).and_then(|front| front.record.link).ok_or(Code::NotFound)?;
+        let back = contracts.live(&link.other).ok_or(Code::NotFound)?;
         let deadline = renew.deadline.min(MAX_DEADLINE).minus(me.config.hop_margin);
         if deadline == Span::ZERO {
             return Err(too_late_to_forward());
         }
+
         let own = RenewalRequest {
             contract: back.digest,
             n: back.next_renewal(),
             term: request.term,
+            // Leave room for the relay's markup below the requester's ceiling.
             ceiling: Rate { amount: link.margin.off(request.ceiling.amount), ..request.ceiling },
             extensions: Extensions::new(),
         };
-        let (own, to) = (Signed::new(own, &me.signer), back.record.peer.clone());
+        let own = Signed::new(own, &me.signer);
+        let next_hop = back.record.peer.clone();
         let request =
             Request::Renew(Renew { now: cx.now, deadline, request: own.clone(), extensions: Extensions::new() });
-        let inflight = agenda.send(cx, Purpose::Renew(link.other), to, request, deadline, trace);
+        let inflight = agenda.send(cx, Purpose::Renew(link.other), next_hop, request, deadline, trace);
+
         let lost = cx.now + deadline + LOST_AFTER;
         let renewing =
             ForwardedRenewal { front, request: renew.request.clone(), own, inflight, lost, waiters: ticket.into() };
@@ -109,7 +114,7 @@ impl ForwardedRenewals {
         Ok(())
     }
 
-    /// Handles any response of the next hop but a renewal, or the lack of one.
+    /// Handles a response of the next hop that is not a renewal, or the lack of a response.
     pub(crate) fn handle_refusal(
         &mut self,
         cx: &mut Context<'_>,
@@ -128,57 +133,63 @@ impl ForwardedRenewals {
         self.fail(cx, &back, refusal);
     }
 
-    /// Ends the pending renewal of a back contract, and refuses the requester's.
+    /// Gives up the pending renewal of a back contract, and refuses the requester's RENEW.
     pub(crate) fn fail(&mut self, cx: &mut Context<'_>, back: &ContractId, refusal: Refusal) {
         if let Some(renewing) = self.0.remove(back) {
             renewing.waiters.refuse(cx, refusal);
         }
     }
 
-    /// Stores the next hop's renewal, and signs this node's own for the requester.
+    /// Verifies and stores the next hop's renewal, then signs and stores this node's own renewal for the requester.
     pub(crate) fn renew_both(
         &mut self,
         cx: &mut Context<'_>,
         me: &ThisNode,
         agenda: &mut Agenda,
         contracts: &mut Contracts,
-        back: ContractId,
+        back_id: ContractId,
         signed: &Signed<Renewal>,
     ) -> Result<(), Refusal> {
-        let unavailable = || Refusal::from(Code::Unavailable);
         // Refusing here loses nothing: the next hop repeats its response when asked again.
         me.check_storage()?;
-        let Some(renewing) = self.0.get(&back) else { return Ok(()) };
-        let (id, own) = (renewing.front, &renewing.own);
-        let requested = renewing.request.claimed().ok_or_else(unavailable)?;
-        let request = renewing.request.clone();
-        let inner = contracts.get(&back).ok_or_else(unavailable)?;
-        let outer = contracts.live(&id).ok_or_else(unavailable)?;
-        let (n, seller) = (inner.next_renewal(), inner.order.seller);
-        let good = Renewal::verify(signed, &inner.digest, &me.id, &seller);
-        let Some((renewal, _)) = good.ok().filter(|(renewal, request)| renewal.request == *own && request.n == n)
-        else {
-            rate(cx, seller, PeerOutcome::Failed);
-            return Err(unavailable());
+        let Some(renewing) = self.0.get(&back_id) else { return Ok(()) };
+        let front_id = renewing.front;
+        let requested = renewing.request.claimed().ok_or(Code::Unavailable)?;
+        let back = contracts.get(&back_id).ok_or(Code::Unavailable)?;
+        let front = contracts.live(&front_id).ok_or(Code::Unavailable)?;
+
+        let seller = back.order.seller;
+        let number = back.next_renewal();
+        let back_renewal = match Renewal::verify(signed, &back.digest, &me.id, &seller) {
+            Ok((renewal, request)) if renewal.request == renewing.own && request.n == number => renewal,
+            Ok(_) | Err(_) => {
+                rate(cx, seller, PeerOutcome::Failed);
+                return Err(Code::Unavailable.into());
+            }
         };
-        let margin = outer.record.link.map(|link| link.margin).ok_or_else(unavailable)?;
-        let price = relay::price(renewal.price, margin, &requested.ceiling)?;
-        // The longest term with which the front contract still ends a margin before the back contract.
-        let inner_end = inner.ends() + renewal.term;
-        let nest =
-            NestedTime::new(Span::ZERO, me.config.nesting_margin, &[renewal.term, inner.term, inner.activate_within]);
-        let term = requested.term.min(outer.ends().until(inner_end - nest.margin));
-        let (term, inner_term) = (term.min(renewal.term), renewal.term);
-        contracts.store_renewal(cx, agenda, back, signed.clone(), inner_term);
-        cx.emit(Effect::Changed { contract: back });
+        let link = front.record.link.ok_or(Code::Unavailable)?;
+        let price = relay::price(back_renewal.price, link.margin, &requested.ceiling)?;
+
+        // Find the longest term with which the front contract still ends a margin before the back contract.
+        let back_term = back_renewal.term;
+        let back_end = back.ends() + back_term;
+        let nest = NestedTime::new(Span::ZERO, me.config.nesting_margin, &[back_term, back.term, back.activate_within]);
+        let longest_term = front.ends().until(back_end - nest.margin);
+        let term = requested.term.min(longest_term).min(back_term);
+
+        // The next hop has signed its renewal, so store it even if no time is left over for the requester.
+        contracts.store_renewal(cx, agenda, back_id, signed.clone(), back_term);
+        cx.emit(Effect::Changed { contract: back_id });
         if term == Span::ZERO {
             return Err(Code::Expired.into());
         }
+
+        let request = renewing.request.clone();
         let renewal = Renewal { request, price, term, at: cx.now, extensions: Extensions::new() };
         let renewal = Signed::new(renewal, &me.signer);
-        contracts.store_renewal(cx, agenda, id, renewal.clone(), term);
-        cx.emit(Effect::Changed { contract: id });
-        if let Some(renewing) = self.0.remove(&back) {
+        contracts.store_renewal(cx, agenda, front_id, renewal.clone(), term);
+        cx.emit(Effect::Changed { contract: front_id });
+        if let Some(renewing) = self.0.remove(&back_id) {
             renewing.waiters.respond_all(cx, &Response::Renewed(renewal));
         }
         Ok(())

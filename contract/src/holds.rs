@@ -1,6 +1,6 @@
-//! Holds: reservations that a buyer can still purchase, and those that ended or were purchased lately.
+//! Holds: reservations that a buyer can still purchase, and those that recently ended or were purchased.
 //!
-//! Adding and finishing a hold also store it, and set or cancel its timer. Other changes return the rows to store.
+//! Adding or finishing a hold also stores it, and sets or cancels its timer. Other changes return the rows to store.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ use crate::{
 #[derive(Debug, Default)]
 pub(crate) struct Holds {
     by_name: BTreeMap<OrderName, HoldRecord>,
-    /// Holds that have ended or were purchased, sorted by the time of that.
+    /// Holds that have ended or were purchased, sorted by when that happened.
     finished: BTreeSet<(Time, OrderName)>,
 }
 
@@ -54,7 +54,9 @@ impl Holds {
         self.by_name.insert(name, hold);
     }
 
-    /// Finishes an open hold: with its `end`, or with `None` if it has become a contract. Forgets the oldest if too many are over.
+    /// Finishes an open hold. `end` says how the hold ended, or is `None` if the hold has become a contract.
+    ///
+    /// If there are too many finished holds, this forgets the oldest.
     pub(crate) fn finish(
         &mut self,
         cx: &mut Context<'_>,
@@ -65,15 +67,19 @@ impl Holds {
     ) {
         agenda.expiries.cancel(&Expiry::Hold(name));
         let Some(hold) = self.by_name.get_mut(&name).filter(|hold| hold.is_open()) else { return };
+
         match end {
             Some(end) => hold.end = Some(end),
             None => hold.purchased = Some(cx.now),
         }
         cx.emit(Effect::Keep(row(&name, hold)));
+
         self.finished.insert((cx.now, name));
         while self.finished.len() > me.config.ended_shown {
             let Some((_, oldest)) = self.finished.pop_first() else { break };
-            cx.emit_all(self.forget(&oldest).map(Effect::Keep));
+            if let Some(row) = self.forget(&oldest) {
+                cx.emit(Effect::Keep(row));
+            }
         }
     }
 
@@ -94,28 +100,44 @@ impl Holds {
         let mut rows = Vec::new();
         while self.next_to_forget(kept).is_some_and(|at| at <= now) {
             let Some((_, name)) = self.finished.pop_first() else { break };
-            rows.extend(self.forget(&name));
+            if let Some(row) = self.forget(&name) {
+                rows.push(row);
+            }
         }
         rows
     }
 
+    /// Forgets a hold; returns the row that deletes it, if the hold existed.
     fn forget(&mut self, name: &OrderName) -> Option<Row> {
-        self.by_name.remove(name).map(|_| Row::drop(Table::Reservations, name.bytes()))
+        self.by_name.remove(name)?;
+        Some(Row::drop(Table::Reservations, name.bytes()))
     }
 
     /// At a relay: returns the open holds whose linked hold is no longer open.
     pub(crate) fn orphans(&self) -> Vec<OrderName> {
-        let is_open = |name: &OrderName| self.get(name).is_some_and(HoldRecord::is_open);
-        let is_half = |hold: &HoldRecord| hold.is_open() && hold.link.is_some_and(|link| !is_open(&link.other));
-        self.iter().filter(|(_, hold)| is_half(hold)).map(|(name, _)| *name).collect()
+        let mut orphans = Vec::new();
+        for (name, hold) in self.iter() {
+            if hold.is_open()
+                && let Some(link) = hold.link
+                && !self.get(&link.other).is_some_and(HoldRecord::is_open)
+            {
+                orphans.push(*name);
+            }
+        }
+        orphans
     }
 
     /// Adjusts all stored times to the new clock; returns the changed rows.
     pub(crate) fn rebase_times(&mut self, set: &ClockCorrection) -> Vec<Row> {
         self.finished.rebase(set);
-        let moved =
-            self.by_name.iter_mut().filter_map(|(name, hold)| set.rebase_changes(hold).then(|| row(name, hold)));
-        moved.collect()
+
+        let mut rows = Vec::new();
+        for (name, hold) in &mut self.by_name {
+            if set.rebase_changes(hold) {
+                rows.push(row(name, hold));
+            }
+        }
+        rows
     }
 }
 

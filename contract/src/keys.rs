@@ -1,7 +1,7 @@
 //! Remembers the keys of closed and refused orders, so that no key is used twice.
 //!
-//! Keys of granted orders are stored on disk. Refusals, and RELEASEs that came before their RESERVE, stay in memory.
-//! Both are limited: those in memory per buyer, because they cost a buyer nothing; those on disk in total.
+//! The keys of granted orders are stored on disk, and their total number is limited. Refusals, and RELEASEs that came
+//! before their RESERVE, stay in memory. Those are limited for each buyer, because they cost a buyer nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,18 +17,22 @@ use crate::{
 #[derive(Debug, Default)]
 pub(crate) struct Keys {
     entries: BTreeMap<OrderName, Entry>,
+    /// All keys, sorted by when to forget them.
     by_end: BTreeSet<(Time, OrderName)>,
-    /// Keys in memory alone, by buyer and time.
+    /// The keys that aren't stored on disk, for each buyer, sorted by when to forget them.
     in_memory: BTreeMap<NodeId, BTreeSet<(Time, OrderName)>>,
+    /// The keys that are stored on disk, sorted by when to forget them.
     on_disk: BTreeSet<(Time, OrderName)>,
 }
 
 #[derive(Debug)]
 struct Entry {
-    /// The order that used it; `None` if a RELEASE came first.
+    /// The order that used the key; `None` if a RELEASE came first.
     order: Option<Digest>,
     outcome: KeyOutcome,
+    /// When to forget the key.
     until: Time,
+    /// Whether the key is stored on disk.
     durable: bool,
 }
 
@@ -41,7 +45,8 @@ enum KeyOutcome {
 }
 
 impl Keys {
-    /// Returns the refusal for a repeated order, or for another order with the same key.
+    /// Returns the refusal for an order whose key is remembered, whether the order is a repeat or has other content.
+    /// `None` if the key is free.
     pub(crate) fn refusal(&self, now: Time, name: &OrderName, order: &Digest) -> Option<Refusal> {
         let entry = self.entries.get(name).filter(|entry| entry.until > now)?;
         if entry.order.is_some_and(|first| first != *order) {
@@ -61,12 +66,13 @@ impl Keys {
         }
     }
 
-    /// Returns the order that used a key, if that is stored on disk.
+    /// Returns the digest of the order that used a key, if the key is stored on disk.
     pub(crate) fn order(&self, name: &OrderName) -> Option<Digest> {
         self.entries.get(name).filter(|entry| entry.durable)?.order
     }
 
-    /// Stores how an order ended; returns the rows to store.
+    /// Stores how an order ended, and forgets the oldest keys if more than `most` are on disk. Returns the rows to
+    /// store.
     pub(crate) fn close(
         &mut self,
         name: OrderName,
@@ -78,9 +84,12 @@ impl Keys {
         let record = KeyRecord { order, reason, until };
         let mut rows = vec![Row::put(Table::Keys, name.bytes(), &record)];
         self.restore(name, record);
+
         while self.on_disk.len() > most {
             let Some((_, oldest)) = self.on_disk.first().copied() else { break };
-            rows.extend(self.forget(&oldest));
+            if let Some(row) = self.forget(&oldest) {
+                rows.push(row);
+            }
         }
         rows
     }
@@ -91,7 +100,7 @@ impl Keys {
         self.insert(name, Entry { order: Some(order), outcome: KeyOutcome::Closed(reason), until, durable: true });
     }
 
-    /// Remembers a RELEASE that came before its RESERVE, in memory.
+    /// Remembers in memory that an order was released, for example by a RELEASE that came before its RESERVE.
     pub(crate) fn release(&mut self, name: OrderName, reason: EndReason, until: Time, most: usize) {
         self.insert(name, Entry { order: None, outcome: KeyOutcome::Closed(reason), until, durable: false });
         self.enforce_limit(&name.buyer, most);
@@ -108,12 +117,15 @@ impl Keys {
         self.by_end.rebase(set);
         self.in_memory.rebase(set);
         self.on_disk.rebase(set);
+
         let mut rows = Vec::new();
         for (name, entry) in &mut self.entries {
             let before = entry.until;
             entry.rebase(set);
             if entry.until != before
-                && let (true, Some(order), KeyOutcome::Closed(reason)) = (entry.durable, entry.order, &entry.outcome)
+                && entry.durable
+                && let Some(order) = entry.order
+                && let KeyOutcome::Closed(reason) = &entry.outcome
             {
                 let record = KeyRecord { order, reason: *reason, until: entry.until };
                 rows.push(Row::put(Table::Keys, name.bytes(), &record));
@@ -130,18 +142,24 @@ impl Keys {
     /// Forgets the keys that are due; returns the rows that delete them.
     pub(crate) fn forget_due(&mut self, now: Time) -> Vec<Row> {
         let mut rows = Vec::new();
-        while let Some(&(_, name)) = self.by_end.first().filter(|(until, _)| *until <= now) {
-            rows.extend(self.forget(&name));
+        while let Some(&(until, name)) = self.by_end.first()
+            && until <= now
+        {
+            if let Some(row) = self.forget(&name) {
+                rows.push(row);
+            }
         }
         rows
     }
 
     fn insert(&mut self, name: OrderName, entry: Entry) {
-        // A verdict in memory never replaces a stored one.
+        // An entry that is only kept in memory never replaces an entry that is stored on disk.
         if self.entries.get(&name).is_some_and(|before| before.durable && !entry.durable) {
             return;
         }
+        // Remove the earlier entry from the indices. If it has a row, the new entry's row overwrites that.
         let _ = self.forget(&name);
+
         let place = (entry.until, name);
         self.by_end.insert(place);
         if entry.durable {
@@ -152,13 +170,17 @@ impl Keys {
         self.entries.insert(name, entry);
     }
 
+    /// Forgets a buyer's oldest keys in memory until at most `most` are left.
     fn enforce_limit(&mut self, buyer: &NodeId, most: usize) {
-        while let Some(oldest) = self.in_memory.get(buyer).filter(|keys| keys.len() > most).and_then(BTreeSet::first) {
-            let (_, name) = *oldest;
-            let _ = self.forget(&name);
+        while let Some(keys) = self.in_memory.get(buyer)
+            && keys.len() > most
+            && let Some(&(_, oldest)) = keys.first()
+        {
+            let _ = self.forget(&oldest);
         }
     }
 
+    /// Forgets a key; returns the row that deletes it, if it was stored on disk.
     fn forget(&mut self, name: &OrderName) -> Option<Row> {
         let entry = self.entries.remove(name)?;
         let place = (entry.until, *name);

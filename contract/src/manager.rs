@@ -1,9 +1,9 @@
-//! The manager: passes each input to the part that it concerns, and connects the parts where an event affects several.
+//! The manager: passes each input to the part that it concerns, and connects the parts when an event affects several.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `buying.rs`, `selling.rs` | responses to this node's orders; other nodes' RESERVE, PURCHASE and RENEW |
-//! | `relaying.rs` | takes a relay's requests from its seller to its buyer, and the promises back |
+//! | `relaying.rs` | passes a relay's requests from its seller to its buyer, and the next hop's promises back |
 //! | `upkeep.rs` | activation, KEEPALIVE, renewals, and contracts that leave the ledger |
 //! | `ending.rs` | ends contracts, sales and orders; RELEASE |
 //! | `restore.rs` | restarts |
@@ -71,16 +71,18 @@ impl Manager {
         }
     }
 
-    /// Returns the response, or `None` if it is sent later with the request's ticket.
+    /// Handles another node's request. Returns the response, or `None` if it is sent later with the request's ticket.
     fn handle_request(
         &mut self,
         cx: &mut Context<'_>,
         incoming: Incoming,
         request: &Request,
     ) -> Result<Option<Response>, Refusal> {
+        // A caller that may not begin new business can still keep its contracts alive, and end them.
         if matches!(request, Request::Reserve(_) | Request::Purchase(_) | Request::Renew(_)) {
             self.me.may_trade(&incoming.caller)?;
         }
+
         match request {
             Request::Reserve(reserve) => self.handle_reserve(cx, incoming, reserve),
             Request::Purchase(purchase) => self.handle_purchase(cx, incoming, purchase),
@@ -106,6 +108,7 @@ impl Manager {
         }
     }
 
+    /// Handles the response to one of this node's requests, or the failure to get a response.
     fn handle_response(
         &mut self,
         cx: &mut Context<'_>,
@@ -116,9 +119,11 @@ impl Manager {
             Some(Purpose::Buy(key)) => self.handle_order_response(cx, key, request_id, answer),
             Some(Purpose::Renew(contract)) => self.handle_renew_response(cx, contract, request_id, answer),
             Some(Purpose::Release(name)) => {
-                if matches!(answer, Ok(Response::Released))
-                    || self.releases.try_failed(cx.now, &self.me, &mut self.agenda, name, request_id)
-                {
+                let is_over = match answer {
+                    Ok(Response::Released) => true,
+                    _ => self.releases.try_failed(cx.now, &self.me, &mut self.agenda, name, request_id),
+                };
+                if is_over {
                     self.finish_release(cx, &name);
                 }
             }
@@ -136,6 +141,7 @@ impl Manager {
         }
     }
 
+    /// Sends a node that has just connected its pending RELEASEs and a KEEPALIVE, without waiting for their timers.
     fn peer_up(&mut self, cx: &mut Context<'_>, node: NodeId) {
         for name in self.releases.to(&node) {
             self.repeat_release(cx, name);
@@ -143,8 +149,9 @@ impl Manager {
         self.contracts.send_keepalive(cx, &self.me, &mut self.agenda, node);
     }
 
-    /// Ends everything shared with a node that is no longer a member. The node gets no RELEASE: sending to it is
-    /// forbidden.
+    /// Ends all contracts, orders and sales with a node that is no longer a member.
+    ///
+    /// The node gets no RELEASE, because sending to a former member is forbidden.
     fn member_gone(&mut self, cx: &mut Context<'_>, node: NodeId) {
         for contract in self.contracts.shared_with(&node) {
             self.close_contract(cx, contract, EndReason::Removed, Notify::No);
@@ -184,6 +191,7 @@ impl Manager {
         }
     }
 
+    /// Handles a time limit that has run out.
     fn expire(&mut self, cx: &mut Context<'_>, expiry: Expiry) {
         match expiry {
             Expiry::Activation(_) if planted::is(Bug::NeverLapse) => {}
@@ -192,7 +200,8 @@ impl Manager {
             Expiry::Hold(name) if name.buyer == self.me.id => self.bought_hold_lapsed(cx, name.key),
             Expiry::Hold(_) if planted::is(Bug::KeepLapsedHold) => {}
             Expiry::Hold(name) => {
-                // The buyer's own timer started earlier, so the buyer knows, and should have released the hold.
+                // The buyer's own timer started earlier, so the buyer knows that the hold has expired. It needs no
+                // RELEASE, and is rated as silent because it should have released the hold itself.
                 rate(cx, name.buyer, PeerOutcome::Silent);
                 self.end_sale(cx, name, EndReason::Expired, Notify::No, None);
             }
@@ -213,16 +222,14 @@ impl Manager {
         match message {
             ToContract::Start { request, wish, trace } => {
                 let key = wish.key;
-                if let Err(refusal) =
-                    self.buyer.start(cx, &self.me, &mut self.agenda, &self.releases, (request, trace), *wish)
-                {
+                let result = self.buyer.start(cx, &self.me, &mut self.agenda, &self.releases, (request, trace), *wish);
+                if let Err(refusal) = result {
                     cx.emit(Effect::Rear(ToRear::Refused { request, key, refusal }));
                 }
             }
             ToContract::Purchase { request, key, trace } => {
-                if let Err(refusal) =
-                    self.buyer.purchase(cx, &self.me, &mut self.agenda, &self.holds, (request, trace), key)
-                {
+                let result = self.buyer.purchase(cx, &self.me, &mut self.agenda, &self.holds, (request, trace), key);
+                if let Err(refusal) = result {
                     cx.emit(Effect::Rear(ToRear::Refused { request, key, refusal }));
                 }
             }
@@ -249,13 +256,17 @@ impl Manager {
             }
             ToContract::Activated { contract } => self.activated(cx, contract),
             ToContract::DataAt { name, allocation } => {
-                cx.emit_all(self.seller.note_data(name, allocation).map(Effect::Keep));
+                if let Some(row) = self.seller.note_data(name, allocation) {
+                    cx.emit(Effect::Keep(row));
+                }
             }
             ToContract::Lineages(lineages) => self.seller.set_lineages(lineages),
             ToContract::SumUsage => self.usage.report_partner_sums(cx),
             ToContract::Resolved { allocation, route, share } => self.resolved(cx, allocation, route, share),
             ToContract::OverQuota { allocation, route, share, excess, refusal } => {
-                let route = if self.seller.note_excess(allocation, excess) { Ok(route) } else { Err(refusal) };
+                // A standby order continues although it exceeds the quota, so that the partner's users can take turns.
+                let is_standby = self.seller.note_excess(allocation, excess);
+                let route = if is_standby { Ok(route) } else { Err(refusal) };
                 self.resolved(cx, allocation, route, share);
             }
             ToContract::Roster(roster) => self.me.roster = roster,
@@ -289,9 +300,11 @@ impl kernel::Manager for Manager {
                 self.contracts.renew_by_hand(cx, &self.me, &mut self.agenda, ticket, contract)
             }
             Input::PeerRequest { ticket, from, caller, request, trace } => {
-                let result = self.handle_request(cx, Incoming { ticket, from, caller, trace }, &request);
-                let answer = result.unwrap_or_else(|refusal| Some(refusal.into()));
-                cx.emit_all(answer.map(|answer| Effect::Reply { ticket, answer }));
+                match self.handle_request(cx, Incoming { ticket, from, caller, trace }, &request) {
+                    Ok(Some(answer)) => cx.emit(Effect::Reply { ticket, answer }),
+                    Ok(None) => {}
+                    Err(refusal) => cx.emit(Effect::Reply { ticket, answer: refusal.into() }),
+                }
             }
             Input::PeerResponse { request_id, from: _, answer } => self.handle_response(cx, request_id, answer),
             Input::Storage { ok } => self.me.has_disk_space = ok,
@@ -302,33 +315,41 @@ impl kernel::Manager for Manager {
 
     fn clock_set(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(set.after, out);
-        // Signed times stay as they are.
+
+        // Adjust the stored times, and store the rows that change. Timestamps inside signed values stay as they are.
         cx.emit_all(self.holds.rebase_times(set).into_iter().map(Effect::Keep));
         cx.emit_all(self.contracts.rebase_times(set).into_iter().map(Effect::Keep));
         cx.emit_all(self.seller.rebase_times(set).into_iter().map(Effect::Keep));
-        cx.emit_all(self.retention.rebase_times(set).map(Effect::Keep));
+        if let Some(row) = self.retention.rebase_times(set) {
+            cx.emit(Effect::Keep(row));
+        }
+
         self.buyer.rebase_times(set);
         self.me.rebase(set);
         self.renewals.rebase(set);
         self.agenda.rebase(set);
         self.contracts.recompute_terms(set.after, &self.me, &mut self.agenda);
+
         self.usage.clock_set(set);
         self.usage.store(cx);
     }
 
     fn next_wake(&self) -> Option<Wake> {
+        // After a clock jump, `wake` leaves the expiries alone until `no_expiry_before`.
         let expiry = self.agenda.expiries.next_wake().map(|(at, why)| (at.max(self.me.no_expiry_before), why));
         let key_ends = [self.seller.keys().next_end(), self.buyer.keys().next_end()];
         let key = key_ends.into_iter().flatten().min().map(|at| (at, "key to forget"));
         let hold = self.holds.next_to_forget(self.me.config.keys_kept).map(|at| (at, "hold to forget"));
-        let past = self.retention.next_round(&self.me.config).map(|at| (at, "unused contract to drop"));
+        let unused = self.retention.next_round(&self.me.config).map(|at| (at, "unused contract to drop"));
         let heartbeat = self.usage.next_heartbeat().map(|at| (at, "usage to count"));
-        [self.agenda.tasks.next_wake(), heartbeat, expiry, key, past, hold].into_iter().flatten().min()
+
+        [self.agenda.tasks.next_wake(), heartbeat, expiry, key, unused, hold].into_iter().flatten().min()
     }
 
     fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(now, out);
         self.usage.wake(now, &self.contracts);
+
         while let Some(task) = self.agenda.tasks.due(now) {
             self.run_task(cx, task);
         }
@@ -337,6 +358,7 @@ impl kernel::Manager for Manager {
                 self.expire(cx, expiry);
             }
         }
+
         self.drop_unused(cx);
         self.usage.store(cx);
         self.buyer.forget_due_keys(now);

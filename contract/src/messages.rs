@@ -6,7 +6,7 @@ use rear_proto::{
     Refusal, Request, Response, Row, Trace, flavour::Party, local::Caller, story::Action, unused::UnusedSale,
 };
 
-/// The time of the present input, and its effects so far.
+/// The time of the input that is being handled, and the effects that it has had so far.
 pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
 
 /// An input of the Contract Manager.
@@ -42,12 +42,12 @@ pub enum Input {
         request_id: OutgoingRequestId,
         /// The node that got the request.
         from: NodeId,
-        /// The response; a refusal `Timeout` or `Unavailable` if none came.
+        /// The response, or the refusal `Timeout` or `Unavailable` if no response came.
         answer: Result<Response, Refusal>,
     },
-    /// Reports whether the disk has room for promises.
+    /// Reports whether the disk has room to store new holds, contracts and renewals.
     Storage {
-        /// Whether it has.
+        /// Whether there is enough room.
         ok: bool,
     },
     /// The clock jumped by over 30 s: suspend expiries for one lease.
@@ -89,9 +89,10 @@ pub enum Effect {
     },
     /// Tells Network and Virtual Fabric that a contract has ended.
     Closed { contract: ContractId },
-    /// Tells REAR and Federation that the sale of an order is still unused after its firm time.
+    /// Tells REAR and Federation that a sale is still unused after its firm time, the period for which the seller
+    /// guarantees a new reservation. Another order may therefore displace the sale.
     Unused { order: AllocationId, sale: UnusedSale },
-    /// Tells them that this sale is active, was purchased, or has ended.
+    /// Tells REAR and Federation that a sale which was reported as `Unused` is active, was purchased, or has ended.
     NotUnused { order: AllocationId, allocation: AllocationId },
     // -- to the operator, and for the record ------------------------------------------------------------
     /// Tells the operator whether a renewal succeeded.

@@ -39,21 +39,22 @@ impl OrderName {
 pub(crate) struct ContractRecord {
     /// The contract with both signatures; never changes.
     pub(crate) contract: Signed<Contract>,
-    /// Whether this node bought or sold it.
+    /// Whether this node bought or sold the contract.
     pub(crate) side: Side,
     /// The other party, with its last known addresses.
     pub(crate) peer: Party,
-    /// Start of its terms on this node: for the buyer when it sent the request, for the seller when it signed.
+    /// When the contract's time limits began to count, by this node's clock: when the buyer sent its request, or when
+    /// the seller signed.
     pub(crate) since: Time,
-    /// Whether the buyer renews it while it is active.
+    /// Whether the buyer renews the contract while it is active.
     pub(crate) renew: bool,
-    /// Whether it was ever active.
+    /// Whether the contract was ever active.
     pub(crate) was_active: bool,
-    /// How it ended, if it has.
+    /// How the contract ended, or `None` while it is live.
     pub(crate) end: Option<End>,
     /// Whether the other end of its channel is in another domain.
     pub(crate) abroad: bool,
-    /// At a relay: the contract that it is joined with.
+    /// At a relay: the contract that this one is joined with.
     pub(crate) link: Option<RelayLink<ContractId>>,
 }
 
@@ -92,20 +93,22 @@ pub(crate) struct End {
     pub(crate) reason: EndReason,
     /// The time, by this node's clock.
     pub(crate) at: Time,
-    /// Whether the other party has yet to confirm the RELEASE.
+    /// Whether this node must send RELEASE, because the other party has yet to confirm the end.
     pub(crate) untold: bool,
-    /// Whether REAR waits for that confirmation.
+    /// Whether REAR waits for the other party's confirmation.
     pub(crate) awaited: bool,
 }
 
 impl End {
-    /// Notes that the other party knows, or that this node stops sending RELEASE.
+    /// Notes that the other party knows of the end, or that this node stops sending RELEASE.
     pub(crate) const fn confirm(&mut self) {
-        (self.untold, self.awaited) = (false, false);
+        self.untold = false;
+        self.awaited = false;
     }
 }
 
-/// A hold, given or taken (table `reservations`, under its order's name), until it is forgotten.
+/// A hold that this node has given or received (table `reservations`, under its order's name). The record is kept for a
+/// while after the hold has ended or was purchased.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HoldRecord {
     /// The reservation as signed by the seller.
@@ -114,22 +117,22 @@ pub(crate) struct HoldRecord {
     pub(crate) side: Side,
     /// The other party, with its last known addresses.
     pub(crate) peer: Party,
-    /// Whether to renew the contract that comes of it.
+    /// Whether to renew the contract that results from purchasing the hold.
     pub(crate) renew: bool,
-    /// When it lapses, by this node's clock.
+    /// When the time to purchase the hold runs out, by this node's clock.
     pub(crate) lapses: Time,
-    /// When it was purchased, if it was.
+    /// When the hold was purchased, if it was.
     pub(crate) purchased: Option<Time>,
-    /// How it ended without a purchase, if it did.
+    /// How the hold ended without a purchase, if it did.
     pub(crate) end: Option<End>,
     /// Whether the other end of the future channel is in another domain.
     pub(crate) abroad: bool,
-    /// At a relay: the hold that it is joined with.
+    /// At a relay: the hold that this one is joined with.
     pub(crate) link: Option<RelayLink<OrderName>>,
 }
 
 impl HoldRecord {
-    /// Returns whether it can still be purchased.
+    /// Returns whether the hold can still be purchased.
     pub(crate) const fn is_open(&self) -> bool {
         self.purchased.is_none() && self.end.is_none()
     }
@@ -153,37 +156,38 @@ pub(crate) struct RenewalRecord {
 impl Record for RenewalRecord {}
 
 /// Returns the key of a contract's renewal.
-pub(crate) fn renewal_key(id: &ContractId, n: u32) -> Vec<u8> {
-    [id.as_bytes(), &n.to_be_bytes()].concat()
+pub(crate) fn renewal_key(id: &ContractId, number: u32) -> Vec<u8> {
+    [id.as_bytes(), &number.to_be_bytes()].concat()
 }
 
 /// Returns the rows that delete a contract with its renewals.
 pub(crate) fn rows_that_delete(id: ContractId, renewals: u32) -> impl Iterator<Item = Row> {
-    let renewals = (1..=renewals).map(move |n| Row::drop(Table::Renewals, renewal_key(&id, n)));
+    let renewals = (1..=renewals).map(move |number| Row::drop(Table::Renewals, renewal_key(&id, number)));
     renewals.chain([Row::drop(Table::Contracts, id.as_bytes())])
 }
 
 /// The key of the row about dropped contracts, in the table `starts`.
 pub(crate) const RETENTION_KEY: &[u8] = b"unused";
-/// The start of the keys of the usage accounting, in the same table.
+/// The prefix of the keys of the usage accounting's rows, in the table `starts`.
 pub(crate) const USAGE_PREFIX: &[u8] = b"usage/";
-/// The start of the keys of labels, in the same table.
+/// The prefix of the keys of data labels, in the table `starts`.
 pub(crate) const LABEL_PREFIX: &[u8] = b"label/";
 
-/// Returns whether the Contract Manager restores the row with this key in the table `starts`. Earlier programs ignore unknown keys
-/// there, and nowhere else.
+/// Returns whether the Contract Manager restores the row with this key in the table `starts`.
+///
+/// Its rows are in that table because it is the only one in which earlier versions ignore unknown keys.
 pub fn is_own_start_row(key: &[u8]) -> bool {
     key == RETENTION_KEY || key.starts_with(USAGE_PREFIX) || key.starts_with(LABEL_PREFIX)
 }
 
-/// A closed key (table `keys`, under the order's name).
+/// The key of an order that has ended, kept so that the key isn't used again (table `keys`, under the order's name).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KeyRecord {
     /// The order that used the key.
     pub(crate) order: Digest,
     /// How that order ended.
     pub(crate) reason: EndReason,
-    /// When to forget it.
+    /// When to forget the key.
     pub(crate) until: Time,
 }
 
@@ -193,7 +197,7 @@ rebase!(ContractRecord: since, end);
 rebase!(HoldRecord: lapses, purchased, end);
 rebase!(End: at);
 
-/// Reads the fields of a record of version 1, before relays.
+/// Reads the fields of a record of version 1, which has none of the fields for relays.
 fn read_v1<T: DeserializeOwned>(version: u16, bytes: &[u8]) -> Result<T, String> {
     if version != 1 {
         return Err(format!("unknown version {version}"));

@@ -5,7 +5,8 @@ use rear_proto::{Code, Refusal, message::EndReason};
 
 use crate::record::OrderName;
 
-/// The end of the text of a refusal for clocks that differ: neither buyer nor seller can tell which one is wrong.
+/// The advice that ends the text of a refusal for clocks that differ. It names no node, because neither buyer nor
+/// seller can tell whose clock is wrong.
 pub const CLOCK_REMEDY: &str = ": correct it with a time service such as NTP";
 
 /// Returns the refusal for an order that has ended.
@@ -58,7 +59,7 @@ pub(crate) fn too_late_to_forward() -> Refusal {
     Refusal::new(Code::Timeout, text)
 }
 
-/// Returns whether a refusal may stand for a missing response.
+/// Returns whether a refusal has one of the codes that this node also gets when no response arrives at all.
 pub(crate) fn is_no_response(refusal: &Refusal) -> bool {
     matches!(refusal.code(), Code::Timeout | Code::Unavailable)
 }

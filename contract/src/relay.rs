@@ -1,9 +1,11 @@
 //! Relaying: a relay forwards an order to the next hop as an order of its own. This file computes that order, and the
-//! relay's own promise.
+//! terms of the relay's own promise.
 //!
-//! The *front* order or contract is between the requester and the relay; the *back* one, between the relay and the
-//! next hop, backs it. The functions are pure, so a restarted relay sends the same order again without having stored
-//! it. The seller signs the front promise, the buyer places the back order, and `manager/relaying.rs` connects the two.
+//! The *front* order or contract is between the requester and the relay. It is backed by the *back* order or contract,
+//! which is between the relay and the next hop. The relay's seller signs the front promise, its buyer places the back
+//! order, and `manager/relaying.rs` connects the two.
+//!
+//! The functions are pure, so a restarted relay sends the same back order again without having stored it.
 //!
 //! ```text
 //!  requester        relay                                     next hop
@@ -36,10 +38,10 @@ use crate::{
     waiters::Waiters,
 };
 
-/// At a relay: the own order that backs a sale.
+/// At a relay: a sale's link to the order that this node has placed with the next hop.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BackOrder {
-    /// The key of that order.
+    /// The key of the back order.
     pub(crate) back: Key,
     /// The relay's markup on the price.
     pub(crate) margin: Margin,
@@ -69,21 +71,21 @@ pub(crate) struct ForwardedPurchase {
     /// The callers that wait for the contract.
     pub(crate) waiters: Waiters,
     pub(crate) trace: Trace,
-    /// When they stop waiting.
+    /// When the callers stop waiting.
     pub(crate) until: Time,
 }
 
-/// A relay's own order before it is signed: what its seller hands to its buyer.
+/// A back order before it is signed. A relay's seller prepares it, and hands it to the relay's buyer.
 pub(crate) struct ForwardedOrder {
     pub(crate) front: OrderName,
-    /// If the front order is a standby order: the requester's ids for it and for the offer.
+    /// If the front order is a standby order: the requester's standby id, and its id for the offer.
     pub(crate) standby: Option<(Key, FlavourId)>,
     pub(crate) order: Order,
     /// Endorses the requester's tunnel key.
     pub(crate) endorsement: Endorsement,
     pub(crate) next_hop: NextHop,
     pub(crate) trace: Trace,
-    /// Start of the terms that the next hop promises.
+    /// The time from which the next hop's time limits count.
     pub(crate) since: Time,
     /// When a response is no longer useful.
     pub(crate) until: Time,
@@ -96,9 +98,10 @@ pub(crate) fn key(front: &OrderName, me: &NodeId, next: &NodeId) -> Key {
     Key::derive("relay", &[front.key.as_bytes(), front.buyer.as_bytes(), me.as_bytes(), next.as_bytes()])
 }
 
-/// Returns a relay's own order for the order that it forwards. It depends on nothing but that order and the route.
+/// Returns the back order for a front order. The result depends on nothing but the front order and the route.
 pub(crate) fn order(front: &Order, me: NodeId, next_hop: &NextHop) -> Order {
     let name = OrderName { buyer: front.buyer, key: front.key };
+    let renewal = if front.renewal() == front.term { None } else { Some(front.renewal()) };
     let mut order = Order {
         key: key(&name, &me, &next_hop.seller.node),
         buyer: me,
@@ -110,14 +113,12 @@ pub(crate) fn order(front: &Order, me: NodeId, next_hop: &NextHop) -> Order {
         mode: front.mode,
         term: front.term,
         activate_within: front.activate_within,
+        // Leave room for the relay's markup below the requester's ceiling.
         ceiling: Rate { amount: next_hop.margin.off(front.ceiling.amount), ..front.ceiling },
         tunnel_key: front.tunnel_key,
-        extensions: away::of_order(
-            front.away().unwrap_or_default(),
-            None,
-            Some(front.renewal()).filter(|renewal| *renewal != front.term),
-        ),
+        extensions: away::of_order(front.away().unwrap_or_default(), None, renewal),
     };
+
     if front.has(PROBE) {
         order.mark(PROBE);
     }
@@ -130,30 +131,37 @@ pub(crate) fn order(front: &Order, me: NodeId, next_hop: &NextHop) -> Order {
     order
 }
 
-/// Tells a provider of this domain the terms of the partner behind an order.
+/// Adds the terms of the partner behind an order (its *share*), for a provider of this domain.
 pub(crate) fn add_share(order: &mut Order, Share { partner, zone, storage, is_loan, cpu }: Share) {
     order.set(SHARE, &(partner, zone, storage, is_loan));
     order.set(CPU_LIMIT, &cpu);
 }
 
-/// Returns these terms. Only the domain's own supernodes may state them.
+/// Returns the partner's terms that [`add_share`] has added to an order.
 pub(crate) fn share_of(order: &Order, caller: &Caller) -> Option<Share> {
+    // Only the domain's own supernodes may state these terms.
+    if !matches!(caller, Caller::Member(Role::Supernode)) {
+        return None;
+    }
+
     let (partner, zone, storage, is_loan) = order.get(SHARE)?;
     let cpu = order.get(CPU_LIMIT).unwrap_or_default();
-    matches!(caller, Caller::Member(Role::Supernode)).then_some(Share { partner, zone, storage, is_loan, cpu })
+    Some(Share { partner, zone, storage, is_loan, cpu })
 }
 
-/// Returns the endorsement that a relay passes on with a tunnel key. Within a domain, a supernode's endorsement is
-/// passed on unchanged. A member's endorsement, and any that crosses a border, is replaced by this supernode's.
+/// Returns the endorsement that a relay passes on with a tunnel key. `leaves` says whether the key leaves the domain.
+///
+/// Within a domain, a supernode's endorsement is passed on unchanged. This supernode substitutes its own endorsement
+/// for a member's, and for any endorsement that goes to another domain.
 pub(crate) fn endorse(
-    held: &Endorsement,
+    received: &Endorsement,
     key: [u8; 32],
     leaves: bool,
     credentials: &Credentials,
     signer: &Signer,
 ) -> Endorsement {
-    match held {
-        Endorsement::Supernode(_) if !leaves => held.clone(),
+    match received {
+        Endorsement::Supernode(_) if !leaves => received.clone(),
         Endorsement::Supernode(_) | Endorsement::Member(_) => Endorsement::vouch(key, credentials.clone(), signer),
     }
 }
@@ -161,13 +169,14 @@ pub(crate) fn endorse(
 /// Returns a relay's price: the next hop's price plus the markup.
 ///
 /// # Errors
-/// When that is over the requester's ceiling, or in another currency.
-pub(crate) fn price(inner: Rate, margin: Margin, ceiling: &Rate) -> Result<Rate, Refusal> {
-    let total = margin.on(inner.amount).map(|amount| Rate { amount, ..inner });
-    match total.map(|total| (total, total.within(ceiling))) {
-        Some((total, Some(true))) => Ok(total),
-        Some((_, None)) => Err(Code::CurrencyMismatch.into()),
-        Some((_, Some(false))) | None => Err(Code::PriceTooLow.into()),
+/// When the total is over the requester's ceiling, or in another currency.
+pub(crate) fn price(back_price: Rate, margin: Margin, ceiling: &Rate) -> Result<Rate, Refusal> {
+    let Some(amount) = margin.on(back_price.amount) else { return Err(Code::PriceTooLow.into()) };
+    let total = Rate { amount, ..back_price };
+    match total.within(ceiling) {
+        Some(true) => Ok(total),
+        Some(false) => Err(Code::PriceTooLow.into()),
+        None => Err(Code::CurrencyMismatch.into()),
     }
 }
 
@@ -187,14 +196,14 @@ impl NestedTime {
         Self { spent, margin: margin.min(tenth) }
     }
 
-    /// Returns how much of a time promised by the next hop this node may promise itself. The next hop's time counts
-    /// from this node's request.
+    /// Returns how much time this node may promise its requester, if the next hop has promised `back_limit`. The next
+    /// hop's limit counts from this node's request, so part of it is already spent.
     ///
     /// # Errors
     /// `Expired` if less than two margins would be left.
-    pub(crate) fn within(&self, inner: Span) -> Result<Span, Refusal> {
-        let less = if planted::is(Bug::OutlastBack) { Span::ZERO } else { self.spent.plus(self.margin) };
-        let left = inner.minus(less);
+    pub(crate) fn within(&self, back_limit: Span) -> Result<Span, Refusal> {
+        let deduction = if planted::is(Bug::OutlastBack) { Span::ZERO } else { self.spent.plus(self.margin) };
+        let left = back_limit.minus(deduction);
         if left < self.margin.times(2) || left == Span::ZERO {
             return Err(Refusal::new(
                 Code::Expired,
@@ -228,6 +237,7 @@ pub(crate) fn anonymised(refusal: &Refusal) -> Refusal {
 
 /// Returns the message that deploys the virtual router between a relay's two contracts.
 pub(crate) fn join_message(front: &ContractEntry, back: &ContractEntry, trace: Trace) -> ToNetwork {
-    let (buyer, seller) = (front.record.peer.clone(), back.record.peer.clone());
+    let buyer = front.record.peer.clone();
+    let seller = back.record.peer.clone();
     ToNetwork::Join { front: front.id, buyer, back: back.id, seller, trace }
 }

@@ -33,10 +33,11 @@ pub(crate) struct PendingRelease {
     about: ReleaseSubject,
     /// How many tries got no response.
     failures: u32,
+    /// The latest try, while it waits for its response.
     inflight: Option<OutgoingRequestId>,
     /// Whether the time for retries has passed.
     expired: bool,
-    /// When the other party ends the contract by itself, if that is later than a lease.
+    /// When the other party ends the contract by itself, if the contract outlasts one lease of silence.
     until: Option<Time>,
     /// Whether the other party has been silent for a lease, so that nothing waits for its response any more.
     is_overdue: bool,
@@ -56,11 +57,11 @@ pub(crate) enum ReleaseSubject {
 /// Whether to send a RELEASE to the other party.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Notify {
-    /// Don't send it: the other party knows, or sending to it is forbidden.
+    /// Send no RELEASE: the other party knows of the end, or sending to that party is forbidden.
     No,
-    /// Send it.
+    /// Send a RELEASE.
     Yes,
-    /// Send it, and tell REAR of the end only after the response: then the capacity is free.
+    /// Send a RELEASE, and only tell REAR of the end after the response, which says that the capacity is free.
     Awaited,
 }
 
@@ -97,18 +98,19 @@ impl Releases {
         self.0.values().filter(|pending| !pending.is_overdue).count()
     }
 
-    /// Returns the orders whose RELEASE goes to this node.
+    /// Returns the orders whose RELEASE goes to `node`.
     pub(crate) fn to(&self, node: &NodeId) -> Vec<OrderName> {
         self.0.iter().filter(|(_, pending)| pending.peer.node == *node).map(|(name, _)| *name).collect()
     }
 
-    /// Returns whether a RELEASE from `sender` makes this node's own unnecessary. One that REAR awaits stays: its response says that
-    /// the capacity is free.
+    /// Returns whether a RELEASE from `sender` makes this node's own RELEASE unnecessary. A RELEASE that REAR awaits is
+    /// still needed, because only its response says that the capacity is free.
     pub(crate) fn is_settled_by(&self, name: &OrderName, sender: NodeId) -> bool {
         self.0.get(name).is_some_and(|pending| pending.peer.node == sender && !pending.awaited)
     }
 
-    /// Lets REAR wait for the response to a RELEASE; returns whether there is one to wait for.
+    /// Lets REAR wait for the response to an order's RELEASE. Returns `false` if no RELEASE is pending, or if the other
+    /// party has been silent for too long to wait for.
     pub(crate) fn await_response(&mut self, name: &OrderName) -> bool {
         let Some(pending) = self.0.get_mut(name).filter(|pending| !pending.is_overdue) else { return false };
         pending.awaited = true;
@@ -143,7 +145,8 @@ impl Releases {
         true
     }
 
-    /// Notes that a try was not confirmed, and plans the next one. Returns whether the RELEASE is over instead.
+    /// Notes that a try was not confirmed, and schedules the next try. Returns whether the time for retries has passed,
+    /// in which case the caller must finish the RELEASE.
     pub(crate) fn try_failed(
         &mut self,
         now: Time,
@@ -156,25 +159,37 @@ impl Releases {
         if pending.inflight != Some(request_id) {
             return false;
         }
+
         pending.inflight = None;
-        agenda.tasks.set(Task::Release(name), now + me.config.release_again(pending.is_overdue).wait(pending.failures));
+        let pause = me.config.release_again(pending.is_overdue).wait(pending.failures);
+        agenda.tasks.set(Task::Release(name), now + pause);
         pending.failures = pending.failures.saturating_add(1);
         pending.expired
     }
 
-    /// Lets REAR wait for the response to the RELEASE of a contract until `awaited`. If the contract lasts without contact, its
-    /// RELEASE is repeated until its term ends.
-    pub(crate) fn prolong(&mut self, agenda: &mut Agenda, name: OrderName, awaited: Time, term: Option<Time>) {
-        if let (Some(pending), Some(term)) = (self.0.get_mut(&name), term) {
-            pending.until = Some(term);
-            agenda.expiries.set(Expiry::ReleaseRetries(name), awaited);
+    /// Extends the RELEASE of a contract that lasts without contact: it is repeated until `release_until`, but REAR
+    /// only waits for the response until `awaited_until`. Does nothing if `release_until` is `None`.
+    pub(crate) fn prolong(
+        &mut self,
+        agenda: &mut Agenda,
+        name: OrderName,
+        awaited_until: Time,
+        release_until: Option<Time>,
+    ) {
+        if release_until.is_some()
+            && let Some(pending) = self.0.get_mut(&name)
+        {
+            pending.until = release_until;
+            agenda.expiries.set(Expiry::ReleaseRetries(name), awaited_until);
         }
     }
 
-    /// Stops retrying a RELEASE when the other party has ended the contract by itself: after one lease, unless the contract lasts
-    /// without contact. After a lease, REAR waits no longer.
+    /// Handles the end of the time for a RELEASE's retries.
     ///
-    /// Returns whether the RELEASE is over: a pending try may still get a response.
+    /// After one lease, the other party has normally ended the contract by itself, so the retries stop. If the contract
+    /// lasts without contact, they continue until its term ends, but REAR waits no longer.
+    ///
+    /// Returns whether the RELEASE is over. It isn't while a pending try may still get a response.
     pub(crate) fn stop_retries(
         &mut self,
         cx: &mut Context<'_>,
@@ -187,9 +202,11 @@ impl Releases {
             pending.expired = true;
             return pending.inflight.is_none();
         };
+
         pending.is_overdue = true;
         agenda.expiries.set(Expiry::ReleaseRetries(name), until);
-        if std::mem::take(&mut pending.awaited) && name.buyer == me.id {
+        let was_awaited = std::mem::take(&mut pending.awaited);
+        if was_awaited && name.buyer == me.id {
             report_end(cx, &name, pending.reason);
         }
         false
@@ -204,7 +221,9 @@ impl Releases {
         let pending = self.0.remove(name)?;
         agenda.tasks.cancel(&Task::Release(*name));
         agenda.expiries.cancel(&Expiry::ReleaseRetries(*name));
-        Some((pending.about, pending.awaited.then_some(pending.reason)))
+
+        let awaited_reason = if pending.awaited { Some(pending.reason) } else { None };
+        Some((pending.about, awaited_reason))
     }
 }
 

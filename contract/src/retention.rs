@@ -1,7 +1,12 @@
-//! Decides when the ledger drops contracts that ended without ever being active. Nobody owes anything for them.
+//! Decides when the ledger drops *unused* contracts, which ended without ever being active. Nobody owes anything for
+//! them.
 //!
-//! They go after a time, and earlier beyond a number. Those that an earlier program has stored count towards no number, and their time
-//! counts from this program's first start. One row tells an audit how far the dropping has come.
+//! An unused contract is dropped after `unused-kept`, or earlier if there are too many, in total or with one peer. The
+//! work is done in *rounds* of limited size.
+//!
+//! Contracts that were stored by an earlier version, which dropped nothing, are *inherited*. They count towards neither
+//! limit, and their time counts from the first start after the upgrade. One row tells an audit how far the dropping has
+//! come.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,15 +20,16 @@ use crate::{
     record::{ContractRecord, RETENTION_KEY, rows_that_delete},
 };
 
-/// Most contracts that one round drops, and the time between two rounds: a round takes milliseconds, and drops more than a node signs
-/// until the next.
+/// The most contracts that one round drops. Such a round takes milliseconds, and drops more contracts than a node can
+/// sign before the next round.
 const ROUND: usize = 8192;
+/// The shortest time between two rounds.
 const ROUND_INTERVAL: Span = Span::secs(1);
 
-/// The state of the dropping. It exists from the end of the first unused contract on.
+/// The stored progress of the dropping. The row is first written when the first unused contract ends.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RetentionRecord {
-    /// The first start of a program that drops contracts, while unused ones from before it are left; otherwise zero.
+    /// The time of the first start after the upgrade, as long as inherited contracts are left; otherwise zero.
     upgraded: Time,
     /// The latest start of a dropped contract, as signed; zero if there is none.
     pub(crate) dropped_until: Time,
@@ -31,20 +37,22 @@ pub(crate) struct RetentionRecord {
 
 impl Record for RetentionRecord {}
 
-/// The unused contracts in the ledger, also those that are no longer in memory.
+/// The unused contracts in the ledger, including those that `Contracts` no longer keeps in memory.
 #[derive(Debug, Default)]
 pub(crate) struct Retention {
     record: Option<RetentionRecord>,
     entries: BTreeMap<ContractId, Unused>,
-    /// Those from before the upgrade.
+    /// The contracts from before the upgrade.
     inherited: BTreeSet<ContractId>,
-    /// All others, by their end; the same for each other party.
+    /// The contracts that aren't inherited, sorted by their end.
     by_end: BTreeSet<(Time, ContractId)>,
+    /// The same contracts as `by_end`, grouped by their other party.
     by_peer: BTreeMap<NodeId, BTreeSet<(Time, ContractId)>>,
-    /// Parties that may be over their limit.
+    /// The peers that may have more contracts than `max-unused-per-peer`.
     crowded: BTreeSet<NodeId>,
+    /// The earliest time for the next round.
     next_round: Time,
-    /// The restored contracts until the start, which builds the tables above at once: that halves their size.
+    /// Collects the restored contracts until `start`. Building the tables above in one go halves their size.
     restored: Vec<(ContractId, Unused)>,
 }
 
@@ -54,7 +62,7 @@ struct Unused {
     start: Time,
     peer: NodeId,
     renewals: u32,
-    /// At a relay: the contract that it is joined with.
+    /// At a relay: the contract that this one is joined with.
     joined: Option<ContractId>,
 }
 
@@ -65,12 +73,14 @@ impl Unused {
 }
 
 impl Retention {
-    /// Notes a contract that ends now. Returns the row to store, for the first unused one.
+    /// Notes that a contract ends now. Returns the row to store, if this is the node's first unused contract.
     pub(crate) fn note_end(&mut self, now: Time, entry: &ContractEntry, config: &Config) -> Option<Row> {
         if entry.record.was_active {
             return None;
         }
-        let (id, peer) = (entry.id, entry.record.peer.node);
+
+        let id = entry.id;
+        let peer = entry.record.peer.node;
         self.entries.insert(id, Unused::of(&entry.record, entry.start, now, entry.next_renewal() - 1));
         self.by_end.insert((now, id));
         let of_peer = self.by_peer.entry(peer).or_default();
@@ -78,7 +88,9 @@ impl Retention {
         if of_peer.len() > config.max_unused_per_peer {
             self.crowded.insert(peer);
         }
-        self.record.is_none().then(|| self.store(RetentionRecord::default()))
+
+        // Without the row, the next start would take this contract for an inherited one.
+        if self.record.is_none() { Some(self.store(RetentionRecord::default())) } else { None }
     }
 
     fn store(&mut self, record: RetentionRecord) -> Row {
@@ -88,33 +100,50 @@ impl Retention {
 
     /// Returns the time of the next round, if any contract is left.
     pub(crate) fn next_round(&self, config: &Config) -> Option<Time> {
-        let is_over = !self.crowded.is_empty() || self.by_end.len() > config.max_unused;
-        let inherited = self.record.filter(|_| !self.inherited.is_empty()).map(|record| record.upgraded);
-        let oldest = self.by_end.first().map(|(ended, _)| *ended).into_iter().chain(inherited).min()?;
-        Some(if is_over { self.next_round } else { self.next_round.max(oldest + config.unused_kept) })
+        let oldest_end = self.by_end.first().map(|(ended, _)| *ended);
+        let upgraded = match self.record {
+            Some(record) if !self.inherited.is_empty() => Some(record.upgraded),
+            _ => None,
+        };
+        let kept_since = [oldest_end, upgraded].into_iter().flatten().min()?;
+
+        let is_over_limit = !self.crowded.is_empty() || self.by_end.len() > config.max_unused;
+        if is_over_limit {
+            return Some(self.next_round);
+        }
+        Some(self.next_round.max(kept_since + config.unused_kept))
     }
 
-    /// Drops the contracts that are due; returns them, and the rows to store.
+    /// Runs a round if one is due. Returns the ids of the dropped contracts, and the rows to store.
     pub(crate) fn drop_due(&mut self, now: Time, config: &Config) -> (Vec<ContractId>, Vec<Row>) {
-        let (mut dropped, mut rows) = (Vec::new(), Vec::new());
-        let Some(mut record) = self.record.filter(|_| self.next_round(config).is_some_and(|at| at <= now)) else {
+        let mut dropped = Vec::new();
+        let mut rows = Vec::new();
+        let Some(mut record) = self.record else { return (dropped, rows) };
+        if self.next_round(config).is_none_or(|at| at > now) {
             return (dropped, rows);
-        };
+        }
+
         self.next_round = now + ROUND_INTERVAL;
         for _ in 0..ROUND {
             let Some(id) = self.next_due(now, record.upgraded, config) else { break };
-            let Some(first) = self.remove(&id) else { break };
-            // A relay's two contracts go together or not at all: an audit needs the bought one for the sold one.
-            let joined = match first.joined.map(|other| self.remove(&other).map(|unused| (other, unused))) {
-                Some(None) => continue,
-                joined => joined.flatten(),
-            };
-            for (id, unused) in [(id, first)].into_iter().chain(joined) {
+            let Some(unused) = self.remove(&id) else { break };
+
+            // A relay's two contracts are dropped together or not at all, because an audit needs the bought contract in
+            // order to verify the sold one.
+            let joined = unused.joined;
+            let mut together = vec![(id, unused)];
+            if let Some(joined_id) = joined {
+                let Some(joined) = self.remove(&joined_id) else { continue };
+                together.push((joined_id, joined));
+            }
+
+            for (id, unused) in together {
                 record.dropped_until = record.dropped_until.max(unused.start);
                 rows.extend(rows_that_delete(id, unused.renewals));
                 dropped.push(id);
             }
         }
+
         if self.inherited.is_empty() {
             record.upgraded = Time::default();
         }
@@ -124,16 +153,27 @@ impl Retention {
         (dropped, rows)
     }
 
+    /// Returns the next contract to drop, or `None` if no contract is due.
     fn next_due(&mut self, now: Time, upgraded: Time, config: &Config) -> Option<ContractId> {
+        // The oldest contracts of peers that are over their own limit go first.
         while let Some(peer) = self.crowded.first() {
-            match self.by_peer.get(peer).filter(|all| all.len() > config.max_unused_per_peer) {
-                Some(all) => return all.first().map(|(_, id)| *id),
-                None => self.crowded.pop_first(),
-            };
+            if let Some(of_peer) = self.by_peer.get(peer)
+                && of_peer.len() > config.max_unused_per_peer
+            {
+                return of_peer.first().map(|(_, id)| *id);
+            }
+            self.crowded.pop_first();
         }
-        let is_due = |ended: Time| ended + config.unused_kept <= now;
-        let oldest = self.by_end.first().filter(|(ended, _)| self.by_end.len() > config.max_unused || is_due(*ended));
-        oldest.map(|(_, id)| id).or_else(|| self.inherited.first().filter(|_| is_due(upgraded))).copied()
+
+        let is_over_limit = self.by_end.len() > config.max_unused;
+        if let Some(&(ended, oldest)) = self.by_end.first()
+            && (is_over_limit || ended + config.unused_kept <= now)
+        {
+            return Some(oldest);
+        }
+
+        let inherited = *self.inherited.first()?;
+        if upgraded + config.unused_kept <= now { Some(inherited) } else { None }
     }
 
     /// Forgets a contract that has left the ledger in another way.
@@ -160,21 +200,31 @@ impl Retention {
         self.record = Some(record);
     }
 
-    /// Notes a stored contract; `None` if it is unused, but no contract.
-    pub(crate) fn restore(&mut self, id: ContractId, record: &ContractRecord) -> Option<()> {
-        if let Some(end) = record.end.filter(|_| !record.was_active) {
-            self.restored.push((id, Unused::of(record, record.contract.claimed()?.start, end.at, 0)));
+    /// Notes a stored contract, if it is unused. Returns `false` if such a record doesn't contain a readable contract.
+    pub(crate) fn restore(&mut self, id: ContractId, record: &ContractRecord) -> bool {
+        if !record.was_active
+            && let Some(end) = record.end
+        {
+            let Some(contract) = record.contract.claimed() else { return false };
+            // The renewals may not be restored yet, so `start` counts them.
+            self.restored.push((id, Unused::of(record, contract.start, end.at, 0)));
         }
-        Some(())
+        true
     }
 
-    /// Sorts the contracts once all rows are restored. Returns the row to store, at the first start after an upgrade.
+    /// Sorts the contracts once all rows are restored. `renewals` gives the number of a contract's renewals.
+    ///
+    /// Returns the row to store, at the first start after an upgrade.
     pub(crate) fn start(&mut self, now: Time, renewals: impl Fn(&ContractId) -> u32, config: &Config) -> Option<Row> {
         let mut restored = std::mem::take(&mut self.restored);
-        let latest = restored.iter().map(|(_, unused)| unused.ended).max()?;
-        let first = RetentionRecord { upgraded: now.max(latest + Span::millis(1)), ..RetentionRecord::default() };
-        let row = self.record.is_none().then(|| self.store(first));
+        let latest_end = restored.iter().map(|(_, unused)| unused.ended).max()?;
+
+        // Unused contracts without a record were stored by an earlier version. Date the upgrade after all their ends,
+        // so that they all count as inherited.
+        let first = RetentionRecord { upgraded: now.max(latest_end + Span::millis(1)), ..RetentionRecord::default() };
+        let row = if self.record.is_none() { Some(self.store(first)) } else { None };
         let upgraded = self.record.unwrap_or(first).upgraded;
+
         let mut by_peer = BTreeMap::<_, Vec<_>>::new();
         for (id, unused) in &mut restored {
             unused.renewals = renewals(id);
@@ -184,11 +234,12 @@ impl Retention {
                 by_peer.entry(unused.peer).or_default().push((unused.ended, *id));
             }
         }
+
         self.entries = restored.into_iter().collect();
         self.by_end = by_peer.values().flatten().copied().collect();
-        let crowded = by_peer.iter().filter(|(_, all)| all.len() > config.max_unused_per_peer);
+        let crowded = by_peer.iter().filter(|(_, of_peer)| of_peer.len() > config.max_unused_per_peer);
         self.crowded = crowded.map(|(peer, _)| *peer).collect();
-        self.by_peer = by_peer.into_iter().map(|(peer, all)| (peer, all.into_iter().collect())).collect();
+        self.by_peer = by_peer.into_iter().map(|(peer, of_peer)| (peer, of_peer.into_iter().collect())).collect();
         row
     }
 
@@ -196,13 +247,19 @@ impl Retention {
 
     /// Adjusts all stored times to the new clock; returns the changed row.
     pub(crate) fn rebase_times(&mut self, set: &ClockCorrection) -> Option<Row> {
-        // The clock may have been set while the node was down.
-        let restored = self.restored.iter_mut().map(|(_, unused)| unused);
-        self.entries.values_mut().chain(restored).for_each(|unused| unused.ended.rebase(set));
+        for unused in self.entries.values_mut() {
+            unused.ended.rebase(set);
+        }
+        // The clock may have been set while the node was down, in which case this is called before `start`.
+        for (_, unused) in &mut self.restored {
+            unused.ended.rebase(set);
+        }
         self.by_end.rebase(set);
         self.by_peer.rebase(set);
         self.next_round.rebase(set);
+
         let mut record = self.record?;
-        set.rebase_changes(&mut record.upgraded).then(|| self.store(record))
+        let has_changed = set.rebase_changes(&mut record.upgraded);
+        if has_changed { Some(self.store(record)) } else { None }
     }
 }

@@ -1,12 +1,13 @@
 //! The seller: orders that other nodes have placed here, from the first RESERVE until their capacity is free again.
+//! The state of one such order is a *sale*.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `admit.rs`, `rates.rs` | the checks of a RESERVE, and the hourly limits |
 //! | `reserve.rs`, `sign.rs` | requests capacity from REAR, and signs holds and contracts |
 //! | `repeats.rs` | responds to a repeated RESERVE or PURCHASE |
-//! | `forward.rs`, `front.rs` | at a relay: the order for the next hop, and the promise that it backs |
-//! | `unused.rs`, `lapses.rs` | capacity that buyers keep without use, and their pauses |
+//! | `forward.rs`, `front.rs` | at a relay: the order for the next hop, and the promise to the requester |
+//! | `unused.rs`, `lapses.rs` | capacity that buyers reserve without using it, and the penalties for that |
 //! | `end.rs`, `restore.rs` | the end of a sale; restarts |
 //! | `sales.rs`, `labels.rs` | the sales with their progress, and the labels of partners' data |
 
@@ -52,7 +53,7 @@ pub(crate) struct Seller {
     labels: Labels,
     rates: Rates,
     lapses: Lapses,
-    /// The sales that are unused after their firm time, with their allocations.
+    /// The sales that are still unused after their guaranteed (firm) time, with their allocations.
     past_firm_time: BTreeMap<OrderName, AllocationId>,
 }
 
@@ -69,7 +70,8 @@ impl Seller {
         &self.data_names
     }
 
-    /// Notes where the name of some data leads. Returns the row that deletes its label, if the data is gone.
+    /// Notes which allocation has the data with this name, or with `None` that the data is gone. In that case, this
+    /// returns the row that deletes the data's label, if it had one.
     pub(crate) fn note_data(&mut self, name: AllocationId, allocation: Option<AllocationId>) -> Option<Row> {
         let gone = self.data_names.note(name, allocation)?;
         self.labels.remove(&gone)

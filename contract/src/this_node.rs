@@ -1,4 +1,7 @@
-//! What all parts need to know about this node, and the checks that follow from it. Only the manager changes it.
+//! What all parts need to know about this node, and the checks that follow from that. Only the manager changes it.
+//!
+//! A *tunnel key* is the public key of one end of a contract's encrypted channel. Its *endorsement* proves which domain
+//! the key belongs to.
 
 use std::sync::Arc;
 
@@ -26,7 +29,7 @@ use crate::{
     refusals::{CLOCK_REMEDY, full_disk_of},
 };
 
-/// This node's settings, identity and standing.
+/// This node's settings, identity and membership, and whether it can make promises at the moment.
 #[derive(Debug)]
 pub(crate) struct ThisNode {
     pub(crate) config: Config,
@@ -34,7 +37,7 @@ pub(crate) struct ThisNode {
     pub(crate) id: NodeId,
     pub(crate) domain: DomainKey,
     pub(crate) role: Role,
-    /// Partner domains, whose supernodes may endorse orders and contracts from there.
+    /// The partner domains, whose supernodes may endorse the tunnel keys in orders and contracts from those domains.
     pub(crate) partners: Arc<[Partner]>,
     pub(crate) roster: Roster,
     /// This node's proof of membership; without it, the node neither buys nor sells.
@@ -71,8 +74,9 @@ impl ThisNode {
         OrderName { buyer: self.id, key }
     }
 
-    /// Verifies the endorsement of a tunnel key: by its owner as a member, or by a supernode of this domain or a
-    /// partner's. Returns the endorsing domain.
+    /// Verifies the endorsement of a tunnel key, and returns the endorsing domain.
+    ///
+    /// The endorser must be the key's owner, as a member of this domain, or a supernode of this domain or a partner.
     pub(crate) fn verify_endorsement(
         &self,
         endorsement: &Endorsement,
@@ -80,12 +84,16 @@ impl ThisNode {
         bearer: &NodeId,
         now: Time,
     ) -> Result<DomainKey, EndorsementError> {
-        let is_partner = |domain: &DomainKey| self.partners.iter().any(|partner| partner.domain.key == *domain);
-        endorsement.verify(key, bearer, &self.domain, is_partner, now)
+        endorsement.verify(key, bearer, &self.domain, |domain: &DomainKey| self.is_partner(domain), now)
     }
 
-    /// Endorses this node's own tunnel key: a member with its credentials, a supernode with its signature, which
-    /// other domains accept too.
+    fn is_partner(&self, domain: &DomainKey) -> bool {
+        self.partners.iter().any(|partner| partner.domain.key == *domain)
+    }
+
+    /// Endorses this node's own tunnel key. `None` if this node has no credentials yet.
+    ///
+    /// An ordinary member shows its credentials. A supernode signs the key, which other domains accept too.
     pub(crate) fn own_endorsement(&self, key: [u8; 32]) -> Option<Endorsement> {
         let credentials = self.credentials.clone()?;
         Some(match self.role {
@@ -109,8 +117,10 @@ impl ThisNode {
         if difference <= self.config.clock_skew {
             return Ok(());
         }
+
         let off = if theirs > now { "ahead of" } else { "behind" };
-        let (difference, most) = (Span::secs(difference.0.div_ceil(1000)), self.config.clock_skew);
+        let difference = Span::secs(difference.0.div_ceil(1000));
+        let most = self.config.clock_skew;
         let text = format!(
             "the borrower's clock is {difference} {off} the provider's, more than the {most} allowed{CLOCK_REMEDY}"
         );
@@ -122,26 +132,36 @@ impl ThisNode {
         if self.has_disk_space || planted::is(Bug::PromiseWhenFull) { Ok(()) } else { Err(full_disk_of(&self.id)) }
     }
 
-    /// Returns the user of an order from this domain. A member's invitation counts even if the order names nobody.
+    /// Returns the user of an order from this domain: the user that the buyer's node was invited for, or else the user
+    /// that the order names.
     pub(crate) fn user_of(&self, order: &Order) -> Option<UserName> {
         self.roster.users.get(&order.buyer).copied().or_else(|| order.get(USER))
     }
 
-    /// Tells a seller who is behind an order. Another domain gets ids that it can't trace to a name, or compare with other sellers'.
+    /// Adds the *holder* to an order: ids for the user and the node that the order is really for.
+    ///
+    /// A seller in another domain gets ids that it can neither trace to a name nor compare with other sellers' ids.
     pub(crate) fn add_holder(&self, order: &mut Order, holder: Holder, is_abroad: bool) {
-        let hide = |id: Key| {
-            let secret = self.signer.derive("tombolo holder 1", &[id.as_bytes(), order.seller.as_bytes()]);
-            Key::derive("holder", &[&secret])
+        let ids = if is_abroad {
+            (self.disguise(holder.user, &order.seller), self.disguise(holder.node, &order.seller))
+        } else {
+            (holder.user, holder.node)
         };
-        let ids = if is_abroad { (hide(holder.user), hide(holder.node)) } else { (holder.user, holder.node) };
         order.set(HOLDER, &ids);
     }
 
-    /// Returns the time from which the next hop's promises may count. That is now, unless this node restarted within
-    /// the lifetime of an order: then it may have forwarded the same order before and forgotten it, so they count
-    /// from the requester's first try, `age` ago.
+    /// Derives the form of a holder's id that one seller in another domain sees.
+    fn disguise(&self, id: Key, seller: &NodeId) -> Key {
+        let secret = self.signer.derive("tombolo holder 1", &[id.as_bytes(), seller.as_bytes()]);
+        Key::derive("holder", &[&secret])
+    }
+
+    /// At a relay: returns the time from which to count the time limits that the next hop promises.
+    ///
+    /// That is usually now. But if this node restarted within the lifetime of an order, it may have forwarded the same
+    /// order before and forgotten it. The limits then count from the requester's first try, which was `age` ago.
     pub(crate) fn promises_count_from(&self, now: Time, age: Option<Span>) -> Time {
-        let remembers = self.started + LATEST_START + self.config.clock_skew <= now;
-        if remembers { now } else { now - age.unwrap_or(Span::ZERO) }
+        let remembers_all_orders = self.started + LATEST_START + self.config.clock_skew <= now;
+        if remembers_all_orders { now } else { now - age.unwrap_or(Span::ZERO) }
     }
 }

@@ -1,8 +1,8 @@
 //! Usage accounting: reserved capacity and its price, multiplied by time, and added up for each UTC day and account.
 //!
-//! A *meter* runs for each active contract and each workload on this node's own capacity. Its time is added to the stored sums when it
-//! stops and after each midnight. The same batch moves or deletes the meter, so a crash can't lose any time or count it twice. Sums
-//! don't refer to contracts, and are never deleted.
+//! A *meter* runs for each active contract, and for each workload on this node's own capacity. A meter's time is added
+//! to the stored sums when the meter stops, and after each midnight. The same batch of rows restarts or deletes the
+//! meter, so a crash can't lose any time or count it twice. Sums don't refer to contracts, and are never deleted.
 //!
 //! | file | contents |
 //! |---|---|

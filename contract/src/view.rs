@@ -15,14 +15,17 @@ pub enum Part {
     Consumer,
     /// Sells its own capacity.
     Provider,
-    /// Relays: either sold this and bought the backing, or bought this as the backing.
+    /// Resells capacity. The contract or hold is either the one that this node sold, or the one that it bought as
+    /// backing.
     Forwarder,
 }
 
 impl Part {
     const fn of(side: Side, linked: bool) -> Self {
+        if linked {
+            return Self::Forwarder;
+        }
         match side {
-            _ if linked => Self::Forwarder,
             Side::Consumer => Self::Consumer,
             Side::Provider => Self::Provider,
         }
@@ -105,14 +108,15 @@ pub struct ContractView {
     pub renewals: usize,
     /// How long it lasts without contact between its parties; `None` if they agreed on nothing beyond a lease.
     pub away: Option<Span>,
-    /// The notice with which the seller may end it; `None` if it is firm.
+    /// The notice period with which the seller may end the contract early; `None` if it can't be preempted.
     pub notice: Option<Span>,
     pub state: ContractState,
     /// Why it ended, if it has.
     pub reason: Option<EndReason>,
-    /// When it ended, by this node's clock: at the end of its term at the latest, even if the node noticed that later.
+    /// When the contract ended, by this node's clock. This is never after the end of the term, even if the node only
+    /// noticed the end later.
     pub ended: Option<Time>,
-    /// Digest of the contract that backs it, at a relay.
+    /// If the seller is a relay: the digest of the contract that it has bought as backing.
     pub backed_by: Option<Digest>,
     /// Whether this node bought or sold it.
     pub role: Side,
@@ -165,7 +169,8 @@ impl From<EndReason> for ContractState {
 
 impl From<&ContractEntry> for ContractView {
     fn from(entry: &ContractEntry) -> Self {
-        let (order, reason) = (&entry.order, entry.record.end.map(|end| end.reason));
+        let order = &entry.order;
+        let reason = entry.record.end.map(|end| end.reason);
         let state = match reason {
             Some(reason) => reason.into(),
             None if entry.active => ContractState::Active,

@@ -5,10 +5,11 @@ use rear_proto::{Code, Refusal, Response};
 
 use crate::messages::{Context, Effect};
 
-/// Limit for callers that wait for one response.
+/// Maximum number of callers that wait for one response.
 const MOST: usize = 8;
 
-/// Limit for RELEASEs of one order that wait for its capacity: they are repeats, and answering the last is enough.
+/// Maximum number of RELEASEs of one order that wait for its capacity to be free. They are repeats of one request, so
+/// answering the latest is enough.
 const MOST_RELEASES: usize = 4;
 
 /// The callers that wait for one response, oldest first.
@@ -21,14 +22,8 @@ impl From<Ticket> for Waiters {
     }
 }
 
-impl Extend<Ticket> for Waiters {
-    fn extend<T: IntoIterator<Item = Ticket>>(&mut self, tickets: T) {
-        self.0.extend(tickets);
-    }
-}
-
 impl Waiters {
-    /// Adds a repeat of the request, unless too many wait.
+    /// Adds a repeat of the request, or refuses it if too many callers are waiting already.
     pub(crate) fn add_repeat(&mut self, ticket: Ticket) -> Result<(), Refusal> {
         if self.0.len() >= MOST {
             return Err(Code::Overloaded.into());
@@ -37,19 +32,24 @@ impl Waiters {
         Ok(())
     }
 
-    /// Adds a RELEASE; if there are too many, removes and returns the oldest.
+    /// Adds a RELEASE. If there are too many, this removes the oldest and returns it, for the caller to answer.
     pub(crate) fn add_release(&mut self, ticket: Ticket) -> Option<Ticket> {
-        let oldest = (self.0.len() >= MOST_RELEASES).then(|| self.0.remove(0));
+        let oldest = if self.0.len() >= MOST_RELEASES { Some(self.0.remove(0)) } else { None };
         self.0.push(ticket);
         oldest
     }
 
-    /// Sends the same response to all.
+    /// Adds a caller, without any limit.
+    pub(crate) fn add(&mut self, ticket: Ticket) {
+        self.0.push(ticket);
+    }
+
+    /// Sends the same response to all callers.
     pub(crate) fn respond_all(self, cx: &mut Context<'_>, answer: &Response) {
         cx.emit_all(self.0.into_iter().map(|ticket| Effect::Reply { ticket, answer: answer.clone() }));
     }
 
-    /// Sends a refusal to all.
+    /// Sends a refusal to all callers.
     pub(crate) fn refuse(self, cx: &mut Context<'_>, refusal: Refusal) {
         self.respond_all(cx, &refusal.into());
     }

@@ -1,4 +1,6 @@
-//! Verifies and stores the promises of sellers. An error tells the manager to give up the order, and to release the promise.
+//! Verifies and stores the holds and contracts that sellers send.
+//!
+//! An error tells the manager to give up the order, and to release what the seller has promised.
 
 use std::fmt;
 
@@ -22,6 +24,7 @@ use crate::{
 };
 
 impl Buyer {
+    /// Verifies that a contract is signed by the seller, and is the one that the order with this key waits for.
     pub(crate) fn verify_contract(
         &self,
         cx: &mut Context<'_>,
@@ -32,23 +35,30 @@ impl Buyer {
         let now = cx.now;
         let own_order = self.orders.get(&key).ok_or_else(|| Refusal::from(Code::NotFound))?;
         let seller = own_order.seller.node;
-        let mut bad =
-            |what: &dyn fmt::Display| reject(cx, seller, format!("the contract from {seller} is not valid: {what}"));
+        // The contract's time limits count from this node's first request, so they never end later here than at the
+        // seller.
         let since = match (&own_order.stage, own_order.mode) {
             (Stage::Reserving(tries), Mode::Direct) | (Stage::Purchasing(_, tries), Mode::Hold) => tries.since,
-            _ => return Err(bad(&"it was not requested")),
+            _ => return Err(reject_contract(cx, seller, &"it was not requested")),
         };
-        let (contract, _) = Contract::verify(&signed, &me.id, &seller).map_err(|error| bad(&error))?;
+
+        let contract = match Contract::verify(&signed, &me.id, &seller) {
+            Ok((contract, _)) => contract,
+            Err(error) => return Err(reject_contract(cx, seller, &error)),
+        };
         if contract.order != own_order.order {
-            return Err(bad(&"it belongs to another order"));
+            return Err(reject_contract(cx, seller, &"it belongs to another order"));
         }
         if let Stage::Purchasing(purchase, _) = &own_order.stage
             && contract.held.as_ref().is_none_or(|held| held.purchase != **purchase)
         {
-            return Err(bad(&"it belongs to another purchase"));
+            return Err(reject_contract(cx, seller, &"it belongs to another purchase"));
         }
-        let endorsed = me.verify_endorsement(&contract.endorsement, &contract.tunnel_key, &seller, now);
-        let abroad = endorsed.map_err(|error| bad(&error))? != me.domain;
+        let endorser = match me.verify_endorsement(&contract.endorsement, &contract.tunnel_key, &seller, now) {
+            Ok(domain) => domain,
+            Err(error) => return Err(reject_contract(cx, seller, &error)),
+        };
+
         let record = ContractRecord {
             contract: signed,
             side: Side::Consumer,
@@ -57,13 +67,17 @@ impl Buyer {
             renew: own_order.renew,
             was_active: false,
             end: None,
-            abroad,
+            abroad: endorser != me.domain,
             link: None,
         };
-        ContractEntry::new(record).ok_or_else(|| bad(&"cannot decode it"))
+        match ContractEntry::new(record) {
+            Some(entry) => Ok(entry),
+            None => Err(reject_contract(cx, seller, &"cannot decode it")),
+        }
     }
 
-    /// Stores and starts a verified contract that this node has bought for itself. Returns the user that it is for.
+    /// Stores and starts a verified contract that this node has bought for itself. Returns the user whose usage the
+    /// contract counts towards, if there is one.
     pub(crate) fn store_contract(
         &mut self,
         cx: &mut Context<'_>,
@@ -76,23 +90,26 @@ impl Buyer {
         let Order { key, seller, .. } = entry.order;
         let Some(&OwnOrder { request, trace, user, .. }) = self.orders.get(&key) else { return Ok(None) };
         check_usable(cx.now, me, seller, entry.record.since + entry.activate_within, "activating the contract")?;
+
         let contract = entry.id;
         self.advance(agenda, key, Stage::Live(contract));
         cx.emit(Effect::Keep(entry.row()));
         holds.finish(cx, me, agenda, entry.name(), None);
         rate(cx, seller, PeerOutcome::Answered);
         cx.emit(Effect::StepDone(trace, Action::ContractStored));
-        // The router comes first: the peering that REAR starts goes through it.
+
+        // Deploy the router before telling REAR, because REAR starts the peering, which goes through the router.
         cx.emit(Effect::Network(entry.deploy_router(trace)));
         if let Some(request) = request {
             cx.emit(Effect::Rear(ToRear::Signed { request, key, contract: entry.bought(), trace }));
         }
+
         contracts.start(cx.now, me, agenda, entry);
         cx.emit(Effect::Changed { contract });
         Ok(user)
     }
 
-    /// Verifies a hold; `None` if the order doesn't wait for one.
+    /// Verifies a seller's hold. Returns `None` if the order with this key isn't waiting for a response to RESERVE.
     pub(crate) fn verify_hold(
         &self,
         cx: &mut Context<'_>,
@@ -102,6 +119,7 @@ impl Buyer {
     ) -> Result<Option<VerifiedHold>, Failure> {
         let Some(own_order) = self.orders.get(&key) else { return Ok(None) };
         let Stage::Reserving(Tries { since, .. }) = own_order.stage else { return Ok(None) };
+
         let seller = own_order.seller.node;
         let reserved = match Reserved::verify(&signed, &own_order.order, &me.id, &seller) {
             Ok(reserved) => reserved.clone(),
@@ -109,6 +127,7 @@ impl Buyer {
         };
         let lapses = since + reserved.purchase_within;
         check_usable(cx.now, me, seller, lapses, "the purchase")?;
+
         let record = HoldRecord {
             reserved: signed,
             side: Side::Consumer,
@@ -123,6 +142,7 @@ impl Buyer {
         Ok(Some(VerifiedHold { record, reserved, since }))
     }
 
+    /// Stores a verified hold, and tells REAR if REAR has requested it.
     pub(crate) fn store_hold(
         &mut self,
         cx: &mut Context<'_>,
@@ -142,13 +162,18 @@ impl Buyer {
         }
     }
 
-    /// Moves an order to the stage that its response has earned, and ends its retries.
+    /// Moves an order to its next stage after the seller has granted a request, and stops retrying that request.
     pub(crate) fn advance(&mut self, agenda: &mut Agenda, key: Key, stage: Stage) {
         if let Some(own_order) = self.orders.get_mut(&key) {
             own_order.stage = stage;
         }
         agenda.tasks.cancel(&Task::Retry(key));
     }
+}
+
+/// Rates a seller as failed for sending an invalid contract, and returns the failure of the order.
+fn reject_contract(cx: &mut Context<'_>, seller: NodeId, what: &dyn fmt::Display) -> Failure {
+    reject(cx, seller, format!("the contract from {seller} is not valid: {what}"))
 }
 
 /// Checks that this node can store a promise, and that the deadline for its next `step` has not passed.

@@ -17,16 +17,16 @@ pub(crate) struct OwnOrders(BTreeMap<Key, OwnOrder>);
 /// One order of this node: requested, held or bought.
 #[derive(Debug)]
 pub(crate) struct OwnOrder {
-    /// The REAR request that waits for it; `None` at a relay, and after a restart.
+    /// The REAR request that waits for the order; `None` at a relay, and after a restart.
     pub(crate) request: Option<RequestId>,
     pub(crate) trace: Trace,
     pub(crate) seller: Party,
     pub(crate) order: Signed<Order>,
-    /// At a relay: endorses the tunnel key, which belongs to another node.
+    /// At a relay: the endorsement of the order's tunnel key, which belongs to another node.
     pub(crate) endorsement: Option<Endorsement>,
     pub(crate) mode: Mode,
     pub(crate) renew: bool,
-    /// The user whose usage it counts towards, if it is for an intent of this node.
+    /// The user whose usage the contract counts towards, if the order is for an intent of this node.
     pub(crate) user: Option<rear_proto::user::UserName>,
     pub(crate) stage: Stage,
 }
@@ -36,11 +36,11 @@ pub(crate) struct OwnOrder {
 pub(crate) enum Stage {
     /// Waits for the response to RESERVE.
     Reserving(Tries),
-    /// The seller holds it for this node.
+    /// The seller has given this node a hold, which hasn't been purchased yet.
     Held,
     /// Waits for the response to PURCHASE.
     Purchasing(Box<Signed<Purchase>>, Tries),
-    /// It is a contract.
+    /// The order has become a contract.
     Live(ContractId),
 }
 
@@ -53,6 +53,7 @@ pub(crate) struct Tries {
     until: Time,
     /// How many tries were sent.
     count: u32,
+    /// The latest try, while it waits for its response.
     inflight: Option<OutgoingRequestId>,
 }
 
@@ -122,8 +123,10 @@ impl OwnOrder {
         Self { request: None, trace: Trace::None, seller, order, endorsement: None, mode, renew, user: None, stage }
     }
 
-    /// Returns the pending RESERVE or PURCHASE as a message to send now, with its timeout: `at_most`, or less if a
-    /// response would come too late. `None` if no request is pending.
+    /// Returns the pending RESERVE or PURCHASE as a message to send now, and its timeout. `None` if no request is
+    /// pending.
+    ///
+    /// The timeout is `at_most`, or less if a response that late would no longer be useful.
     pub(crate) fn pending_request(
         &self,
         now: Time,
@@ -133,6 +136,7 @@ impl OwnOrder {
         let (Stage::Reserving(tries) | Stage::Purchasing(_, tries)) = &self.stage else { return None };
         let deadline = now.until(tries.until).min(at_most);
         let age = now.since(tries.since);
+
         let extensions = Extensions::new();
         let request = match &self.stage {
             Stage::Reserving(_) => {
@@ -167,7 +171,7 @@ impl Tries {
         Self { since, until, count: 0, inflight: None }
     }
 
-    /// Counts another try; returns how many there were.
+    /// Counts another try; returns the number of tries so far.
     pub(crate) const fn record_sent(&mut self, request_id: OutgoingRequestId) -> u32 {
         self.count += 1;
         self.inflight = Some(request_id);
@@ -184,19 +188,20 @@ impl Tries {
         self.count > 1
     }
 
-    /// Returns whether another try, of `most`, could still get a response in time.
+    /// Returns whether fewer than `most` tries were sent, and another could still get a response in time.
     pub(crate) fn may_repeat(&self, now: Time, most: u32) -> bool {
         self.count < most && now < self.until
     }
 
-    /// Notes that the latest try got no response; returns whether another one at time `retry_at` is worthwhile.
+    /// Notes that the latest try got no response; returns whether another try at the time `retry_at` is worthwhile.
     pub(crate) fn record_timeout(&mut self, retry_at: Time, most: u32) -> bool {
         self.inflight = None;
         self.may_repeat(retry_at, most)
     }
 
-    /// Postpones the request because the seller asked for a retry at time `retry_at`. Returns whether a response is still
-    /// useful then; if so, this try does not count.
+    /// Postpones the request, because the seller asked for a retry at the time `retry_at`.
+    ///
+    /// Returns whether a response is still useful then. If it is, the refused try does not count towards the limit.
     pub(crate) fn postpone(&mut self, retry_at: Time) -> bool {
         let is_useful = retry_at < self.until;
         if is_useful {

@@ -31,7 +31,7 @@ use crate::{
 };
 
 impl Buyer {
-    /// Signs an order and sends it.
+    /// Signs the order that REAR has planned, and sends it to the seller with RESERVE.
     pub(crate) fn start(
         &mut self,
         cx: &mut Context<'_>,
@@ -43,50 +43,17 @@ impl Buyer {
     ) -> Result<(), Refusal> {
         let now = cx.now;
         let key = plan.key;
-        if self.orders.get(&key).is_some_and(|own_order| own_order.request == Some(request)) {
+        let is_repeat = self.orders.get(&key).is_some_and(|own_order| own_order.request == Some(request));
+        if is_repeat {
             return Ok(());
         }
         self.may_buy(now, me, releases, &plan)?;
-        let mut order = Order {
-            key,
-            buyer: me.id,
-            seller: plan.seller.node,
-            placed: now,
-            flavour: plan.flavour,
-            epoch: plan.epoch,
-            partition: plan.partition,
-            mode: plan.mode,
-            term: plan.term,
-            activate_within: plan.activate_within.unwrap_or(me.config.activate_within),
-            ceiling: plan.ceiling,
-            tunnel_key: tunnel::offered(&me.signer, &plan.channel.unwrap_or(key)),
-            extensions: rear_proto::unused::for_itself(away::of_order(
-                plan.away,
-                plan.channel,
-                Some(plan.renewal).filter(|renewal| *renewal != plan.term),
-            )),
-        };
-        // A plain node buys the capacity of other domains from its own supernode.
-        if let Some(user) = plan.user.filter(|_| plan.is_of_domain || me.role == Role::Node) {
-            order.set(USER, &user);
-        }
-        if me.role == Role::Supernode && !plan.is_of_domain {
-            me.add_holder(&mut order, Holder::new(me.id, plan.user), true);
-            if let Some(label) = plan.data_label {
-                order.set(DATA_LABEL, &(label.key, label.inherits));
-            }
-        }
-        if let Some(workload) = plan.workload {
-            // Without this node's secret, a seller could guess the names behind the id.
-            let secret = me.signer.derive("tombolo workload 1", &[workload.as_bytes()]);
-            order.set(WORKLOAD, &Key::derive("workload", &[&secret]));
-        }
-        if plan.is_probe {
-            order.mark(PROBE);
-        }
+
+        let mut order = draft_order(now, me, &plan);
         if let Some(key) = plan.standby {
             self.standbys.place(now, OrderName { buyer: me.id, key }, &mut order, &plan.seller, None);
         }
+
         let own_order = OwnOrder {
             request: Some(request),
             trace,
@@ -102,6 +69,7 @@ impl Buyer {
         Ok(())
     }
 
+    /// Checks that a plan's key is unused, and that this node is in a position to buy.
     fn may_buy(&self, now: Time, me: &ThisNode, releases: &Releases, plan: &OrderPlan) -> Result<(), Refusal> {
         let name = OrderName { buyer: me.id, key: plan.key };
         if self.orders.get(&plan.key).is_some() || releases.contains(&name) {
@@ -119,7 +87,7 @@ impl Buyer {
         me.check_storage().map_err(|_| full_disk_here(&me.id))
     }
 
-    /// At a relay: signs this node's own order for the order of another node, and sends it to the next hop.
+    /// At a relay: signs the back order that the seller has prepared, and sends it to the next hop.
     pub(crate) fn forward(
         &mut self,
         cx: &mut Context<'_>,
@@ -133,14 +101,17 @@ impl Buyer {
             let relayed = Some((flavour, next_hop.clone()));
             self.standbys.place(cx.now, OrderName { key, ..front }, &mut order, &next_hop.seller, relayed);
         }
+
+        // A back order's key is derived from the front order. If the key is in use, this node has forwarded the same
+        // order before, and is releasing it.
         let own = me.order(order.key);
-        // The same order was sent before, and is being released.
         if self.orders.get(&own.key).is_some() || releases.contains(&own) {
             return Err(order_closed(&front, EndReason::Released));
         }
         if let Some(reason) = self.keys.closed(cx.now, &own) {
             return Err(order_closed(&front, reason));
         }
+
         let own_order = OwnOrder {
             user: None,
             request: None,
@@ -156,6 +127,7 @@ impl Buyer {
         Ok(())
     }
 
+    /// Adds a signed order, and sends its first RESERVE.
     fn place(&mut self, cx: &mut Context<'_>, me: &ThisNode, agenda: &mut Agenda, key: Key, own_order: OwnOrder) {
         cx.emit(Effect::StepDone(own_order.trace, Action::ReserveSent));
         self.orders.add(key, own_order);
@@ -181,7 +153,7 @@ impl Buyer {
         };
         match own_order.stage {
             Stage::Held => {}
-            // The purchase is pending or done: the response goes to the caller that came first.
+            // The purchase is already pending or done, and its result goes to the request that started it.
             Stage::Purchasing(..) | Stage::Live(_) => return Ok(()),
             Stage::Reserving(_) => {
                 return Err(Refusal::new(
@@ -197,14 +169,15 @@ impl Buyer {
             return Err(full_disk_here(&me.id));
         }
 
-        let until = (cx.now + me.config.answer_within).min(hold.lapses.max(me.no_expiry_before));
+        let hold_lapses = hold.lapses.max(me.no_expiry_before);
+        let until = (cx.now + me.config.answer_within).min(hold_lapses);
         own_order.request = Some(request);
         self.sign_purchase(me, key, hold, Tries::new(cx.now, until), trace);
         self.send(cx, me, agenda, key);
         Ok(())
     }
 
-    /// Signs the purchase of a hold, for [`Self::send`].
+    /// Signs the purchase of a hold. The caller then sends it with [`Self::send`].
     pub(crate) fn sign_purchase(&mut self, me: &ThisNode, key: Key, hold: &HoldRecord, tries: Tries, trace: Trace) {
         let Some(own_order) = self.orders.get_mut(&key) else { return };
         let purchase = Purchase { key, reserved: hold.reserved.digest(), extensions: Extensions::new() };
@@ -212,25 +185,74 @@ impl Buyer {
         own_order.stage = Stage::Purchasing(Box::new(Signed::new(purchase, &me.signer)), tries);
     }
 
-    /// Sends RESERVE or PURCHASE.
+    /// Sends an order's pending RESERVE or PURCHASE once, and sets the timer for the next try.
     pub(crate) fn send(&mut self, cx: &mut Context<'_>, me: &ThisNode, agenda: &mut Agenda, key: Key) {
         let Some(own_order) = self.orders.get(&key) else { return };
-        // A relay has only as long as one of its requester's tries. That is so short that each of its own tries may
-        // take all the time left: a response to an earlier try is as good as one to the latest.
-        let relayed = own_order.request.is_none();
-        let try_within = if relayed { Span(u64::MAX) } else { me.config.try_within() };
+
+        // All of a relay's tries must fit into one try of its requester. That time is too short to divide, so each try
+        // may take all the time that is left: a response to an earlier try is as good as a response to the latest.
+        let is_relayed = own_order.request.is_none();
+        let try_within = if is_relayed { Span(u64::MAX) } else { me.config.try_within() };
 
         let Some(endorsement) = endorsement_of(me, own_order) else { return };
         let Some((request, deadline)) = own_order.pending_request(cx.now, try_within, endorsement) else { return };
-        let (to, trace) = (own_order.seller.clone(), own_order.trace);
-        let request_id = agenda.send(cx, Purpose::Buy(key), to, request, deadline, trace);
-        let sent = self.orders.tries(&key).map_or(0, |tries| tries.record_sent(request_id));
-        // A relay retries early, while there is time, so that a message lost here does not reach its requester as a
-        // timeout.
-        let retry_early = relayed && sent < me.config.tries;
-        let lost = cx.now + if retry_early { deadline.divided(2) } else { deadline.plus(LOST_AFTER) };
-        agenda.tasks.set(Task::Retry(key), lost);
+        let seller = own_order.seller.clone();
+        let request_id = agenda.send(cx, Purpose::Buy(key), seller, request, deadline, own_order.trace);
+        let tries_sent = match self.orders.tries(&key) {
+            Some(tries) => tries.record_sent(request_id),
+            None => 0,
+        };
+
+        // A relay retries early, while there is still time, so that a message lost on this hop does not reach the
+        // requester as a timeout.
+        let retries_early = is_relayed && tries_sent < me.config.tries;
+        let retry_after = if retries_early { deadline.divided(2) } else { deadline.plus(LOST_AFTER) };
+        agenda.tasks.set(Task::Retry(key), cx.now + retry_after);
     }
+}
+
+/// Builds the unsigned order for a plan of REAR's, with all extensions except the standby id.
+fn draft_order(now: Time, me: &ThisNode, plan: &OrderPlan) -> Order {
+    // The order only states the duration of a renewal if that differs from the term.
+    let renewal = if plan.renewal == plan.term { None } else { Some(plan.renewal) };
+    let mut order = Order {
+        key: plan.key,
+        buyer: me.id,
+        seller: plan.seller.node,
+        placed: now,
+        flavour: plan.flavour,
+        epoch: plan.epoch,
+        partition: plan.partition,
+        mode: plan.mode,
+        term: plan.term,
+        activate_within: plan.activate_within.unwrap_or(me.config.activate_within),
+        ceiling: plan.ceiling,
+        tunnel_key: tunnel::offered(&me.signer, &plan.channel.unwrap_or(plan.key)),
+        extensions: rear_proto::unused::for_itself(away::of_order(plan.away, plan.channel, renewal)),
+    };
+
+    // A user's name is only sent within the domain. An ordinary node's order always stays there, because it buys the
+    // capacity of other domains from its own supernode.
+    let stays_in_domain = plan.is_of_domain || me.role == Role::Node;
+    if stays_in_domain && let Some(user) = plan.user {
+        order.set(USER, &user);
+    }
+    if me.role == Role::Supernode && !plan.is_of_domain {
+        me.add_holder(&mut order, Holder::new(me.id, plan.user), true);
+        if let Some(label) = plan.data_label {
+            order.set(DATA_LABEL, &(label.key, label.inherits));
+        }
+    }
+
+    if let Some(workload) = plan.workload {
+        // Mix in this node's secret, or a seller could guess the names behind the workload's id.
+        let secret = me.signer.derive("tombolo workload 1", &[workload.as_bytes()]);
+        order.set(WORKLOAD, &Key::derive("workload", &[&secret]));
+    }
+    if plan.is_probe {
+        order.mark(PROBE);
+    }
+    order
 }
 
 /// Returns the endorsement of the tunnel key in one of this node's orders.

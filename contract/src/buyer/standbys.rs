@@ -1,6 +1,7 @@
-//! The sellers that this node has sent standby orders to, so that repeats and withdrawals can follow them.
+//! The sellers that this node has sent standby orders to, so that repeats and withdrawals can take the same route.
 //!
-//! Nothing is stored: a standby order that isn't withdrawn lapses at its provider.
+//! A *standby order* asks a full provider to make room. The buyer repeats it, each time with a new key but the same
+//! standby id, until the room is free. Nothing is stored: a standby order that isn't withdrawn expires at its provider.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,8 @@ use rear_proto::{
 
 use crate::{allocation::standby_id, record::OrderName};
 
-/// As many as there may be pending sales by default. Further standby orders work, but can't be withdrawn.
+/// Maximum number of remembered routes, which matches the default limit on pending sales. Further standby orders work,
+/// but can't be withdrawn.
 const MAX_ROUTES: usize = 4096;
 
 #[derive(Debug, Default)]
@@ -28,14 +30,15 @@ rebase!(Standbys: routes);
 /// A standby order for one offer. A relay may sell several offers for the same standby order.
 #[derive(Debug)]
 struct Route {
-    /// The node that placed it here, with that node's id for it.
+    /// The node that placed the standby order here, with that node's standby id.
     name: OrderName,
     seller: Party,
     flavour: FlavourId,
-    /// At a relay: the buyer's id for the offer, and where that led.
+    /// At a relay: the requester's id for the offer, and the next hop that this id led to.
     relayed: Option<(FlavourId, NextHop)>,
-    /// The key of its latest repeat.
+    /// The key of the latest repeat.
     order: Key,
+    /// When the seller forgets the standby order, unless it is repeated.
     lapses: Time,
 }
 
@@ -52,9 +55,13 @@ impl Standbys {
         relayed: Option<(FlavourId, NextHop)>,
     ) {
         order.set(STANDBY, &standby_id(&name, &seller.node));
+
+        // Replace the route of the previous repeat, and use the opportunity to drop the routes that have expired.
         let flavour = order.flavour;
-        self.routes
-            .retain(|it| it.lapses > now && (it.name, it.seller.node, it.flavour) != (name, seller.node, flavour));
+        self.routes.retain(|route| {
+            let is_previous = route.name == name && route.seller.node == seller.node && route.flavour == flavour;
+            route.lapses > now && !is_previous
+        });
         if self.routes.len() < MAX_ROUTES {
             let lapses = now + STANDBY_TIMEOUT;
             self.routes.push(Route { name, seller: seller.clone(), flavour, relayed, order: order.key, lapses });
@@ -64,26 +71,37 @@ impl Standbys {
     /// Returns where this relay sent the previous repeat of a standby order.
     pub(crate) fn next_hop(&self, now: Time, front: &Order) -> Option<NextHop> {
         let name = OrderName { buyer: front.buyer, key: front.get(STANDBY)? };
-        let routes = self.routes.iter().filter(|it| it.name == name && it.lapses > now);
-        let (_, next_hop) =
-            routes.filter_map(|it| it.relayed.as_ref()).find(|(flavour, _)| *flavour == front.flavour)?;
-        Some(next_hop.clone())
+        for route in &self.routes {
+            if route.name == name
+                && route.lapses > now
+                && let Some((flavour, next_hop)) = &route.relayed
+                && *flavour == front.flavour
+            {
+                return Some(next_hop.clone());
+            }
+        }
+        None
     }
 
-    /// Forgets a standby order, and returns the sellers that may still have it, by its id there.
+    /// Forgets a standby order. Returns the sellers that may still have it, each under the id by which it knows the
+    /// standby order.
     pub(crate) fn withdraw(&mut self, now: Time, name: OrderName) -> BTreeMap<Key, Party> {
-        let routes = self.routes.extract_if(.., |it| it.name == name);
-        routes.filter(|it| it.lapses > now).map(|it| (standby_id(&name, &it.seller.node), it.seller)).collect()
+        self.routes
+            .extract_if(.., |route| route.name == name)
+            .filter(|route| route.lapses > now)
+            .map(|route| (standby_id(&name, &route.seller.node), route.seller))
+            .collect()
     }
 
-    /// Forgets the route of an order if its provider won't make room. After any other refusal, an earlier repeat may still count.
+    /// Forgets the route of an order if the refusal says that its provider won't make room. After any other refusal,
+    /// the provider may still be acting on an earlier repeat.
     pub(crate) fn note_refusal(&mut self, order: Key, refusal: &Refusal) {
         if refusal.code() == Code::Unavailable && !refusal.is_standby() {
-            self.routes.retain(|it| it.order != order);
+            self.routes.retain(|route| route.order != order);
         }
     }
 
     pub(crate) fn forget_seller(&mut self, node: &NodeId) {
-        self.routes.retain(|it| it.seller.node != *node);
+        self.routes.retain(|route| route.seller.node != *node);
     }
 }

@@ -28,8 +28,9 @@ pub(crate) struct ContractEntry {
     pub(crate) start: Time,
     pub(crate) term: Span,
     pub(crate) activate_within: Span,
-    /// The time without contact that the seller grants; `None` if it is one lease.
+    /// How long the contract lasts without contact, as granted by the seller; `None` if it only lasts for one lease.
     pub(crate) away: Option<Span>,
+    /// If the seller is a relay: the digest of the contract that it has bought as backing.
     pub(crate) backed_by: Option<Digest>,
     /// The seller's public key in the channel.
     pub(crate) tunnel_key: [u8; 32],
@@ -38,11 +39,11 @@ pub(crate) struct ContractEntry {
     pub(crate) renewals: Vec<Signed<Renewal>>,
     /// Total time that the renewals add.
     renewed: Span,
-    /// Length of the newest renewal, or of the first one if there is none.
+    /// The duration of the newest renewal. Before the first renewal, this is the duration that it will have.
     latest_term: Span,
     /// Whether a peering is open.
     pub(crate) active: bool,
-    /// At a relay: whether the other party has named it in a KEEPALIVE since this node restarted.
+    /// At a relay: whether the other party has confirmed the contract with a KEEPALIVE since this node restarted.
     pub(crate) reconnected: bool,
     /// The pending renewal.
     pub(crate) renewing: Option<PendingRenewal>,
@@ -55,7 +56,8 @@ impl ContractEntry {
     pub(crate) fn new(record: ContractRecord) -> Option<Self> {
         let contract = record.contract.claimed()?;
         let order = contract.order.claimed()?.clone();
-        let (digest, latest_term) = (record.contract.digest(), order.renewal().min(contract.term));
+        let digest = record.contract.digest();
+        let latest_term = order.renewal().min(contract.term);
         Some(Self {
             id: digest.into(),
             digest,
@@ -84,6 +86,7 @@ impl ContractEntry {
         &self.endorsement
     }
 
+    /// Returns the notice period, if the provider may preempt the contract.
     pub(crate) fn notice(&self) -> Option<Span> {
         self.record.contract.claimed()?.notice()
     }
@@ -96,38 +99,50 @@ impl ContractEntry {
         self.record.end.is_none()
     }
 
-    /// Returns how long it lasts without contact; `lease` is that of this node.
+    /// Returns how long the contract lasts without contact: its away time, but at least this node's `lease`.
     pub(crate) fn lease(&self, lease: Span) -> Span {
-        let away = self.away.unwrap_or_default();
-        away.times(if planted::is(Bug::EndlessAway) { 1000 } else { 1 }).max(lease)
+        let factor = if planted::is(Bug::EndlessAway) { 1000 } else { 1 };
+        self.away.unwrap_or_default().times(factor).max(lease)
     }
 
-    /// Returns when its term ends, by this node's clock.
+    /// Returns when the contract's term ends, by this node's clock.
     pub(crate) fn ends(&self) -> Time {
         self.record.since + self.term + self.renewed
     }
 
-    /// Returns when its term ends, by the seller's clock, as both parties show it.
+    /// Returns until when the contract's RELEASE must be repeated, or `None` if one lease is enough.
+    ///
+    /// If the contract has an away time, the other party doesn't end it by itself after one lease of silence.
+    pub(crate) fn release_until(&self) -> Option<Time> {
+        if self.away.is_some() { Some(self.ends()) } else { None }
+    }
+
+    /// Returns when the contract's term ends by the seller's clock, which is the time that both parties display.
     pub(crate) fn end(&self) -> Time {
         self.start + self.term + self.renewed
     }
 
-    /// Marks its peering as open; returns the row to store, the first time.
+    /// Marks the contract's peering as open. Returns the row to store if this is the first activation.
     pub(crate) fn activate(&mut self) -> Option<Row> {
         self.active = true;
-        (!std::mem::replace(&mut self.record.was_active, true)).then(|| self.row())
+        if self.record.was_active {
+            return None;
+        }
+        self.record.was_active = true;
+        Some(self.row())
     }
 
     /// Returns how the other party is rated for an end with this reason, if at all.
     pub(crate) fn counterparty_rating(&self, reason: EndReason) -> Option<PeerOutcome> {
         let ContractRecord { was_active, side, .. } = self.record;
         match reason {
-            EndReason::Released | EndReason::Expired => was_active.then_some(PeerOutcome::Kept),
+            EndReason::Released | EndReason::Expired if was_active => Some(PeerOutcome::Kept),
             EndReason::Lost => Some(PeerOutcome::Failed),
-            // A buyer may have forgotten a contract that it never used: it sent a request, and stopped before the
-            // response came.
-            EndReason::Forgotten => (was_active || side == Side::Consumer).then_some(PeerOutcome::Failed),
-            EndReason::NotActivated | EndReason::Removed => None,
+            // A buyer is not to blame for forgetting a contract that it never used: it may have sent its request, and
+            // stopped before the response came.
+            EndReason::Forgotten if !was_active && side == Side::Provider => None,
+            EndReason::Forgotten => Some(PeerOutcome::Failed),
+            EndReason::Released | EndReason::Expired | EndReason::NotActivated | EndReason::Removed => None,
         }
     }
 
@@ -136,7 +151,7 @@ impl ContractEntry {
         Row::put(Table::Contracts, self.id.as_bytes(), &self.record)
     }
 
-    /// Returns the id of its allocation on this side.
+    /// Returns the id of the contract's allocation on this node.
     pub(crate) fn allocation(&self, names: &DataNames) -> AllocationId {
         match self.record.side {
             Side::Consumer => virtual_node(&self.name()),

@@ -21,18 +21,22 @@ impl Contracts {
         agenda.expiries.set(Expiry::Term(id), entry.ends());
         agenda.expiries.set(Expiry::Lease(id), entry.record.since + entry.lease(me.config.lease));
         agenda.expiries.set(Expiry::Activation(id), entry.record.since + entry.activate_within);
+
         if !agenda.tasks.has(&Task::Keepalive(peer)) {
             // The first keepalive is early by a random time, so that a node's peers do not all send at once.
             let every = me.config.keepalive_every();
             let first = Span::millis(every.0 - self.rng.below(every.0 / 3));
             agenda.tasks.set(Task::Keepalive(peer), now + first);
         }
+
         self.shared.entry(peer).or_default().insert(id);
         self.by_id.insert(id, entry);
     }
 
-    /// Ends a live contract. `by_itself` is `false` if the end of the joined contract caused this end; the other party is then not
-    /// rated as failed.
+    /// Ends a live contract.
+    ///
+    /// `by_itself` is `false` if the end of the joined contract caused this end. The other party is then not rated as
+    /// failed.
     pub(crate) fn end(
         &mut self,
         cx: &mut Context<'_>,
@@ -50,10 +54,12 @@ impl Contracts {
         for ticket in entry.end_renewing() {
             cx.emit(Effect::Respond { ticket, result: Err(order_closed(&entry.name(), end.reason)) });
         }
-        // Silence is no failure if the contract allows it, unless this node as the buyer gives the seller up.
-        let is_excused = entry.away.is_some()
-            && matches!(end.reason, EndReason::Lost | EndReason::Forgotten)
-            && (entry.record.side == Side::Provider || was_silent);
+
+        // A contract with an away time allows silence, so losing contact doesn't count against the other party. The
+        // exception is a seller that this node, as the buyer, gives up on.
+        let lost_contact = matches!(end.reason, EndReason::Lost | EndReason::Forgotten);
+        let gives_up_seller = entry.record.side == Side::Consumer && !was_silent;
+        let is_excused = entry.away.is_some() && lost_contact && !gives_up_seller;
         let peer = entry.record.peer.node;
         if let Some(outcome) = entry.counterparty_rating(end.reason)
             && !is_excused
@@ -76,8 +82,8 @@ impl Contracts {
         agenda.tasks.cancel(&Task::Renew(id));
     }
 
-    /// Recomputes the ends of terms from the contracts' starts. They may lie too far ahead for `ClockSet` to adjust
-    /// them correctly.
+    /// Recomputes the timers for terms and renewals from the contracts' starts, after the clock was set. Those timers
+    /// may lie too far ahead for the clock correction to adjust them correctly.
     pub(crate) fn recompute_terms(&self, now: Time, me: &ThisNode, agenda: &mut Agenda) {
         for entry in self.iter().filter(|entry| entry.is_live()) {
             if agenda.expiries.has(&Expiry::Term(entry.id)) {

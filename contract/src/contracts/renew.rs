@@ -4,7 +4,7 @@ use kernel::{ContractId, OutgoingRequestId, Span, Ticket, Time};
 use manager_messages::{PeerOutcome, ToRear};
 use rear_proto::{Code, Extensions, Refusal, Renewal, Request, Response, Signed, Trace, local::Side, message::Renew};
 
-use super::Contracts;
+use super::{ContractEntry, Contracts};
 use crate::{
     agenda::{Agenda, Expiry, Purpose, Task},
     config::LOST_AFTER,
@@ -45,31 +45,41 @@ impl Contracts {
         ticket: Ticket,
         id: ContractId,
     ) {
-        let refusal = match self.get_mut(&id) {
-            Some(entry) if entry.record.link.is_some() && entry.record.side == Side::Consumer => Refusal::new(
-                Code::Unavailable,
-                format!(
-                    "contract {id} was bought for resale, and is renewed only when the borrower \
-                     renews the resold contract"
-                ),
-            ),
-            None => Refusal::new(Code::NotFound, format!("there is no contract {id}")),
-            Some(entry) if entry.record.side == Side::Provider => {
-                Refusal::new(Code::Unavailable, format!("only the borrower can renew contract {id}"))
+        let entry = match self.renewable(id) {
+            Ok(entry) => entry,
+            Err(refusal) => {
+                cx.emit(Effect::Respond { ticket, result: Err(refusal) });
+                return;
             }
-            Some(entry) => match entry.record.end {
-                Some(end) => order_closed(&entry.name(), end.reason),
-                None => {
-                    let renewing = entry.begin_renewal(&me.signer);
-                    renewing.waiters.push(ticket);
-                    if renewing.inflight.is_none() {
-                        self.send_renew(cx, me, agenda, id);
-                    }
-                    return;
-                }
-            },
         };
-        cx.emit(Effect::Respond { ticket, result: Err(refusal) });
+
+        // If a request is already on its way, the operator waits for the same response.
+        let renewing = entry.begin_renewal(&me.signer);
+        renewing.waiters.push(ticket);
+        if renewing.inflight.is_none() {
+            self.send_renew(cx, me, agenda, id);
+        }
+    }
+
+    /// Returns a contract that the operator may renew: a live contract that this node has bought for itself.
+    fn renewable(&mut self, id: ContractId) -> Result<&mut ContractEntry, Refusal> {
+        let Some(entry) = self.get_mut(&id) else {
+            return Err(Refusal::new(Code::NotFound, format!("there is no contract {id}")));
+        };
+        if entry.record.side == Side::Provider {
+            return Err(Refusal::new(Code::Unavailable, format!("only the borrower can renew contract {id}")));
+        }
+        if entry.record.link.is_some() {
+            let text = format!(
+                "contract {id} was bought for resale, and is renewed only when the borrower \
+                 renews the resold contract"
+            );
+            return Err(Refusal::new(Code::Unavailable, text));
+        }
+        if let Some(end) = entry.record.end {
+            return Err(order_closed(&entry.name(), end.reason));
+        }
+        Ok(entry)
     }
 
     /// Requests a renewal, or retries that request.
@@ -79,6 +89,7 @@ impl Contracts {
         self.send_renew(cx, me, agenda, id);
     }
 
+    /// Sends the pending RENEW once, and sets the timer that repeats it if no response comes.
     fn send_renew(&mut self, cx: &mut Context<'_>, me: &ThisNode, agenda: &mut Agenda, id: ContractId) {
         let Some(entry) = self.get_mut(&id) else { return };
         let Some(renewing) = &mut entry.renewing else { return };
@@ -104,28 +115,36 @@ impl Contracts {
         request_id: OutgoingRequestId,
         answer: Result<Response, Refusal>,
     ) {
-        let repeat_after = me.config.repeat_after;
         let Some(entry) = self.live_mut(&id) else { return };
         let Some(renewing) = entry.renewing.as_mut() else { return };
-        let (refusal, silence) = match answer {
-            Ok(Response::Renewed(renewal)) => return self.accept_renewal(cx, me, agenda, id, renewal),
+        let (refusal, is_unanswered) = match answer {
+            Ok(Response::Renewed(renewal)) => {
+                self.accept_renewal(cx, me, agenda, id, renewal);
+                return;
+            }
             Ok(Response::Refused(refusal)) => (refusal, false),
             Err(refusal) => (refusal.clone(), is_no_response(&refusal)),
             Ok(_) => (Refusal::new(Code::Malformed, "unexpected response type"), false),
         };
+
+        // Ignore the failure of an earlier try, because the latest try may still succeed.
         if renewing.inflight != Some(request_id) {
             return;
         }
-        if !silence && !is_temporary(&refusal) {
-            return self.not_renewed(cx, agenda, id, refusal);
+        if !is_unanswered && !is_temporary(&refusal) {
+            self.not_renewed(cx, agenda, id, refusal);
+            return;
         }
+
+        // Tell the waiting operators that this try has failed, but keep the request and repeat it after a pause.
         renewing.inflight = None;
         let waiters = std::mem::take(&mut renewing.waiters);
-        let pause = entry.term.divided(20).min(Span::secs(10)).max(repeat_after);
+        let pause = entry.term.divided(20).min(Span::secs(10)).max(me.config.repeat_after);
         respond(cx, waiters, &Err(refusal));
         agenda.tasks.set(Task::Renew(id), cx.now + pause);
     }
 
+    /// Verifies and stores the seller's renewal, and schedules the next one. An invalid renewal counts as a refusal.
     fn accept_renewal(
         &mut self,
         cx: &mut Context<'_>,
@@ -136,16 +155,24 @@ impl Contracts {
     ) {
         let Some(entry) = self.get_mut(&id) else { return };
         let Some(renewing) = &entry.renewing else { return };
-        let (buyer, seller, n) = (entry.order.buyer, entry.order.seller, entry.next_renewal());
-        let term = match Renewal::verify(&signed, &entry.digest, &buyer, &seller) {
-            Ok((renewal, request)) if renewal.request == renewing.request && request.n == n => renewal.term,
-            other => {
-                let what = other.map_or_else(|error| error.to_string(), |_| "it belongs to another request".to_owned());
+        let seller = entry.order.seller;
+        let number = entry.next_renewal();
+
+        let verified_term = match Renewal::verify(&signed, &entry.digest, &entry.order.buyer, &seller) {
+            Ok((renewal, request)) if renewal.request == renewing.request && request.n == number => Ok(renewal.term),
+            Ok(_) => Err("it belongs to another request".to_owned()),
+            Err(error) => Err(error.to_string()),
+        };
+        let term = match verified_term {
+            Ok(term) => term,
+            Err(what) => {
                 let text = format!("the renewal from {seller} is not valid: {what}");
                 rate(cx, seller, PeerOutcome::Failed);
-                return self.not_renewed(cx, agenda, id, Refusal::new(Code::Malformed, text));
+                self.not_renewed(cx, agenda, id, Refusal::new(Code::Malformed, text));
+                return;
             }
         };
+
         let waiters = entry.end_renewing();
         self.store_renewal(cx, agenda, id, signed, term);
         agenda.tasks.cancel(&Task::Renew(id));
@@ -159,7 +186,10 @@ impl Contracts {
         let Some(entry) = self.get_mut(&id) else { return };
         let waiters = entry.end_renewing();
         agenda.tasks.cancel(&Task::Renew(id));
-        if entry.record.renew && !std::mem::replace(&mut entry.renewal_refused, true) {
+
+        // REAR is told only once, and only if it expects the contract to be renewed.
+        if entry.record.renew && !entry.renewal_refused {
+            entry.renewal_refused = true;
             cx.emit(Effect::Rear(ToRear::NotRenewed { key: entry.order.key, refusal: refusal.clone() }));
         }
         respond(cx, waiters, &Err(refusal));
@@ -172,6 +202,7 @@ fn is_temporary(refusal: &Refusal) -> bool {
     matches!(refusal.code(), Code::Overloaded | Code::Storage | Code::ClockSkew | Code::Timeout)
 }
 
+/// Tells the operators that waited for a renewal how it went.
 fn respond(cx: &mut Context<'_>, waiters: Vec<Ticket>, result: &Result<(), Refusal>) {
     cx.emit_all(waiters.into_iter().map(|ticket| Effect::Respond { ticket, result: result.clone() }));
 }

@@ -1,5 +1,7 @@
-//! Takes the responses to this node's orders to the buyer. If an order fails, this tells whoever waits for it: REAR, or at a relay
-//! the seller.
+//! Passes the responses to this node's orders to the buyer, and ends orders that don't become contracts.
+//!
+//! If an order fails, the manager tells whoever waits for it. That is REAR if this node ordered for itself. At a relay
+//! it is the seller, whose *front* sale the order was meant to back.
 
 use kernel::{Key, NodeId, OutgoingRequestId, RequestId};
 use manager_messages::ToRear;
@@ -22,10 +24,15 @@ impl Manager {
         request_id: OutgoingRequestId,
         answer: Result<Response, Refusal>,
     ) {
-        let Some(stage) = self.buyer.orders().stage(&key) else { return self.release_unwanted(cx, &answer) };
+        let Some(stage) = self.buyer.orders().stage(&key) else {
+            self.release_unwanted(cx, &answer);
+            return;
+        };
+        // The request may have been sent several times, and another try has already been answered.
         if !stage.is_pending() {
             return;
         }
+
         let result = match answer {
             Ok(Response::Contract(contract)) => self.accept_contract(cx, key, contract),
             Ok(Response::Reserved(reserved)) => self.accept_hold(cx, key, reserved),
@@ -36,21 +43,24 @@ impl Manager {
         }
     }
 
-    /// Verifies and stores the seller's contract.
+    /// Verifies and stores the seller's contract. A relay also resells the contract to its requester.
     fn accept_contract(&mut self, cx: &mut Context<'_>, key: Key, signed: Signed<Contract>) -> Result<(), Failure> {
         let entry = self.buyer.verify_contract(cx, &self.me, key, signed)?;
-        let id = entry.id;
         if let Some(front) = self.seller.sales().by_back_order(&key) {
             self.resell(cx, front, entry)?;
-        } else if let Some(user) =
-            self.buyer.store_contract(cx, &self.me, &mut self.agenda, &mut self.holds, &mut self.contracts, entry)?
-        {
+            return Ok(());
+        }
+
+        let id = entry.id;
+        let user =
+            self.buyer.store_contract(cx, &self.me, &mut self.agenda, &mut self.holds, &mut self.contracts, entry)?;
+        if let Some(user) = user {
             self.usage.note_user(id, user);
         }
         Ok(())
     }
 
-    /// Verifies and stores the seller's hold.
+    /// Verifies and stores the seller's hold. A relay also gives its requester a hold of its own.
     fn accept_hold(&mut self, cx: &mut Context<'_>, key: Key, signed: Signed<Reserved>) -> Result<(), Failure> {
         let Some(mut hold) = self.buyer.verify_hold(cx, &self.me, key, signed)? else { return Ok(()) };
         if let Some(front) = self.seller.sales().by_back_order(&key) {
@@ -60,15 +70,20 @@ impl Manager {
         Ok(())
     }
 
-    /// Releases a promise that came after this node gave up its request.
+    /// Releases a hold or contract that arrived after this node had given up the order.
     fn release_unwanted(&mut self, cx: &mut Context<'_>, answer: &Result<Response, Refusal>) {
-        let Some(order) = self.promised_order(answer).filter(|order| order.seller != self.me.id) else { return };
+        let Some(order) = self.promised_order(answer) else { return };
+        if order.seller == self.me.id {
+            return;
+        }
+
         let peer = Party { node: order.seller, addresses: Vec::new() };
         let end = Notify::Yes.end(EndReason::Released, cx.now);
         self.start_release(cx, self.me.order(order.key), peer, end, ReleaseSubject::Request);
     }
 
-    /// Returns this node's own order that a response makes a promise about, if any.
+    /// Returns the order inside a response's hold or contract. `None` if the response contains neither, or if this node
+    /// didn't sign the order.
     pub(super) fn promised_order(&self, answer: &Result<Response, Refusal>) -> Option<Order> {
         let order = match answer {
             Ok(Response::Contract(signed)) => &signed.claimed()?.order,
@@ -81,10 +96,11 @@ impl Manager {
     /// Gives up an order that is pending or held, and reports why: to REAR, or at a relay to the requester.
     pub(super) fn fail_order(&mut self, cx: &mut Context<'_>, key: Key, Failure { refusal, notify, reason }: Failure) {
         let request = self.end_order(cx, key, reason, notify);
+
         if let Some(front) = self.seller.sales().by_back_order(&key) {
-            if let Some(reason) =
-                self.seller.forward_failed(cx, &self.me, &mut self.agenda, &self.releases, front, &refusal)
-            {
+            let hold_end = self.seller.forward_failed(cx, &self.me, &mut self.agenda, &self.releases, front, &refusal);
+            if let Some(reason) = hold_end {
+                // The requester needs no RELEASE, because its PURCHASE has just been refused.
                 self.end_given_hold(cx, front, Notify::No.end(reason, cx.now));
             }
         } else if let Some(request) = request {
@@ -92,7 +108,9 @@ impl Manager {
         }
     }
 
-    /// Ends an order that is pending or held, and not a contract yet; returns the REAR request that waited for it.
+    /// Ends an order that is pending or held. Does nothing if the order has become a contract.
+    ///
+    /// Returns the REAR request that waited for the order, if there is one.
     pub(super) fn end_order(
         &mut self,
         cx: &mut Context<'_>,
@@ -106,6 +124,7 @@ impl Manager {
             Stage::Live(_) => return None,
         };
         let own_order = self.buyer.forget(cx.now, &self.me, &mut self.agenda, key, reason)?;
+
         let name = self.me.order(key);
         let end = notify.end(reason, cx.now);
         self.holds.finish(cx, &self.me, &mut self.agenda, name, Some(end));
@@ -122,8 +141,10 @@ impl Manager {
                 self.end_order(cx, key, reason, Notify::Awaited);
             }
             None => {
+                // The order has already ended. If its RELEASE is pending, REAR learns of the end with the response.
                 if !self.releases.await_response(&name) {
-                    report_end(cx, &name, self.buyer.keys().closed(cx.now, &name).unwrap_or(reason));
+                    let reason = self.buyer.keys().closed(cx.now, &name).unwrap_or(reason);
+                    report_end(cx, &name, reason);
                 }
             }
         }
@@ -131,9 +152,11 @@ impl Manager {
 
     /// Handles a RELEASE from the seller.
     pub(super) fn released_by_seller(&mut self, cx: &mut Context<'_>, from: NodeId, key: Key, reason: EndReason) {
-        let Some(own_order) = self.buyer.orders().get(&key).filter(|own_order| own_order.seller.node == from) else {
+        let Some(own_order) = self.buyer.orders().get(&key) else { return };
+        if own_order.seller.node != from {
             return;
-        };
+        }
+
         match own_order.stage {
             Stage::Live(contract) => self.close_contract(cx, contract, reason, Notify::No),
             Stage::Held => self.end_bought_hold(cx, key, reason, Notify::No),
@@ -144,7 +167,7 @@ impl Manager {
         }
     }
 
-    /// Handles the end of the time to purchase a hold.
+    /// Gives up a hold that a seller has given this node, because the time to purchase it has run out.
     pub(super) fn bought_hold_lapsed(&mut self, cx: &mut Context<'_>, key: Key) {
         match self.buyer.orders().stage(&key) {
             Some(Stage::Held) => self.end_bought_hold(cx, key, EndReason::Expired, Notify::Yes),
@@ -157,7 +180,8 @@ impl Manager {
         }
     }
 
-    /// Ends a hold that this node has bought. At a relay, the hold that it backs ends too; otherwise REAR is told.
+    /// Ends a hold that a seller has given this node. A relay also ends the front hold that relies on it, while any
+    /// other node tells REAR.
     fn end_bought_hold(&mut self, cx: &mut Context<'_>, key: Key, reason: EndReason, notify: Notify) {
         self.end_order(cx, key, reason, notify);
         match self.seller.sales().by_back_order(&key) {

@@ -1,4 +1,7 @@
-//! Connects the seller and the buyer of a relay: requests go from the first to the second, and promises come back.
+//! Connects the seller and the buyer of a relay, a supernode that resells capacity.
+//!
+//! The relay's seller receives a *front* order from the *requester*, and its buyer places a *back* order with the *next
+//! hop*. The next hop's hold or contract returns the same way. `relay.rs` has the rules for both directions.
 
 use kernel::{
     AllocationId, Key, Span,
@@ -26,40 +29,49 @@ use crate::{
     seller::Phase,
 };
 
-/// The time for the next hop to respond, which it does without waiting for anything.
+/// Timeout for a request to vacate. It can be short, because the next hop responds without waiting for anything.
 const ANSWER_WITHIN: Span = Span::secs(3);
 
-/// The time for the provider to end its contract: a little more than its workers get.
+/// How long the provider has to end its contract after a request to vacate. That is a little more than the time that
+/// the provider gives its workers to save their tasks.
 const VACATE_WITHIN: Span = Span::secs(65);
 
 impl Manager {
-    /// Handles Discovery's response: the route of an order.
+    /// Handles Discovery's answer to where an order leads: to this node's own capacity, or to a next hop.
     pub(super) fn resolved(
         &mut self,
         cx: &mut Context<'_>,
         allocation: AllocationId,
-        route: Result<OrderRoute, Refusal>,
+        mut route: Result<OrderRoute, Refusal>,
         share: Option<Share>,
     ) {
         let Some((name, pending)) = self.seller.end_resolving(allocation) else { return };
-        // A member may wait in line for longer than this node caches the offer. A partner's access is checked each time.
-        let route = route.or_else(|refusal| {
-            let order = pending.order.claimed().filter(|_| matches!(pending.caller, Caller::Member(_)));
-            let earlier = order.and_then(|order| self.buyer.standbys().next_hop(cx.now, order));
-            earlier.map(|next_hop| OrderRoute::Onward(Box::new(next_hop))).ok_or(refusal)
-        });
-        let done = match (&pending.early_release, route) {
+
+        // A member may repeat a standby order for longer than this node caches the offer, so fall back on the route of
+        // the previous repeat. A partner gets no such fallback, because its access must be checked each time.
+        if route.is_err()
+            && let Some(order) = pending.order.claimed()
+            && matches!(pending.caller, Caller::Member(_))
+            && let Some(next_hop) = self.buyer.standbys().next_hop(cx.now, order)
+        {
+            route = Ok(OrderRoute::Onward(Box::new(next_hop)));
+        }
+
+        let result = match (&pending.early_release, route) {
             (Some((reason, _)), _) => Err(order_closed(&name, *reason)),
             (None, Err(refusal)) => Err(refusal),
-            (None, Ok(OrderRoute::Here(flavour))) => return self.sell_here(cx, &name, flavour, share),
+            (None, Ok(OrderRoute::Here(flavour))) => {
+                self.sell_here(cx, &name, flavour, share);
+                Ok(())
+            }
             (None, Ok(OrderRoute::Onward(next_hop))) => self.forward(cx, name, *next_hop, share),
         };
-        if let Err(refusal) = done {
+        if let Err(refusal) = result {
             self.seller.refuse(cx, &self.me, allocation, refusal);
         }
     }
 
-    /// Sends the next hop this node's own order for the order of another node.
+    /// Forwards the front order `name`, by placing a back order of this node's own with the next hop.
     fn forward(
         &mut self,
         cx: &mut Context<'_>,
@@ -73,7 +85,7 @@ impl Manager {
         Ok(())
     }
 
-    /// Purchases the next hop's hold, after the requester's PURCHASE of the hold given here.
+    /// Purchases the next hop's hold, because the requester has sent PURCHASE for the front hold `name`.
     pub(super) fn forward_purchase(
         &mut self,
         cx: &mut Context<'_>,
@@ -82,23 +94,31 @@ impl Manager {
         back: Key,
         request: &PurchaseRequest,
     ) -> Result<(), Refusal> {
-        let is_held = matches!(self.buyer.orders().stage(&back), Some(Stage::Held));
-        let hold = self.holds.get(&self.me.order(back)).filter(|_| is_held).ok_or_else(|| not_held(&name))?;
+        if !matches!(self.buyer.orders().stage(&back), Some(Stage::Held)) {
+            return Err(not_held(&name));
+        }
+        let hold = self.holds.get(&self.me.order(back)).ok_or_else(|| not_held(&name))?;
+
+        // Stop waiting before the requester does, to leave time for storing the contracts and responding.
         let until = cx.now + request.deadline.min(MAX_DEADLINE);
         let own_until = until - self.me.config.hop_margin;
         if own_until <= cx.now {
             return Err(too_late_to_forward());
         }
+
         let since = self.me.promises_count_from(cx.now, request.get(AGE));
-        let tries = Tries::new(since, own_until.min(hold.lapses.max(self.me.no_expiry_before)));
+        let hold_lapses = hold.lapses.max(self.me.no_expiry_before);
+        let tries = Tries::new(since, own_until.min(hold_lapses));
         self.buyer.sign_purchase(&self.me, back, hold, tries, trace);
+
         let purchase = ForwardedPurchase { purchase: request.purchase.clone(), waiters: ticket.into(), trace, until };
         self.seller.note_purchasing(&mut self.agenda, name, purchase);
         self.buyer.send(cx, &self.me, &mut self.agenda, back);
         Ok(())
     }
 
-    /// Signs the front contract for the next hop's verified one, stores and starts both, and responds to the requester.
+    /// Resells the verified contract `back`: signs the front contract, stores and starts both contracts, and responds
+    /// to the requester.
     pub(super) fn resell(
         &mut self,
         cx: &mut Context<'_>,
@@ -107,44 +127,66 @@ impl Manager {
     ) -> Result<(), Refusal> {
         let front = self.seller.sign_front(cx, &self.me, &mut self.agenda, &self.holds, name, &mut back)?;
         self.buyer.advance(&mut self.agenda, back.order.key, Stage::Live(back.id));
+
+        // The two contracts are stored in one atomic write, so a crash can't leave the front one without backing.
         if !planted::is(Bug::KeepFrontOnly) {
             cx.emit(Effect::Keep(back.row()));
         }
         self.holds.finish(cx, &self.me, &mut self.agenda, back.name(), None);
         cx.emit(Effect::Keep(front.row()));
         self.holds.finish(cx, &self.me, &mut self.agenda, name, None);
+
         rate(cx, back.order.seller, PeerOutcome::Answered);
         self.seller.confirm_front(cx, &self.me, &front, &back);
-        cx.emit_all([front.id, back.id].map(|contract| Effect::Changed { contract }));
+        cx.emit(Effect::Changed { contract: front.id });
+        cx.emit(Effect::Changed { contract: back.id });
+
         self.contracts.start(cx.now, &self.me, &mut self.agenda, back);
         self.contracts.start(cx.now, &self.me, &mut self.agenda, front);
         Ok(())
     }
 
-    /// Asks the next hop to end the contract behind an allocation. Without an active one, this evicts the allocation at once.
+    /// Asks the next hop to end the back contract of a resold allocation. If there is no live back contract, this
+    /// evicts the allocation at once.
     ///
-    /// The chain ends from its provider's end, so that interrupted tasks can still send their results through it.
+    /// The chain of contracts ends at the provider first, so that interrupted tasks can still send their results
+    /// through it.
     pub(super) fn vacate(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
-        let chain = self.seller.sales().of_allocation(&allocation).and_then(|name| {
-            let Phase::Live(front) = self.seller.sales().get(&name)?.phase else { return None };
-            let back = self.contracts.live(&self.contracts.live(&front)?.record.link?.other)?;
-            Some((name, back.name(), back.record.peer.clone()))
-        });
-        let Some((name, back, to)) = chain else { return self.evict(cx, allocation) };
-        let mut release = release_message(back, EndReason::Released);
+        let Some((name, back)) = self.back_contract(&allocation) else {
+            self.evict(cx, allocation);
+            return;
+        };
+
+        let next_hop = back.record.peer.clone();
+        let mut release = release_message(back.name(), EndReason::Released);
         release.set(VACATE, &());
-        self.agenda.send(cx, Purpose::Vacate(name), to, Request::Release(release), ANSWER_WITHIN, Trace::None);
+        self.agenda.send(cx, Purpose::Vacate(name), next_hop, Request::Release(release), ANSWER_WITHIN, Trace::None);
+
+        // Don't wait for ever: a repeated request to vacate doesn't postpone the eviction.
         self.agenda.tasks.set_earlier(Task::Evict(name), cx.now + VACATE_WITHIN);
     }
 
-    /// Ends the sale unless the next hop has agreed. It may be unreachable, or too old to wait for its workers.
+    /// Returns the name of a resold allocation's sale, and its back contract. `None` unless both contracts are live.
+    fn back_contract(&self, allocation: &AllocationId) -> Option<(OrderName, &ContractEntry)> {
+        let name = self.seller.sales().of_allocation(allocation)?;
+        let Phase::Live(front) = self.seller.sales().get(&name)?.phase else { return None };
+        let link = self.contracts.live(&front)?.record.link?;
+        let back = self.contracts.live(&link.other)?;
+        Some((name, back))
+    }
+
+    /// Handles the response to a request to vacate, and ends the sale at once unless the next hop has agreed.
+    ///
+    /// The next hop may be unreachable, or may run an older version that doesn't wait for its workers.
     pub(super) fn handle_vacate_response(
         &mut self,
         cx: &mut Context<'_>,
         name: OrderName,
         answer: &Result<Response, Refusal>,
     ) {
-        if !matches!(answer, Ok(Response::Refused(refusal)) if refusal.code() == Code::Unavailable) {
+        // A node agrees by refusing to end the contract yet; see `handle_release`.
+        let has_agreed = matches!(answer, Ok(Response::Refused(refusal)) if refusal.code() == Code::Unavailable);
+        if !has_agreed {
             self.end_sale(cx, name, EndReason::Released, Notify::Yes, None);
         }
     }

@@ -1,7 +1,7 @@
-//! Restart: restores the rows, restarts live contracts and holds, and ends those that have expired.
+//! Restarts: restores the rows, restarts live contracts and holds, and ends those that have expired in the meantime.
 //!
-//! Pending requests are not stored. A seller's grants for them lapse there, or end when this node names them as dead in
-//! response to the seller's first KEEPALIVE.
+//! Pending requests are not stored. If a seller has granted such a request, its hold or contract either expires there,
+//! or ends when this node lists the contract as dead in response to the seller's first KEEPALIVE.
 
 use kernel::{
     AllocationId, ContractId, Manager as _, Time,
@@ -29,70 +29,89 @@ impl Manager {
     /// # Errors
     /// When the row is damaged, belongs to another manager's table, or was written by a later version.
     pub fn restore(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
-        let damaged = |why: &str| RecordError { table: table.name(), why: why.to_owned() };
-        let name = || OrderName::from_bytes(key).ok_or_else(|| damaged("its key does not identify an order"));
         match table {
-            Table::Contracts => {
-                let record: ContractRecord = decode(table, value)?;
-                let id = ContractId(key.try_into().map_err(|_| damaged("its key is not a contract id"))?);
-                let empty = || damaged("it contains no contract");
-                self.retention.restore(id, &record).ok_or_else(empty)?;
-                if let Some(backfill) = self.usage.backfill() {
-                    backfill.add_contract(id, &record);
-                }
-                // Decoding and hashing the past ones would take half of a long start.
-                if record.end.is_some_and(|end| self.contracts.is_past(end.at, id, self.me.config.ended_shown)) {
-                    return Ok(());
-                }
-                let entry = ContractEntry::new(record).ok_or_else(empty)?;
-                if entry.id != id {
-                    return Err(damaged("its key belongs to another contract"));
-                }
-                self.contracts.restore(entry, self.me.config.ended_shown);
-            }
-            Table::Renewals => {
-                let RenewalRecord { renewal } = decode(table, value)?;
-                let wrong = || damaged("its key is not a contract id followed by a renewal number");
-                let (id, n) = key.split_first_chunk::<16>().ok_or_else(wrong)?;
-                let n = u32::from_be_bytes(n.try_into().map_err(|_| wrong())?);
-                if let Some(backfill) = self.usage.backfill() {
-                    backfill.add_renewal(ContractId(*id), &renewal);
-                }
-                self.contracts.restore_renewal(ContractId(*id), n, renewal);
-            }
+            Table::Contracts => self.restore_contract_row(key, value)?,
+            Table::Renewals => self.restore_renewal_row(key, value)?,
             Table::Reservations => {
                 let hold: HoldRecord = decode(table, value)?;
-                self.holds.restore(name()?, hold);
+                self.holds.restore(order_name(table, key)?, hold);
             }
             Table::Keys => {
                 let record: KeyRecord = decode(table, value)?;
-                self.seller.restore_key(name()?, record);
+                self.seller.restore_key(order_name(table, key)?, record);
             }
             Table::Starts if is_usage_row(key) => self.usage.restore(key, value)?,
             Table::Starts if key.starts_with(LABEL_PREFIX) => {
-                let id = key.last_chunk().ok_or_else(|| damaged("its key contains no allocation id"))?;
+                let id = key.last_chunk().ok_or_else(|| damaged(table, "its key contains no allocation id"))?;
                 self.seller.restore_label(AllocationId(*id), value)?;
             }
             Table::Starts if is_own_start_row(key) => self.retention.restore_record(decode(table, value)?),
-            _ => return Err(damaged("the Contract Manager does not use this table")),
+            _ => return Err(damaged(table, "the Contract Manager does not use this table")),
         }
         Ok(())
     }
 
-    /// Restores the name of an allocation's data, before [`start`](Self::start).
+    fn restore_contract_row(&mut self, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
+        const NO_CONTRACT: &str = "it contains no contract";
+
+        let table = Table::Contracts;
+        let record: ContractRecord = decode(table, value)?;
+        let id = ContractId(key.try_into().map_err(|_| damaged(table, "its key is not a contract id"))?);
+
+        if !self.retention.restore(id, &record) {
+            return Err(damaged(table, NO_CONTRACT));
+        }
+        if let Some(backfill) = self.usage.backfill() {
+            backfill.add_contract(id, &record);
+        }
+
+        // Skip a contract that ended too long ago to be listed. Decoding and hashing all of those would take half the
+        // time of a long start.
+        if record.end.is_some_and(|end| self.contracts.is_past(end.at, id, self.me.config.ended_shown)) {
+            return Ok(());
+        }
+
+        let entry = ContractEntry::new(record).ok_or_else(|| damaged(table, NO_CONTRACT))?;
+        if entry.id != id {
+            return Err(damaged(table, "its key belongs to another contract"));
+        }
+        self.contracts.restore(entry, self.me.config.ended_shown);
+        Ok(())
+    }
+
+    fn restore_renewal_row(&mut self, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
+        const WRONG_KEY: &str = "its key is not a contract id followed by a renewal number";
+
+        let table = Table::Renewals;
+        let RenewalRecord { renewal } = decode(table, value)?;
+        let (id, number) = key.split_first_chunk::<16>().ok_or_else(|| damaged(table, WRONG_KEY))?;
+        let number = u32::from_be_bytes(number.try_into().map_err(|_| damaged(table, WRONG_KEY))?);
+
+        if let Some(backfill) = self.usage.backfill() {
+            backfill.add_renewal(ContractId(*id), &renewal);
+        }
+        self.contracts.restore_renewal(ContractId(*id), number, renewal);
+        Ok(())
+    }
+
+    /// Restores the name by which orders find an allocation's data. Call this before [`start`](Self::start).
     pub fn restore_data_name(&mut self, name: AllocationId, allocation: AllocationId) {
         self.seller.note_data(name, Some(allocation));
     }
 
-    /// Starts the manager. Each live contract gets one fresh lease for its other party to respond and its peering to
-    /// reopen.
+    /// Starts the manager. Each live contract gets one fresh lease, in which its other party can respond and its
+    /// peering can reopen.
     pub fn start(&mut self, now: Time, _starts: u32, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(now, out);
         self.me.started = now;
-        let upgraded = self.retention.start(now, |id| self.contracts.restored_renewals(id), &self.me.config);
-        cx.emit_all(upgraded.map(Effect::Keep));
+
+        // Retention must count the renewals before `Contracts::restored` attaches them to their contracts.
+        if let Some(row) = self.retention.start(now, |id| self.contracts.restored_renewals(id), &self.me.config) {
+            cx.emit(Effect::Keep(row));
+        }
         let restored = self.contracts.restored();
         self.usage.resume(cx, &self.me, &self.contracts);
+
         for id in restored {
             self.restore_contract(cx, id);
         }
@@ -101,10 +120,12 @@ impl Manager {
             self.restore_hold(cx, name);
         }
         self.restore_links(cx);
-        // Ends everything that expired while the node was down.
+
+        // End everything that expired while the node was down.
         self.wake(now, cx.out);
     }
 
+    /// Restarts a live contract and tells the other managers about it, or resumes the RELEASE of an ended contract.
     fn restore_contract(&mut self, cx: &mut Context<'_>, id: ContractId) {
         let now = cx.now;
         if let Some(end) = self.contracts.get(&id).and_then(|entry| entry.record.end) {
@@ -113,10 +134,13 @@ impl Manager {
             }
             return;
         }
+
         let Some(entry) = self.contracts.take(&id) else { return };
-        let (name, side, peer) = (entry.name(), entry.record.side, entry.record.peer.clone());
-        let order = entry.record.contract.claimed().map(|contract| contract.order.clone());
-        let Some(order) = order else { return };
+        let name = entry.name();
+        let side = entry.record.side;
+        let peer = entry.record.peer.clone();
+        let Some(contract) = entry.record.contract.claimed() else { return };
+        let order = contract.order.clone();
         let allocation = entry.allocation(self.seller.data_names());
         match side {
             Side::Provider => self.seller.restore_contract(cx, &mut self.agenda, &self.contracts, &entry),
@@ -125,20 +149,29 @@ impl Manager {
                 self.buyer.restore(name.key, own_order);
             }
         }
+
         let lease_end = now + entry.lease(self.me.config.lease);
-        let first = entry.record.since + entry.activate_within;
-        let activate_by = if entry.record.was_active { lease_end } else { first.max(lease_end) };
-        let (ends, router, bought) = (entry.ends(), entry.deploy_router(Trace::None), entry.bought());
-        let relayed = entry.record.link.is_some();
+        let first_activation_by = entry.record.since + entry.activate_within;
+        let activate_by = if entry.record.was_active { lease_end } else { first_activation_by.max(lease_end) };
+        let term_end = entry.ends();
+        let router = entry.deploy_router(Trace::None);
+        let bought = entry.bought();
+        let is_relayed = entry.record.link.is_some();
+
+        // `start` counts the time limits from the contract's beginning, so replace two of them with the fresh lease.
         self.contracts.start(now, &self.me, &mut self.agenda, entry);
         self.agenda.expiries.set(Expiry::Lease(id), lease_end);
         self.agenda.expiries.set(Expiry::Activation(id), activate_by);
-        if relayed {
+
+        // A relay's contract needs the contract that is joined with it, so `restore_links` does the rest.
+        if is_relayed {
             return;
         }
-        if ends <= now {
-            return self.close_contract(cx, id, EndReason::Expired, Notify::Yes);
+        if term_end <= now {
+            self.close_contract(cx, id, EndReason::Expired, Notify::Yes);
+            return;
         }
+
         cx.emit(Effect::Network(router));
         match side {
             Side::Provider => {
@@ -152,44 +185,50 @@ impl Manager {
     /// Resumes the RELEASE of a contract that has ended.
     fn resume_release(&mut self, cx: &mut Context<'_>, id: &ContractId, end: End) {
         let Some(entry) = self.contracts.get(id) else { return };
-        let (name, peer) = (entry.name(), entry.record.peer.clone());
-        let term = entry.away.map(|_| entry.ends());
-        if let Some(link) = entry.record.link.filter(|_| entry.record.side == Side::Consumer)
-            && let Some(front) = self.contracts.get(&link.other).map(ContractEntry::name)
+        let name = entry.name();
+        let peer = entry.record.peer.clone();
+        let release_until = entry.release_until();
+
+        // If this is a relay's back contract, the front sale still waits for the next hop's response.
+        if entry.record.side == Side::Consumer
+            && let Some(link) = entry.record.link
+            && let Some(front) = self.contracts.get(&link.other)
         {
-            self.seller.restore_ending(
-                cx.now,
-                &self.me,
-                &mut self.agenda,
-                front,
-                BackOrder::restored(name.key, &link, false),
-            );
+            let back = BackOrder::restored(name.key, &link, false);
+            self.seller.restore_ending(cx.now, &self.me, &mut self.agenda, front.name(), back);
         }
+
         self.start_release(cx, name, peer, end, ReleaseSubject::Contract(*id));
-        self.releases.prolong(&mut self.agenda, name, cx.now + self.me.config.lease, term);
+        self.releases.prolong(&mut self.agenda, name, cx.now + self.me.config.lease, release_until);
     }
 
+    /// Restarts a hold that can still be purchased, or resumes the RELEASE of an ended hold.
     fn restore_hold(&mut self, cx: &mut Context<'_>, name: OrderName) {
-        let Some(hold) = self.holds.get(&name).filter(|_| !planted::is(Bug::ForgetHolds)) else { return };
-        let peer = hold.peer.clone();
-        match hold.end {
-            Some(end) if end.untold => {
-                if let Some(link) = hold.link.filter(|_| hold.side == Side::Consumer) {
-                    self.seller.restore_ending(
-                        cx.now,
-                        &self.me,
-                        &mut self.agenda,
-                        link.other,
-                        BackOrder::restored(name.key, &link, false),
-                    );
-                }
-                return self.start_release(cx, name, peer, end, ReleaseSubject::Hold);
-            }
-            Some(_) => return,
-            None if hold.purchased.is_some() => return,
-            None => {}
+        let Some(hold) = self.holds.get(&name) else { return };
+        if planted::is(Bug::ForgetHolds) {
+            return;
         }
-        let Some(order) = hold.reserved.claimed().map(|reserved| &reserved.order) else { return };
+
+        let peer = hold.peer.clone();
+        if let Some(end) = hold.end
+            && end.untold
+        {
+            // If this is a relay's back hold, the front sale still waits for the next hop's response.
+            if hold.side == Side::Consumer
+                && let Some(link) = hold.link
+            {
+                let back = BackOrder::restored(name.key, &link, false);
+                self.seller.restore_ending(cx.now, &self.me, &mut self.agenda, link.other, back);
+            }
+            self.start_release(cx, name, peer, end, ReleaseSubject::Hold);
+            return;
+        }
+        if !hold.is_open() {
+            return;
+        }
+
+        let Some(reserved) = hold.reserved.claimed() else { return };
+        let order = &reserved.order;
         if order.claimed().is_none() {
             return;
         }
@@ -203,13 +242,15 @@ impl Manager {
         self.agenda.expiries.set(Expiry::Hold(name), hold.lapses);
     }
 
-    /// Joins all linked contracts and holds again, once all of them are restored.
+    /// At a relay: joins the front and back contracts again, and ends each contract or hold that has lost its other
+    /// half. All contracts and holds must have been restored first.
     fn restore_links(&mut self, cx: &mut Context<'_>) {
-        let linked = |entry: &&ContractEntry| entry.is_live() && entry.record.link.is_some();
-        let ids: Vec<ContractId> = self.contracts.iter().filter(linked).map(|entry| entry.id).collect();
+        let linked = self.contracts.iter().filter(|entry| entry.is_live() && entry.record.link.is_some());
+        let ids: Vec<ContractId> = linked.map(|entry| entry.id).collect();
         for id in ids {
             self.rejoin_contract(cx, id);
         }
+
         for name in self.holds.orphans() {
             if name.buyer == self.me.id {
                 self.end_order(cx, name.key, EndReason::Released, Notify::Yes);
@@ -220,19 +261,33 @@ impl Manager {
     }
 
     fn rejoin_contract(&mut self, cx: &mut Context<'_>, id: ContractId) {
-        let Some(front) = self.contracts.live(&id) else { return };
-        let Some(link) = front.record.link else { return };
-        let Some(back) = self.contracts.live(&link.other) else {
-            return self.close_contract(cx, id, EndReason::Lost, Notify::Yes);
+        let Some(entry) = self.contracts.live(&id) else { return };
+        let Some(link) = entry.record.link else { return };
+        let Some(other) = self.contracts.live(&link.other) else {
+            self.close_contract(cx, id, EndReason::Lost, Notify::Yes);
+            return;
         };
-        if front.record.side != Side::Provider {
+
+        // This function is called for both contracts of a pair. Join them only once, starting from the front one.
+        if entry.record.side != Side::Provider {
             return;
         }
-        if front.ends() <= cx.now || back.ends() <= cx.now {
-            return self.close_contract(cx, id, EndReason::Expired, Notify::Yes);
+        if entry.ends() <= cx.now || other.ends() <= cx.now {
+            self.close_contract(cx, id, EndReason::Expired, Notify::Yes);
+            return;
         }
-        let join = join_message(front, back, Trace::None);
-        cx.emit(Effect::Rear(ToRear::Bind { allocation: forwarding(&front.name()), contract: id }));
+
+        let join = join_message(entry, other, Trace::None);
+        cx.emit(Effect::Rear(ToRear::Bind { allocation: forwarding(&entry.name()), contract: id }));
         cx.emit(Effect::Network(join));
     }
+}
+
+/// Parses the key of a row that is stored under the name of an order.
+fn order_name(table: Table, key: &[u8]) -> Result<OrderName, RecordError> {
+    OrderName::from_bytes(key).ok_or_else(|| damaged(table, "its key does not identify an order"))
+}
+
+fn damaged(table: Table, why: &str) -> RecordError {
+    RecordError { table: table.name(), why: why.to_owned() }
 }

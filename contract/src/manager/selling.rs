@@ -1,4 +1,6 @@
-//! Takes RESERVE, PURCHASE and RENEW to the seller, and at a relay onwards. `None` means that the response follows later.
+//! Passes RESERVE, PURCHASE and RENEW to the seller, and at a relay on to the next hop.
+//!
+//! Each handler returns the response, or `None` if the response is sent later with the request's ticket.
 
 use kernel::{
     ContractId, FlavourId, NodeId, Span,
@@ -23,7 +25,7 @@ use crate::{
     seller::{Draft, Grant, Phase, Sale},
 };
 
-/// After this time, a buyer repeats an order for data whose earlier contract is still ending.
+/// The delay before a buyer may repeat an order whose data still belongs to an earlier contract that is ending.
 const RETURN_PAUSE: Span = Span::secs(1);
 
 impl Manager {
@@ -39,8 +41,11 @@ impl Manager {
         if self.seller.sales().get(&name).is_some() && !planted::is(Bug::ForgetRepeats) {
             return self.seller.repeat_reserve(cx.now, &self.holds, &self.contracts, incoming.ticket, &name, reserve);
         }
+
         self.seller.check_order(cx.now, &self.me, &self.holds, &self.contracts, &incoming.caller, order)?;
         self.seller.add(cx, &self.me, incoming, reserve, order, abroad);
+
+        // A supernode has asked Discovery where the order leads, and continues in `resolved`.
         if self.me.role != Role::Supernode {
             self.sell_here(cx, &name, order.flavour, None);
         }
@@ -56,8 +61,10 @@ impl Manager {
         share: Option<Share>,
     ) {
         let Some(earlier) = self.seller.request_capacity(cx, &self.me, name, flavour, share) else { return };
-        // The buyer has lost contact through its earlier contract, and comes back by another path. It has to repeat its new
-        // order, since two sales never share an allocation.
+
+        // An earlier sale still has the allocation with the buyer's data: the buyer has lost contact through that
+        // contract, and comes back by another path. Two sales never share an allocation, so end the earlier contract,
+        // and ask the buyer to repeat the new order.
         if self.seller.sales().get(&earlier).is_some_and(|sale| matches!(sale.phase, Phase::Live(_))) {
             self.end_sale(cx, earlier, EndReason::Lost, Notify::Yes, None);
         }
@@ -78,6 +85,7 @@ impl Manager {
             request.purchase.open(&from).map_err(|error| Refusal::new(Code::Malformed, error.to_string()))?;
         self.me.check_clock(cx.now, request.now)?;
         self.me.check_storage()?;
+
         let name = OrderName { buyer: from, key: purchase.key };
         let Some(&Sale { phase: Phase::Held, allocation, relay, .. }) = self.seller.sales().get(&name) else {
             return self.seller.repeat_purchase(cx.now, &self.contracts, ticket, &name, purchase.reserved, request);
@@ -86,14 +94,17 @@ impl Manager {
         if hold.reserved.digest() != purchase.reserved {
             return Err(key_reused(&name));
         }
+        // The hold may have run out although its timer hasn't fired yet.
         if hold.lapses.max(self.me.no_expiry_before) <= cx.now {
             self.end_sale(cx, name, EndReason::Expired, Notify::No, None);
             return Err(lapsed(&name, EndReason::Expired));
         }
+
         if let Some(relay) = relay {
             self.forward_purchase(cx, incoming, name, relay.back, request)?;
             return Ok(None);
         }
+
         let reserved = hold.reserved.claimed().ok_or_else(|| not_held(&name))?;
         let draft = Draft::of_hold(hold, &request.purchase, trace).ok_or_else(|| not_held(&name))?;
         if draft.order.has(PROBE) {
@@ -102,6 +113,7 @@ impl Manager {
                 format!("reservation {key} only checks whether there is enough capacity, and cannot be purchased");
             return Err(Refusal::new(Code::Closed, text));
         }
+
         let grant = Grant { allocation, price: reserved.price, notice: reserved.notice() };
         let answer = self
             .seller
@@ -122,6 +134,7 @@ impl Manager {
         let request = renew.request.open(from).map_err(|error| Refusal::new(Code::Malformed, error.to_string()))?;
         self.me.check_clock(cx.now, renew.now)?;
         self.me.check_storage()?;
+
         let id = ContractId::from(request.contract);
         let entry = self
             .contracts
@@ -132,19 +145,25 @@ impl Manager {
         if let Some(end) = entry.record.end {
             return Err(order_closed(&entry.name(), end.reason));
         }
-        if let Some(before) = entry.previous_grant(request.n, &renew.request)? {
-            return Ok(Some(Response::Renewed(before)));
+
+        // A repeated request gets the same renewal, or at a relay waits for the pending one. Only a new request counts
+        // towards the buyer's hourly limit.
+        if let Some(granted) = entry.previous_grant(request.n, &renew.request)? {
+            return Ok(Some(Response::Renewed(granted)));
         }
         entry.check_renewal(request, self.me.config.max_term, self.me.config.max_total_term)?;
-        if self.renewals.join(cx, &self.contracts, incoming.ticket, &id, renew)? {
+        let is_pending = self.renewals.join(cx, &self.contracts, incoming.ticket, &id, renew)?;
+        if is_pending {
             return Ok(None);
         }
         self.seller.count_renewal(cx.now, &self.me, &incoming)?;
 
+        // A relay may only promise more time once the next hop has promised it.
         if entry.record.link.is_some() {
             self.renewals.forward(cx, &self.me, &mut self.agenda, &self.contracts, incoming, renew)?;
             return Ok(None);
         }
+
         let renewal = Renewal {
             request: renew.request.clone(),
             price: entry.price,

@@ -1,4 +1,5 @@
-//! Follows a contract after its signing: its activation, KEEPALIVEs and renewals, and its removal from the ledger.
+//! Follows a contract after it has been signed: its activation, KEEPALIVEs and renewals, and its removal from the
+//! ledger.
 
 use std::collections::BTreeSet;
 
@@ -28,15 +29,19 @@ use crate::{
 };
 
 impl Manager {
-    /// Marks a contract as active when its peering opens.
+    /// Marks a contract as active when its peering opens. At a relay, the joined contract becomes active too.
     pub(super) fn activated(&mut self, cx: &mut Context<'_>, id: ContractId) {
         let Some(entry) = self.contracts.live_mut(&id) else { return };
         self.agenda.expiries.cancel(&Expiry::Activation(id));
+        // This also ends the recursion between a relay's two contracts.
         if entry.active {
             return;
         }
+
         let first_activation = entry.activate();
-        let (name, link, side) = (entry.name(), entry.record.link, entry.record.side);
+        let name = entry.name();
+        let link = entry.record.link;
+        let side = entry.record.side;
         if let Some(row) = first_activation {
             cx.emit(Effect::Keep(row));
             self.seller.note_first_use(cx, entry);
@@ -46,6 +51,7 @@ impl Manager {
         self.seller.note_use(cx, &mut self.agenda, &name);
         self.contracts.plan_renewal(cx.now, &self.me, &mut self.agenda, id);
         cx.emit(Effect::Changed { contract: id });
+
         if let Some(link) = link {
             if side == Side::Provider {
                 cx.emit(Effect::Rear(ToRear::Forwarding { allocation: forwarding(&name) }));
@@ -54,14 +60,14 @@ impl Manager {
         }
     }
 
-    /// Closes a contract whose peering did not open in time: never, or not again since this node started.
+    /// Closes a contract whose peering did not open in time, either for the first time or after this node restarted.
     pub(super) fn activation_expired(&mut self, cx: &mut Context<'_>, id: ContractId) {
         let was_active = self.contracts.get(&id).is_some_and(|entry| entry.record.was_active);
         let reason = if was_active { EndReason::Lost } else { EndReason::NotActivated };
         self.close_contract(cx, id, reason, Notify::Yes);
     }
 
-    /// Handles KEEPALIVE: renews the lease of each live contract, and returns those that are not live here.
+    /// Handles KEEPALIVE: renews the lease of each named contract that is live here, and lists the others as dead.
     pub(super) fn handle_keepalive(
         &mut self,
         cx: &mut Context<'_>,
@@ -69,12 +75,20 @@ impl Manager {
         keepalive: &Keepalive,
     ) -> Response {
         pass_on_shares(cx, &caller, keepalive);
-        // While an order to that node is pending, an unknown id may be its contract, with the response still on its
-        // way.
-        let undecided = self.buyer.orders().has_pending_to(&from);
-        let (live, rest): (Vec<ContractId>, Vec<ContractId>) =
-            keepalive.contracts.iter().partition(|id| self.contracts.is_shared_with(&from, id));
-        let dead = rest.into_iter().filter(|id| !undecided || self.contracts.get(id).is_some()).collect();
+
+        // While an order to the sender is pending, an unknown id may be that order's contract, whose response is still
+        // on its way. Such an id is neither live nor dead.
+        let has_pending_order = self.buyer.orders().has_pending_to(&from);
+        let mut live = Vec::new();
+        let mut dead = Vec::new();
+        for id in &keepalive.contracts {
+            if self.contracts.is_shared_with(&from, id) {
+                live.push(*id);
+            } else if !has_pending_order || self.contracts.get(id).is_some() {
+                dead.push(*id);
+            }
+        }
+
         for id in live {
             self.renew_lease(cx, id, cx.now);
         }
@@ -96,6 +110,7 @@ impl Manager {
             if dead.contains(id) && !planted::is(Bug::IgnoreDead) {
                 self.close_contract(cx, *id, EndReason::Forgotten, Notify::No);
             } else {
+                // The response only proves that the other party was alive at some time after the request was sent.
                 self.renew_lease(cx, *id, sent);
             }
         }
@@ -103,7 +118,8 @@ impl Manager {
 
     /// Renews a lease from `last_seen`, the last time when the other party was certainly alive.
     fn renew_lease(&mut self, cx: &mut Context<'_>, id: ContractId, last_seen: Time) {
-        if self.contracts.renew_lease(&self.me, &mut self.agenda, id, last_seen) {
+        let is_active_again = self.contracts.renew_lease(&self.me, &mut self.agenda, id, last_seen);
+        if is_active_again {
             self.activated(cx, id);
         }
     }
@@ -117,36 +133,41 @@ impl Manager {
         answer: Result<Response, Refusal>,
     ) {
         if self.joined_with(&id).is_none() {
-            return self.contracts.handle_renew_response(cx, &self.me, &mut self.agenda, id, request_id, answer);
+            self.contracts.handle_renew_response(cx, &self.me, &mut self.agenda, id, request_id, answer);
+            return;
         }
+
+        // This node is a relay, and has forwarded its requester's RENEW.
         let Ok(Response::Renewed(renewal)) = answer else {
-            return self.renewals.handle_refusal(cx, id, request_id, answer);
+            self.renewals.handle_refusal(cx, id, request_id, answer);
+            return;
         };
-        if let Err(refusal) =
-            self.renewals.renew_both(cx, &self.me, &mut self.agenda, &mut self.contracts, id, &renewal)
-        {
+        let result = self.renewals.renew_both(cx, &self.me, &mut self.agenda, &mut self.contracts, id, &renewal);
+        if let Err(refusal) = result {
             self.renewals.fail(cx, &id, refusal);
         }
     }
 
-    /// Drops the unused contracts that are due.
+    /// Drops the contracts that ended without ever being active, once the ledger has kept them for long enough.
     pub(super) fn drop_unused(&mut self, cx: &mut Context<'_>) {
         let (dropped, rows) = self.retention.drop_due(cx.now, &self.me.config);
-        dropped.iter().for_each(|id| self.contracts.forget_ended(id));
+        for id in &dropped {
+            self.contracts.forget_ended(id);
+        }
         cx.emit_all(rows.into_iter().map(Effect::Keep));
     }
 
-    /// Forgets the contracts of an archive that is safely stored, given its signed manifest. Returns the rows to store.
+    /// Forgets the contracts of an archive that is safely stored, given the archive's signed manifest. Returns the rows
+    /// to store.
     ///
     /// # Errors
-    /// If this node has not signed the manifest, or one of its contracts is live.
+    /// If this node has not signed the manifest, or one of the archive's contracts is live.
     pub fn remove_archived(&mut self, manifest: &[u8]) -> Result<Vec<Row>, Refusal> {
-        let refusal =
-            |why: &dyn std::fmt::Display| Refusal::new(Code::Malformed, format!("the archive was rejected: {why}"));
-        let removal = Removal::of(manifest, &self.me.id).map_err(|error| refusal(&error))?;
+        let removal = Removal::of(manifest, &self.me.id).map_err(|error| archive_rejected(&error))?;
         if let Some(id) = removal.contracts().find(|id| self.contracts.live(id).is_some()) {
-            return Err(refusal(&format_args!("contract {id} has not ended")));
+            return Err(archive_rejected(&format_args!("contract {id} has not ended")));
         }
+
         for id in removal.contracts() {
             self.contracts.forget_ended(id);
             self.retention.forget(id);
@@ -155,17 +176,24 @@ impl Manager {
     }
 }
 
-/// Gives REAR the terms in a KEEPALIVE. Only the domain's own supernodes may state them.
+/// Gives REAR the partners' storage and CPU limits (their *shares*) that a KEEPALIVE carries.
 fn pass_on_shares(cx: &mut Context<'_>, caller: &Caller, keepalive: &Keepalive) {
-    if let (Caller::Member(Role::Supernode), Some(terms)) = (caller, keepalive.get(SHARES)) {
-        let cpu_limits = keepalive.get(CPU_LIMITS).into_iter().flatten().chain(std::iter::repeat(0));
-        let shares = terms.into_iter().zip(cpu_limits).map(|((partner, zone, storage, is_loan), cpu)| Share {
-            partner,
-            zone,
-            storage,
-            is_loan,
-            cpu,
-        });
-        cx.emit(Effect::Rear(ToRear::SharesUpdated(shares.collect())));
+    // Only the domain's own supernodes may state these limits.
+    if !matches!(caller, Caller::Member(Role::Supernode)) {
+        return;
     }
+    let Some(terms) = keepalive.get(SHARES) else { return };
+
+    // The CPU limits are a separate extension, in the same order. A share without an entry there gets 0.
+    let mut cpu_limits = keepalive.get(CPU_LIMITS).into_iter().flatten();
+    let mut shares = Vec::new();
+    for (partner, zone, storage, is_loan) in terms {
+        let cpu = cpu_limits.next().unwrap_or(0);
+        shares.push(Share { partner, zone, storage, is_loan, cpu });
+    }
+    cx.emit(Effect::Rear(ToRear::SharesUpdated(shares)));
+}
+
+fn archive_rejected(why: &dyn std::fmt::Display) -> Refusal {
+    Refusal::new(Code::Malformed, format!("the archive was rejected: {why}"))
 }

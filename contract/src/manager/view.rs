@@ -1,6 +1,6 @@
 //! Tables and counts for other crates.
 
-use kernel::{AllocationId, ContractId, Key, Resources, Time};
+use kernel::{AllocationId, ContractId, DomainKey, Key, Resources, Time};
 use manager_messages::RemoteData;
 use rear_proto::{
     extensions::{
@@ -29,7 +29,7 @@ impl Manager {
         self.me.has_disk_space
     }
 
-    /// Returns the live contracts and those that ended last, by id.
+    /// Returns the live contracts and the most recently ended ones, sorted by id.
     pub fn contracts(&self) -> impl Iterator<Item = ContractView> + '_ {
         self.contracts.iter().map(ContractView::from)
     }
@@ -39,12 +39,16 @@ impl Manager {
         self.contracts.get(id).map(ContractView::from)
     }
 
-    /// Returns whether a contract's other party misses keepalives, so that it will count as lost. A lease lasts for three of
-    /// them.
+    /// Returns whether a contract's other party is missing keepalives, and will count as lost if that continues.
     pub fn misses_keepalives(&self, now: Time, contract: &ContractId) -> bool {
         let is_live = self.agenda.expiries.at(&Expiry::Lease(*contract)).is_some();
-        is_live
-            && now.since(self.contracts.last_seen(&self.me, &self.agenda, contract)) > self.me.config.lease.divided(2)
+        if !is_live {
+            return false;
+        }
+
+        // Three keepalives are sent in each lease, so after half a lease of silence at least one is missing.
+        let silence = now.since(self.contracts.last_seen(&self.me, &self.agenda, contract));
+        silence > self.me.config.lease.divided(2)
     }
 
     /// Returns whether the other end of a contract's channel is in another domain.
@@ -54,15 +58,28 @@ impl Manager {
 
     /// Returns the user that the order of a contract names, if both ends are in this domain.
     pub fn named_user(&self, contract: &ContractId) -> Option<UserName> {
-        self.me.user_of(&self.contracts.get(contract).filter(|entry| !entry.record.abroad)?.order)
+        let entry = self.contracts.get(contract)?;
+        if entry.record.abroad {
+            return None;
+        }
+        self.me.user_of(&entry.order)
     }
 
-    /// Returns an id of the node that uses a sold contract, which is the same for its later ones. `None` if a relay hasn't named it.
+    /// Returns an id for the node that uses a sold contract, even through relays. The id stays the same for that node's
+    /// later contracts. `None` if the buyer is a relay that hasn't identified the node.
     pub fn end_customer(&self, contract: &ContractId) -> Option<Key> {
         let order = &self.contracts.get(contract)?.order;
-        let node = order.get(HOLDER).map(|(_, node)| node.0).or_else(|| order.has(OWN).then(Default::default))?;
-        // Neither a buyer nor a partner can speak for another one.
-        let partner = order.get(SHARE).map(|(partner, ..)| partner.0).unwrap_or_default();
+        let node = match order.get(HOLDER) {
+            Some((_user, Key(node))) => node,
+            None if order.has(OWN) => Default::default(),
+            None => return None,
+        };
+
+        // The id also depends on the buyer and the partner, so that neither can pose as another buyer or partner.
+        let partner = match order.get(SHARE) {
+            Some((DomainKey(partner), ..)) => partner,
+            None => Default::default(),
+        };
         Some(Key::derive("end customer", &[order.buyer.as_bytes(), &partner, &node]))
     }
 
@@ -86,19 +103,20 @@ impl Manager {
         self.contracts.get(contract).map(|entry| data_name(&entry.order))
     }
 
-    /// Returns the way to the data of a bought contract. Orders have no origin, so the offer's id takes its place.
+    /// Returns what a later order needs to find the data of a bought contract. An order doesn't record the offer's
+    /// origin, so the offer's id takes its place.
     pub fn remote_data(&self, contract: &ContractId) -> Option<RemoteData> {
         let order = &self.contracts.get(contract)?.order;
         Some(RemoteData { origin: order.flavour, channel: order.channel() })
     }
 
-    /// Returns the orders that still exist here, by the id that an allocation of type Node has for them, even at a
-    /// relay.
+    /// Returns the orders of other nodes that still exist here. Each is identified by the id that an allocation of type
+    /// Node would have for it, even at a relay.
     pub fn orders(&self) -> impl Iterator<Item = AllocationId> {
         self.seller.sales().names().map(node)
     }
 
-    /// Returns the holds given and taken, with those that ended lately.
+    /// Returns the holds that this node has given or received, including those that ended recently.
     pub fn reservations(&self, now: Time) -> impl Iterator<Item = ReservationView> + '_ {
         self.holds.iter().filter_map(move |(name, hold)| ReservationView::of(now, name, hold))
     }

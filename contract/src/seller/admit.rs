@@ -22,8 +22,9 @@ use crate::{
 };
 
 impl Seller {
-    /// Checks the sender, its endorsement and its key, and that this node can make promises now. Returns the order, and
-    /// whether the other end of the future channel is in another domain.
+    /// Checks the sender of a RESERVE, its endorsement and the order's key, and that this node can make promises now.
+    ///
+    /// Returns the verified order, and whether the other end of the future channel is in another domain.
     pub(crate) fn admit<'a>(
         &self,
         now: Time,
@@ -31,14 +32,13 @@ impl Seller {
         Incoming { from, caller, .. }: &Incoming,
         reserve: &'a Reserve,
     ) -> Result<(&'a Order, bool), Refusal> {
-        let malformed = |text: String| Refusal::new(Code::Malformed, text);
-        let order = reserve.order.open(from).map_err(|error| malformed(error.to_string()))?;
+        let order = reserve.order.open(from).map_err(|error| Refusal::new(Code::Malformed, error.to_string()))?;
         if order.buyer != *from || order.seller != me.id || order.buyer == order.seller {
-            return Err(malformed(format!(
-                "order {} does not name the sender as its borrower and this node as its provider",
-                order.key
-            )));
+            let text =
+                format!("order {} does not name the sender as its borrower and this node as its provider", order.key);
+            return Err(Refusal::new(Code::Malformed, text));
         }
+
         let endorser = me.verify_endorsement(&reserve.endorsement, &order.tunnel_key, from, now).map_err(|error| {
             let text = format!("order {} has no valid proof of who owns its encryption key: {error}", order.key);
             Refusal::new(Code::NotAMember, text)
@@ -52,11 +52,15 @@ impl Seller {
             );
             return Err(Refusal::new(Code::NotAMember, text));
         }
+
         me.check_clock(now, reserve.now)?;
-        // Owners can always reach their data: deleting it may be the way to free the disk.
-        if !order.returns() || self.data_names.find(order).is_none() {
+        // A buyer can reach its data even if the disk is full, since deleting the data may be the way to free space.
+        let returns_to_data = order.returns() && self.data_names.find(order).is_some();
+        if !returns_to_data {
             me.check_storage()?;
         }
+
+        // A repeat of an order that still has a sale is left to `repeat_reserve`.
         let name = OrderName { buyer: *from, key: order.key };
         if self.sales.get(&name).is_none()
             && !planted::is(Bug::ForgetRepeats)
@@ -64,10 +68,12 @@ impl Seller {
         {
             return Err(refusal);
         }
-        Ok((order, endorser != me.domain))
+
+        let abroad = endorser != me.domain;
+        Ok((order, abroad))
     }
 
-    /// Checks a new order against all limits, and counts it.
+    /// Checks a new order against all limits, and counts it towards its buyer's hourly limit.
     pub(crate) fn check_order(
         &mut self,
         now: Time,
@@ -92,11 +98,13 @@ impl Seller {
             return Err(no_credentials());
         }
         check_age(now, order)?;
+
         if order.term == Span::ZERO {
             let text = format!("order {} does not specify how long the contract should last", order.key);
             return Err(Refusal::new(Code::Malformed, text));
         }
-        // The term outlasts the time without contact, so this node grants a shorter one if need be.
+        // Only the duration of a renewal has to fit the limit. The first term also includes the away time, so this node
+        // grants a shorter first term instead of refusing the order.
         if order.renewal() > *max_term {
             let term = order.term;
             let text = format!("the requested contract duration of {term} exceeds the provider's limit of {max_term}");
@@ -110,6 +118,7 @@ impl Seller {
             );
             return Err(Refusal::new(Code::TooLarge, text));
         }
+
         let (own, all) = self.sales.pending(order.buyer);
         let most = if orders_for_others(caller) { me.config.pending_per_partner } else { me.config.pending_per_buyer };
         if own >= most || all >= *pending {
@@ -121,7 +130,8 @@ impl Seller {
         Ok(())
     }
 
-    /// Checks that a member's order is for its own user, and fits that user's limit beside the other sales of this node.
+    /// Checks that a member's order is for that member's own user. The order must also fit into the user's limit,
+    /// together with what this node has already sold to the user.
     fn check_user(
         &self,
         me: &ThisNode,
@@ -130,15 +140,21 @@ impl Seller {
         caller: &Caller,
         order: &Order,
     ) -> Result<(), Refusal> {
-        let Some(user) = me.user_of(order).filter(|_| matches!(caller, Caller::Member(_))) else { return Ok(()) };
-        if let Some(claimed) = order.get(USER).filter(|claimed| *claimed != user) {
+        if !matches!(caller, Caller::Member(_)) {
+            return Ok(());
+        }
+        let Some(user) = me.user_of(order) else { return Ok(()) };
+        if let Some(claimed) = order.get(USER)
+            && claimed != user
+        {
             let text = format!("the borrower's node was invited for user {user}, so it can't order for user {claimed}");
             return Err(Refusal::new(Code::NotShared, text));
         }
+
         let Some(limit) = me.roster.limits.get(&user) else { return Ok(()) };
         let left = limit.saturating_sub(&self.sold_to(me, holds, contracts, user));
         for resource in Resource::ALL {
-            // A lower limit must not keep users from their data.
+            // Lowering a user's storage limit must not lock the user out of data that is already stored.
             let is_exempt = resource == Resource::Storage && order.returns();
             if !is_exempt && order.partition.of(resource) > left.of(resource) {
                 let text = format!("it would exceed {user}'s {resource} limit of {}", limit.of(resource));
@@ -155,21 +171,28 @@ impl Seller {
         of_user.fold(Resources::default(), |sum, order| sum.saturating_add(&order.partition))
     }
 
-    /// Returns the order of a sale to this domain, unless the sale is ending.
+    /// Returns the order of a sale, unless the sale is to another domain or is ending.
     fn domestic_order<'a>(&'a self, holds: &'a Holds, contracts: &'a Contracts, name: &OrderName) -> Option<&'a Order> {
         match &self.sales.get(name)?.phase {
-            Phase::Requested(pending) => pending.order.claimed().filter(|_| !pending.abroad),
+            Phase::Requested(pending) if pending.abroad => None,
+            Phase::Requested(pending) => pending.order.claimed(),
             Phase::Held | Phase::Purchasing(_) => {
-                holds.get(name).filter(|hold| !hold.abroad)?.reserved.claimed()?.order.claimed()
+                let hold = holds.get(name).filter(|hold| !hold.abroad)?;
+                hold.reserved.claimed()?.order.claimed()
             }
-            Phase::Live(contract) => Some(&contracts.get(contract).filter(|entry| !entry.record.abroad)?.order),
+            Phase::Live(contract) => {
+                let entry = contracts.get(contract).filter(|entry| !entry.record.abroad)?;
+                Some(&entry.order)
+            }
             Phase::Ending(_) => None,
         }
     }
 }
 
-/// Returns whether an order may be a relay's. A relay counts the lapses of each of its members, so that one of them earns no
-/// pause for all.
+/// Returns whether a relay may have placed an order for another node.
+///
+/// Such an order earns its buyer no lapse if it goes unused. The relay counts the lapses of each of its members itself,
+/// so that one member can't get the orders of all members refused.
 pub(super) fn is_for_others(caller: &Caller, order: &Order) -> bool {
     orders_for_others(caller) && !order.is_for_itself()
 }

@@ -19,7 +19,9 @@ use crate::{
 };
 
 impl Seller {
-    /// Lets a RELEASE wait for the end of a sale. A sale that waits for REAR or Discovery ends when they respond.
+    /// Lets the RELEASE with the ticket `waiter` wait for the end of a sale, or answers it if the sale is already gone.
+    ///
+    /// A sale that still waits for REAR or Discovery is marked as released, and ends when they respond.
     pub(crate) fn wait_for_end(
         &mut self,
         cx: &mut Context<'_>,
@@ -30,7 +32,9 @@ impl Seller {
         match (self.sales.get_mut(name).map(|sale| &mut sale.phase), waiter) {
             (Some(Phase::Requested(pending)), _) => {
                 let (_, waiters) = pending.early_release.get_or_insert_with(|| (reason, Waiters::default()));
-                waiters.extend(waiter);
+                if let Some(ticket) = waiter {
+                    waiters.add(ticket);
+                }
             }
             (Some(Phase::Ending(waiters)), Some(ticket)) => {
                 if let Some(oldest) = waiters.add_release(ticket) {
@@ -51,7 +55,8 @@ impl Seller {
         }
     }
 
-    /// Returns a sale's capacity to REAR, and closes its key.
+    /// Ends a sale: returns its capacity to REAR, and stores its key as closed. The sale stays until the capacity is
+    /// free.
     pub(crate) fn return_capacity(
         &mut self,
         cx: &mut Context<'_>,
@@ -64,10 +69,13 @@ impl Seller {
         agenda.tasks.cancel(&Task::Evict(name));
         self.stop_yielding(cx, agenda, &name);
         self.lapses.end(cx.now, &name, &me.config);
+
         let Some(&Sale { order, allocation, relay, .. }) = self.sales.get(&name) else { return };
         let until = cx.now + me.config.keys_kept;
         let rows = self.keys.close(name, order, reason, until, me.config.max_keys);
         cx.emit_all(rows.into_iter().map(Effect::Keep));
+
+        // REAR only has an allocation for a relayed sale once this node has signed a hold or contract for it.
         if relay.is_none_or(|relay| relay.at_rear) {
             cx.emit(Effect::Rear(ToRear::Close { allocation, reason }));
         }
@@ -91,7 +99,7 @@ impl Seller {
         self.try_finish(cx, me, agenda, releases, name);
     }
 
-    /// Returns whether the next hop has yet to respond to the RELEASE of this order's back order.
+    /// At a relay: returns whether the next hop has yet to respond to the RELEASE of the order that backs this sale.
     pub(super) fn awaits_next_hop(&self, me: &ThisNode, releases: &Releases, name: &OrderName) -> bool {
         let back = self.sales.get(name).and_then(|sale| sale.relay).map(|relay| relay.back);
         back.is_some_and(|key| releases.contains(&me.order(key)))
@@ -113,7 +121,7 @@ impl Seller {
         }
     }
 
-    /// Ends a sale that REAR never knew of, as soon as the next hop has responded to the RELEASE.
+    /// Removes a relayed sale that REAR never knew of, as soon as the next hop has responded to the RELEASE.
     pub(crate) fn finish_unstarted(
         &mut self,
         cx: &mut Context<'_>,
@@ -126,7 +134,8 @@ impl Seller {
         self.try_finish(cx, me, agenda, releases, name);
     }
 
-    /// Removes a sale, and responds to its RELEASEs: its capacity is free, or they have waited long enough.
+    /// Removes a sale that is ending, and responds to its RELEASEs, either because the capacity is free or because the
+    /// RELEASEs have waited long enough.
     pub(crate) fn finish(&mut self, cx: &mut Context<'_>, me: &ThisNode, agenda: &mut Agenda, name: OrderName) {
         let Some(released) = self.sales.remove_ending(&name) else { return };
         report_quota(cx, me, ToFederation::ReturnQuota { order: node(&name) });

@@ -1,4 +1,4 @@
-//! At a relay: prepares the order for the next hop, and tells the requester if nothing comes of it.
+//! At a relay: prepares the *back* order for the next hop, and tells the requester if that order fails.
 
 use kernel::Time;
 use manager_messages::{NextHop, Share};
@@ -15,7 +15,7 @@ use rear_proto::{
 
 use super::{
     Seller,
-    sales::{PendingReserve, Phase, Sale},
+    sales::{PendingReserve, Phase},
 };
 use crate::{
     agenda::{Agenda, Expiry},
@@ -29,7 +29,9 @@ use crate::{
 };
 
 impl Seller {
-    /// Returns this node's own order for the order of another node, and the link that the sale needs once it is sent.
+    /// Prepares the back order for the front order `name`.
+    ///
+    /// Returns the order for this node's buyer to place, and the link to pass to [`Self::note_forwarded`] afterwards.
     pub(crate) fn back_order(
         &self,
         now: Time,
@@ -46,12 +48,17 @@ impl Seller {
             let text = "the route to this flavour leads back to the sender of the order";
             return Err(Refusal::new(Code::LoopDetected, text));
         }
+        // Stop waiting before the requester does, to leave time for storing the promises and responding.
         let until = pending.until - me.config.hop_margin;
         if until <= now {
             return Err(too_late_to_forward());
         }
+
         let mut order = relay::order(front, me.id, &next_hop);
-        if let Some(share) = share.filter(|_| !next_hop.abroad) {
+        // A partner's terms are only for the members of this domain.
+        if !next_hop.abroad
+            && let Some(share) = share
+        {
             if let Some((label, inherits)) = front.get(DATA_LABEL) {
                 order.set(DATA_LABEL, &(self.labels.scoped(&share.partner, &label), inherits));
             }
@@ -60,12 +67,15 @@ impl Seller {
         if let Some(holder) = pending.holder(me) {
             me.add_holder(&mut order, holder, next_hop.abroad);
         }
-        if let Some(user) = me.user_of(front).filter(|_| !pending.abroad && !next_hop.abroad) {
+        // A user's name is only sent within the domain.
+        let is_within_domain = !pending.abroad && !next_hop.abroad;
+        if is_within_domain && let Some(user) = me.user_of(front) {
             order.set(USER, &user);
         }
         if let Some(excess) = pending.excess.as_deref() {
             order.set(EXCESS, excess);
         }
+
         let PendingReserve { trace, since, .. } = *pending;
         let standby = front.get(STANDBY).map(|key| (key, front.flavour));
         let endorsement =
@@ -83,7 +93,7 @@ impl Seller {
     /// Notes that the purchase of the next hop's hold is on its way.
     pub(crate) fn note_purchasing(&mut self, agenda: &mut Agenda, name: OrderName, purchase: ForwardedPurchase) {
         self.sales.advance(&name, Phase::Purchasing(Box::new(purchase)));
-        // The PURCHASE came in time; from here on, the next hop's response decides.
+        // The requester's PURCHASE came in time, so the front hold must not expire. The next hop's response decides.
         agenda.expiries.cancel(&Expiry::Hold(name));
     }
 
@@ -100,9 +110,9 @@ impl Seller {
         }
     }
 
-    /// Tells the requester why the next hop did not deliver. This node's own order has already been given up.
+    /// Tells the requester why the next hop did not grant the back order, which this node has already given up.
     ///
-    /// After a PURCHASE, this returns the reason with which the hold that was given here must end.
+    /// If the failed request was a PURCHASE, this returns the reason with which the caller must end the front hold.
     pub(crate) fn forward_failed(
         &mut self,
         cx: &mut Context<'_>,
@@ -113,29 +123,36 @@ impl Seller {
         refusal: &Refusal,
     ) -> Option<EndReason> {
         let refusal = relay::anonymised(refusal);
-        let waits = |sale: &&Sale| matches!(sale.phase, Phase::Requested(_) | Phase::Purchasing(_));
-        let order = self.sales.get(&name).filter(waits)?.order;
-        match self.sales.end(&name) {
-            Some(Phase::Requested(pending)) => {
+        let sale = self.sales.get(&name)?;
+        let waits_for_next_hop = matches!(sale.phase, Phase::Requested(_) | Phase::Purchasing(_));
+        if !waits_for_next_hop {
+            return None;
+        }
+
+        let order = sale.order;
+        match self.sales.end(&name)? {
+            Phase::Requested(pending) => {
                 let PendingReserve { waiters, deadline, .. } = *pending;
                 waiters.refuse(cx, refusal.clone());
-                let (until, most) = (cx.now + deadline.times(2), me.config.max_refusals_per_buyer);
+
+                let until = cx.now + deadline.times(2);
+                let most = me.config.max_refusals_per_buyer;
                 if self.awaits_next_hop(me, releases, &name) {
-                    // The next hop may have granted the order all the same. It is being released, so its key must not
-                    // be used again.
+                    // The next hop may have granted the back order all the same. That order is being released, so the
+                    // key that it is derived from must not be used again.
                     self.keys.release(name, EndReason::Released, until.max(cx.now + LATEST_START), most);
                 } else if refusal.code() != Code::Overloaded {
                     self.keys.refuse(name, order, refusal, until, most);
                 }
                 self.finish_unstarted(cx, me, agenda, releases, name);
+                None
             }
-            Some(Phase::Purchasing(purchasing)) => {
+            Phase::Purchasing(purchasing) => {
                 let reason = if refusal.code() == Code::Expired { EndReason::Expired } else { EndReason::Released };
                 purchasing.waiters.refuse(cx, refusal);
-                return Some(reason);
+                Some(reason)
             }
-            Some(Phase::Held | Phase::Live(_) | Phase::Ending(_)) | None => {}
+            Phase::Held | Phase::Live(_) | Phase::Ending(_) => None,
         }
-        None
     }
 }

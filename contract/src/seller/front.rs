@@ -1,4 +1,7 @@
-//! Signs a relay's promise to the requester once the next hop has signed its own. Both are stored in one batch.
+//! At a relay: signs the *front* hold or contract for the requester, once the next hop has signed the *back* one.
+//!
+//! The relay must not promise more time than it has got, so each front time limit is *nested* inside the back one (see
+//! `NestedTime`). The two promises are stored in one batch.
 
 use kernel::{
     Span, Time,
@@ -28,7 +31,7 @@ use crate::{
 };
 
 impl Seller {
-    /// Returns the input for the promise on this order, if the requester still waits.
+    /// Returns the draft of the front promise and the sale's back order, if the requester is still waiting.
     fn front_draft(
         &self,
         now: Time,
@@ -53,7 +56,7 @@ impl Seller {
         Ok((draft.ok_or(Code::NotFound)?, relay))
     }
 
-    /// Signs the front contract after the next hop's contract was verified, and links the two.
+    /// Signs the front contract after the next hop's contract `back` was verified, and links the two contracts.
     ///
     /// # Errors
     /// When the next hop's contract can't back a promise; the caller must then release it.
@@ -67,42 +70,50 @@ impl Seller {
         back: &mut ContractEntry,
     ) -> Result<ContractEntry, Refusal> {
         let now = cx.now;
-        let since = back.record.since;
-        let (Draft { signed, order, held, abroad, .. }, relay) = self.front_draft(now, me, holds, &name)?;
-        let BackOrder { margin, leaves, .. } = relay;
+        let (draft, relay) = self.front_draft(now, me, holds, &name)?;
+        let Draft { signed, order, held, abroad, .. } = draft;
         let credentials = me.credentials.as_ref().ok_or(Code::Unavailable)?;
+        // An order that got a hold was checked and counted when the hold was signed.
         if held.is_none() {
             check_age(now, &order)?;
             self.rates.count_served(now, &order);
         }
-        let price = relay::price(back.price, margin, &order.ceiling)?;
-        let nest = NestedTime::new(now.since(since), me.config.nesting_margin, &[back.term, back.activate_within]);
-        let reserved = held.as_ref().and_then(|held| held.reserved.claimed());
-        let most = reserved.map_or(me.config.granted_term(order.term), |reserved| reserved.term);
+        let price = relay::price(back.price, relay.margin, &order.ceiling)?;
+
+        let spent = now.since(back.record.since);
+        let nest = NestedTime::new(spent, me.config.nesting_margin, &[back.term, back.activate_within]);
+        let longest_term = match held.as_ref().and_then(|held| held.reserved.claimed()) {
+            Some(hold) => hold.term,
+            None => me.config.granted_term(order.term),
+        };
         let activate_within = nest.within(back.activate_within)?;
-        let backing = back.record.contract.claimed().and_then(Contract::firm_for).map(|firm| firm.minus(nest.spent));
-        let firm_for = me.config.firm_time(activate_within, backing);
+        let back_firm_for = back.record.contract.claimed().and_then(Contract::firm_for);
+        let firm_for = me.config.firm_time(activate_within, back_firm_for.map(|firm| firm.minus(spent)));
+        let term = nest.within(back.term)?.min(longest_term);
+        let away = if planted::is(Bug::OutlastAway) {
+            order.away().unwrap_or_default().times(2)
+        } else {
+            // Grant less away time than the next hop, so that the back contract doesn't end before the front one.
+            back.away.unwrap_or_default().minus(nest.margin).min(me.config.max_away)
+        };
+
         let mut contract = Contract {
             order: signed,
             held,
             price,
             start: now,
-            term: nest.within(back.term)?.min(most),
+            term,
             activate_within,
             backed_by: Some(back.digest),
+            // The channel is encrypted from end to end, so the requester gets the provider's tunnel key.
             tunnel_key: back.tunnel_key,
-            endorsement: relay::endorse(back.endorsement(), back.tunnel_key, leaves, credentials, &me.signer),
-            // The next hop must not end its contract before this one.
-            extensions: away::granted(if planted::is(Bug::OutlastAway) {
-                order.away().unwrap_or_default().times(2)
-            } else {
-                back.away.unwrap_or_default().minus(nest.margin).min(me.config.max_away)
-            }),
+            endorsement: relay::endorse(back.endorsement(), back.tunnel_key, relay.leaves, credentials, &me.signer),
+            extensions: with_firm_time(away::granted(away), firm_for),
         };
-        contract.extensions = with_firm_time(contract.extensions, firm_for);
         if let Some(notice) = back.notice() {
             contract.set(contract::NOTICE, &notice);
         }
+
         let mut record = ContractRecord::sold(Signed::new(contract, &me.signer), name.buyer, now, abroad);
         record.link = Some(relay.link(back.id));
         let front = ContractEntry::new(record).ok_or(Code::Malformed)?;
@@ -125,22 +136,30 @@ impl Seller {
             Some(Phase::Purchasing(purchasing)) => (purchasing.waiters, purchasing.trace),
             Some(Phase::Held | Phase::Live(_) | Phase::Ending(_)) | None => return,
         };
+
         self.report_forwarding(cx, &name, &back.order);
         report_contract(cx, me, forwarding(&name), front, trace);
         cx.emit(Effect::Network(join_message(front, back, trace)));
         waiters.respond_all(cx, &Response::Contract(front.record.contract.clone()));
     }
 
-    /// Tells REAR of a relayed allocation, the first time.
+    /// Asks REAR to record an allocation of type Forwarding for a relayed sale, unless REAR has one already.
     fn report_forwarding(&mut self, cx: &mut Context<'_>, name: &OrderName, back: &Order) {
         let Some(Sale { allocation, relay: Some(relay), .. }) = self.sales.get_mut(name) else { return };
-        if !std::mem::replace(&mut relay.at_rear, true) {
-            let (allocation, buyer, seller, resources) = (*allocation, name.buyer, back.seller, back.partition);
-            cx.emit(Effect::Rear(ToRear::Forward { allocation, buyer, seller, resources }));
+        if relay.at_rear {
+            return;
         }
+
+        relay.at_rear = true;
+        cx.emit(Effect::Rear(ToRear::Forward {
+            allocation: *allocation,
+            buyer: name.buyer,
+            seller: back.seller,
+            resources: back.partition,
+        }));
     }
 
-    /// Signs the front hold after the next hop's hold was verified.
+    /// Signs and stores the front hold after the next hop's hold `back` was verified, and responds to the requester.
     ///
     /// # Errors
     /// When the next hop's hold can't back a promise; the caller must then release it.
@@ -156,26 +175,31 @@ impl Seller {
         let now = cx.now;
         let (draft, relay) = self.front_draft(now, me, holds, &name)?;
         let order = &draft.order;
-        let inner = &back.reserved;
+        let back_hold = &back.reserved;
         check_age(now, order)?;
-        let back_order = inner.order.claimed().ok_or(Code::Malformed)?;
-        let price = relay::price(inner.price, relay.margin, &order.ceiling)?;
-        let times = [inner.term, inner.purchase_within, order.activate_within];
-        let nest = NestedTime::new(now.since(back.since), me.config.nesting_margin, &times);
+        let back_order = back_hold.order.claimed().ok_or(Code::Malformed)?;
+        let price = relay::price(back_hold.price, relay.margin, &order.ceiling)?;
+
+        let limits = [back_hold.term, back_hold.purchase_within, order.activate_within];
+        let nest = NestedTime::new(now.since(back.since), me.config.nesting_margin, &limits);
         // The term begins with the purchase, so none of it has passed yet.
-        let term = NestedTime { spent: Span::ZERO, ..nest }.within(inner.term)?.min(me.config.granted_term(order.term));
-        let purchase_within = nest.within(inner.purchase_within)?;
-        let firm_for = me.config.firm_time(purchase_within, inner.firm_for().map(|firm| firm.minus(nest.spent)));
+        let nested_term = NestedTime { spent: Span::ZERO, ..nest }.within(back_hold.term)?;
+        let term = nested_term.min(me.config.granted_term(order.term));
+        let purchase_within = nest.within(back_hold.purchase_within)?;
+        let firm_for = me.config.firm_time(purchase_within, back_hold.firm_for().map(|firm| firm.minus(nest.spent)));
+
         let extensions = with_firm_time(Extensions::new(), firm_for);
         let mut reserved = Reserved { order: draft.signed.clone(), price, term, purchase_within, at: now, extensions };
-        if let Some(notice) = inner.notice() {
+        if let Some(notice) = back_hold.notice() {
             reserved.set(hold::NOTICE, &notice);
         }
+
         back.record.link = Some(relay.link(name));
         self.report_forwarding(cx, &name, back_order);
-        let phase = self.sales.advance(&name, Phase::Held);
+        // Take the waiting callers out of the sale first, because `sign_hold` discards the previous phase.
+        let previous_phase = self.sales.advance(&name, Phase::Held);
         let answer = self.sign_hold(cx, me, agenda, holds, &draft, reserved);
-        if let Some(Phase::Requested(pending)) = phase {
+        if let Some(Phase::Requested(pending)) = previous_phase {
             pending.waiters.respond_all(cx, &answer);
         }
         Ok(())

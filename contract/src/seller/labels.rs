@@ -1,8 +1,11 @@
-//! The labels of partners' data. When a loan moves to a new key, they lead that key's orders to the data of the old one.
+//! The labels of partners' data, with which a borrower that has replaced its domain key gets its data back.
 //!
-//! The new key has none of the old channel keys, by which orders usually find their data. But its replicas have the same names,
-//! and so the same labels. Data passes to it once: afterwards it holds the label, and a new application starts empty as usual.
-//! From then on the old channel key leads to nothing, by whichever path its orders arrive.
+//! Orders usually find their data by their channel key. When a loan moves to a new domain key, the borrower has none of
+//! the old channel keys. But its replicas have the same names as before, and so the same *labels*, which lead its
+//! orders to the data of the old domain key.
+//!
+//! Data passes to the new domain key only once. Afterwards that key holds the label, so a new application starts empty
+//! as usual, and the old channel key leads to nothing, by whichever path its orders arrive.
 
 use std::collections::BTreeMap;
 
@@ -16,11 +19,11 @@ use crate::record::LABEL_PREFIX;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Label {
     label: Key,
-    /// The partner of the latest order, and the name by which that order's channel key finds data.
+    /// The partner behind the latest order, and the data name that is derived from that order's channel key.
     buyer: (DomainKey, AllocationId),
-    /// Once the data has passed to a new key: the only name that leads to it.
+    /// Once the data has passed to a new domain key: the only data name that still leads to it.
     only_for: Option<AllocationId>,
-    /// The partner that has last used the allocation, and when it began to. An order that lapses doesn't count.
+    /// The partner that last used the allocation, and when that use began. An order that expires unused doesn't count.
     holder: Option<(DomainKey, Time)>,
 }
 
@@ -29,48 +32,70 @@ impl Record for Label {}
 #[derive(Debug, Default)]
 pub(crate) struct Labels {
     by_allocation: BTreeMap<AllocationId, Label>,
-    /// At a supernode: the key that stands for a partner in labels, unless that is its own.
+    /// At a supernode: for each partner that has replaced its domain key, the original key, which stands for the
+    /// partner in labels.
     pub(crate) lineages: BTreeMap<DomainKey, DomainKey>,
 }
 
 impl Labels {
-    /// Returns the label in a partner's order in a form that only the keys of the same loan share.
+    /// *Scopes* the label in a partner's order: returns it in a form that only the domain keys of the same loan share.
     pub(crate) fn scoped(&self, partner: &DomainKey, label: &Key) -> Key {
         let lineage = self.lineages.get(partner).unwrap_or(partner);
         Key::derive("scoped data label 1", &[lineage.as_bytes(), label.as_bytes()])
     }
 
-    /// Returns the allocation that a partner takes over: the last one used with this label, if an earlier key has used it.
+    /// Returns the allocation that a partner takes over: the one that was last used with this label, provided that an
+    /// earlier domain key used it, and not the partner's current key.
     pub(crate) fn inherited(&self, partner: &DomainKey, label: &Key) -> Option<AllocationId> {
-        let used = self.by_allocation.iter().filter(|(_, it)| it.label == *label);
-        let (id, (holder, _)) =
-            used.filter_map(|(id, it)| Some((id, it.holder?))).max_by_key(|(_, (_, since))| *since)?;
-        (holder != *partner).then_some(*id)
+        let (id, (holder, _since)) = self
+            .by_allocation
+            .iter()
+            .filter(|(_, known)| known.label == *label)
+            .filter_map(|(id, known)| known.holder.map(|holder| (id, holder)))
+            .max_by_key(|(_, (_, since))| *since)?;
+        if holder == *partner { None } else { Some(*id) }
     }
 
-    /// Returns whether an allocation has passed to another key than the one whose orders have this name.
+    /// Returns whether an allocation has passed to a new domain key, so that orders with this data name can't have it.
     pub(crate) fn is_lost_to(&self, id: &AllocationId, name: AllocationId) -> bool {
-        self.by_allocation.get(id).and_then(|it| it.only_for).is_some_and(|only| only != name)
+        self.by_allocation.get(id).and_then(|known| known.only_for).is_some_and(|only_for| only_for != name)
     }
 
-    /// Notes a partner's order for an allocation.
+    /// Notes an order for an allocation. `buyer` is the partner behind the order, and the order's data name.
+    ///
+    /// Returns the row to store, if anything has changed.
     pub(crate) fn ordered(&mut self, id: AllocationId, buyer: (DomainKey, AllocationId), label: Key) -> Option<Row> {
         let known = self.by_allocation.get(&id).copied();
-        let new = Label { label, buyer, ..known.unwrap_or(Label { label, buyer, only_for: None, holder: None }) };
-        (known != Some(new)).then(|| self.put(id, new))
+        let updated = match known {
+            Some(known) => Label { label, buyer, ..known },
+            None => Label { label, buyer, only_for: None, holder: None },
+        };
+        if known == Some(updated) {
+            return None;
+        }
+        Some(self.put(id, updated))
     }
 
-    /// Notes that an order with this name has begun to use an allocation.
+    /// Notes that an order with this data name has begun to use an allocation.
+    ///
+    /// Returns the row to store. `None` if the allocation has no label, or its latest order had another data name.
     pub(crate) fn used(&mut self, id: AllocationId, name: AllocationId, now: Time) -> Option<Row> {
-        let known = *self.by_allocation.get(&id).filter(|it| it.buyer.1 == name)?;
-        let has_passed = known.holder.is_some_and(|(holder, _)| holder != known.buyer.0);
-        let only_for = has_passed.then_some(name).or(known.only_for);
-        Some(self.put(id, Label { holder: Some((known.buyer.0, now)), only_for, ..known }))
+        let known = *self.by_allocation.get(&id)?;
+        let (partner, ordered_name) = known.buyer;
+        if ordered_name != name {
+            return None;
+        }
+
+        // If another domain key held the data until now, lock out that key's orders.
+        let has_passed = known.holder.is_some_and(|(holder, _)| holder != partner);
+        let only_for = if has_passed { Some(name) } else { known.only_for };
+        Some(self.put(id, Label { holder: Some((partner, now)), only_for, ..known }))
     }
 
-    /// Forgets an allocation whose data is gone.
+    /// Forgets an allocation whose data is gone; returns the row that deletes its label, if it had one.
     pub(crate) fn remove(&mut self, id: &AllocationId) -> Option<Row> {
-        self.by_allocation.remove(id).map(|_| Row::drop(Table::Starts, row_key(id)))
+        self.by_allocation.remove(id)?;
+        Some(Row::drop(Table::Starts, row_key(id)))
     }
 
     fn put(&mut self, id: AllocationId, label: Label) -> Row {
@@ -102,7 +127,8 @@ mod tests {
         let label = labels.scoped(&OLD, &DB);
         assert_eq!(labels.scoped(&NEW, &DB), label);
         assert_ne!(labels.scoped(&DomainKey([9; 32]), &DB), label, "another borrower has other labels");
-        let [current, deleted] = [1, 2].map(|n| AllocationId([n; 16]));
+        let current = AllocationId([1; 16]);
+        let deleted = AllocationId([2; 16]);
         for (id, at) in [(deleted, 1), (current, 2)] {
             assert_eq!(labels.inherited(&OLD, &label), None, "a new application starts empty");
             labels.ordered(id, (OLD, id), label);

@@ -15,7 +15,7 @@ use crate::{
 
 #[derive(Debug)]
 pub(super) struct Rates {
-    /// Counts recent promises per buyer: the ledger has a record of each one.
+    /// Counts each buyer's recent orders and renewals. They are limited because each adds a record to the ledger.
     promises: RateLimit<NodeId>,
     /// Counts recent standby orders per buyer.
     standby_orders: RateLimit<NodeId>,
@@ -42,8 +42,10 @@ impl Rates {
         self.promises.check(now, buyer, 1, most).map_err(|after| Config::too_many_orders(most, after))
     }
 
-    /// Counts a new order. A standby order is repeated every few seconds and stores nothing, so a buyer may send its hourly
-    /// limit of those each minute.
+    /// Counts a new order, unless the buyer has used up its limit.
+    ///
+    /// A standby order is repeated every few seconds and stores nothing, so standby orders have a separate count: a
+    /// buyer may send as many of them each minute as it may send other orders each hour.
     pub(super) fn count_order(
         &mut self,
         now: Time,
@@ -54,6 +56,8 @@ impl Rates {
         if !order.has(STANDBY) {
             return self.count_promise(now, me, &order.buyer, caller);
         }
+
+        // Check the hourly limit without using any of it. `count_served` counts the order if it is granted.
         let most = hourly_limit(&me.config, caller);
         self.promises.check(now, &order.buyer, 0, most).map_err(|after| Config::too_many_orders(most, after))?;
         self.standby_orders.check(now, &order.buyer, 1, most).map_err(|after| {
@@ -63,7 +67,7 @@ impl Rates {
         })
     }
 
-    /// Counts the promise for a standby order that has got its room. Other orders were counted when they arrived.
+    /// Counts a standby order towards the hourly limit once it is granted. Other orders were counted when they arrived.
     pub(super) fn count_served(&mut self, now: Time, order: &Order) {
         if order.has(STANDBY) {
             let _ = self.promises.check(now, &order.buyer, 1, u32::MAX);

@@ -1,4 +1,6 @@
-//! Responds to a RESERVE or PURCHASE that the buyer has sent before. `None` lets the caller wait for the pending response.
+//! Responds to a RESERVE or PURCHASE that the buyer has sent before, with the response that the first request got.
+//!
+//! If the first request has no response yet, the functions return `None`, and the repeat waits for the same response.
 
 use kernel::{Digest, Ticket, Time};
 use rear_proto::{
@@ -26,8 +28,11 @@ impl Seller {
         name: &OrderName,
         reserve: &Reserve,
     ) -> Result<Option<Response>, Refusal> {
-        let sale = self.sales.get_mut(name).filter(|sale| sale.order == reserve.order.digest());
-        match &mut sale.ok_or_else(|| key_reused(name))?.phase {
+        let Some(sale) = self.sales.get_mut(name).filter(|sale| sale.order == reserve.order.digest()) else {
+            return Err(key_reused(name));
+        };
+
+        match &mut sale.phase {
             Phase::Requested(pending) => {
                 pending.waiters.add_repeat(ticket)?;
                 pending.until = pending.until.max(now + reserve.deadline.min(MAX_DEADLINE));
@@ -38,7 +43,7 @@ impl Seller {
                 Ok(Some(Response::Reserved(hold.reserved.clone())))
             }
             Phase::Live(contract) => {
-                // The RESERVE got the hold, if there was one.
+                // If the contract came from purchasing a hold, the original response to the RESERVE was that hold.
                 let signed = &contracts.get(contract).ok_or(Code::NotFound)?.record.contract;
                 Ok(Some(match purchased_hold(signed) {
                     Some(reserved) => Response::Reserved(reserved.clone()),
@@ -49,7 +54,8 @@ impl Seller {
         }
     }
 
-    /// Handles a PURCHASE for an order that is not held. `reserved` is the hold that it names.
+    /// Handles a PURCHASE for an order that is not in the phase `Held`. `reserved` is the digest of the hold that the
+    /// PURCHASE names.
     pub(crate) fn repeat_purchase(
         &mut self,
         now: Time,
@@ -61,7 +67,10 @@ impl Seller {
     ) -> Result<Option<Response>, Refusal> {
         let closed = self.keys.closed(now, name);
         match self.sales.get_mut(name).map(|sale| &mut sale.phase) {
-            None => Err(closed.map_or_else(|| not_held(name), |reason| lapsed(name, reason))),
+            None => match closed {
+                Some(reason) => Err(lapsed(name, reason)),
+                None => Err(not_held(name)),
+            },
             Some(Phase::Requested(_) | Phase::Held) => Err(not_held(name)),
             Some(Phase::Ending(_)) => Err(lapsed(name, closed.unwrap_or(EndReason::Released))),
             Some(Phase::Live(contract)) => {
@@ -83,6 +92,7 @@ impl Seller {
     }
 }
 
+/// Returns the hold that was purchased to make a contract. `None` if the contract was ordered directly.
 fn purchased_hold(contract: &Signed<Contract>) -> Option<&Signed<Reserved>> {
     Some(&contract.claimed()?.held.as_ref()?.reserved)
 }

@@ -1,6 +1,6 @@
-//! Takes an admitted order to Discovery and REAR, and refuses it if they do.
+//! Passes an admitted order to Discovery and REAR, and refuses the order if either of them does.
 
-use kernel::{AllocationId, FlavourId, Resources, Span};
+use kernel::{AllocationId, DomainKey, FlavourId, Key, Resources, Span};
 use manager_messages::{Customer, Share, ToDiscovery, ToFederation, ToRear};
 use rear_proto::{
     Code, Mode, Order, Refusal, Response,
@@ -45,6 +45,8 @@ impl Seller {
         let name = OrderName { buyer: from, key: order.key };
         let deadline = reserve.deadline.min(MAX_DEADLINE);
         let resolving = me.role == Role::Supernode;
+        // Only the domain's own supernodes may state that an order exceeds a partner's quota.
+        let excess = if matches!(caller, Caller::Member(Role::Supernode)) { order.get(EXCESS) } else { None };
         let pending = PendingReserve {
             order: reserve.order.clone(),
             endorsement: reserve.endorsement.clone(),
@@ -56,15 +58,22 @@ impl Seller {
             until: cx.now + deadline,
             since: me.promises_count_from(cx.now, reserve.get(AGE)),
             resolving,
-            excess: order.get(EXCESS).filter(|_| matches!(caller, Caller::Member(Role::Supernode))).map(Box::new),
+            excess: excess.map(Box::new),
             label: None,
             early_release: None,
         };
+
+        // This id is provisional. The sale gets its real allocation in `request_capacity` or `note_forwarded`.
         let allocation = node(&name);
-        let phase = Phase::Requested(Box::new(pending));
-        let is_for_others = is_for_others(&caller, order);
-        self.sales
-            .add_pending(name, Sale { order: reserve.order.digest(), allocation, phase, relay: None, is_for_others });
+        let sale = Sale {
+            order: reserve.order.digest(),
+            allocation,
+            phase: Phase::Requested(Box::new(pending)),
+            relay: None,
+            is_for_others: is_for_others(&caller, order),
+        };
+        self.sales.add_pending(name, sale);
+
         if resolving {
             let Order { flavour, partition, .. } = *order;
             let returns = order.returns() || self.data_names.find(order).is_some();
@@ -72,7 +81,8 @@ impl Seller {
         }
     }
 
-    /// Notes that an order exceeds its quota, and returns whether it can still wait for a turn.
+    /// Notes by how much an order exceeds its partner's quota. Returns whether it is a standby order, which may still
+    /// wait for its user's turn at the provider.
     pub(crate) fn note_excess(&mut self, allocation: AllocationId, excess: Box<Resources>) -> bool {
         let Some(name) = self.sales.of_allocation(&allocation) else { return false };
         let Some(pending) = self.sales.request_mut(&name) else { return false };
@@ -80,14 +90,19 @@ impl Seller {
         pending.order.claimed().is_some_and(|order| order.has(STANDBY))
     }
 
-    /// Notes that Discovery has responded. Returns the order, if it was waiting for that.
+    /// Notes that Discovery has said where an order leads. Returns the order, if it was waiting for that answer.
     pub(crate) fn end_resolving(&mut self, allocation: AllocationId) -> Option<(OrderName, &PendingReserve)> {
         let name = self.sales.of_allocation(&allocation)?;
         let pending = self.sales.request_mut(&name)?;
-        std::mem::take(&mut pending.resolving).then_some((name, pending))
+        if !pending.resolving {
+            return None;
+        }
+        pending.resolving = false;
+        Some((name, pending))
     }
 
-    /// Requests the ordered capacity from REAR. `flavour` is the flavour's id on this node.
+    /// Requests the ordered capacity from REAR. `flavour` is the flavour's id on this node. `share` has the terms of
+    /// the partner behind the order, if this node is the supernode through which the order has entered the domain.
     ///
     /// If an earlier sale still has the order's allocation, this returns that sale and requests nothing.
     pub(crate) fn request_capacity(
@@ -100,55 +115,86 @@ impl Seller {
     ) -> Option<OrderName> {
         let pending = self.sales.request(name)?;
         let order = pending.order.claimed()?;
-        let away = Some(me.config.granted_away(order)).filter(|away| *away > Span::ZERO);
-        let (partition, ceiling) = (order.partition, order.ceiling);
-        let workload = order.get(WORKLOAD);
-        let holder = pending.holder(me);
-        let excess = pending.excess.clone();
-        let is_probe = order.mode == Mode::Hold && order.has(PROBE);
-        // The supernode that the order has entered the domain by scopes its label.
-        let scope = |label| share.as_ref().map_or(label, |share| self.labels.scoped(&share.partner, &label));
-        let (label, inherits) =
-            order.get(DATA_LABEL).map_or((None, false), |(label, inherits)| (Some(scope(label)), inherits));
+
+        // A data label is scoped exactly once, by the supernode through which the order enters the domain.
+        let (label, inherits) = match (order.get(DATA_LABEL), &share) {
+            (Some((label, inherits)), Some(share)) => (Some(self.labels.scoped(&share.partner, &label)), inherits),
+            (Some((label, inherits)), None) => (Some(label), inherits),
+            (None, _) => (None, false),
+        };
+        // A member learns the partner's terms from its supernode's order. A label only counts if there is a partner.
         let share = share.or_else(|| relay::share_of(order, &pending.caller));
         let label = share.as_ref().map(|share| share.partner).zip(label);
-        let inherited = || label.and_then(|(partner, label)| self.labels.inherited(&partner, &label));
-        let data = data_name(order);
-        let found = Some(self.data_names.allocation(order, away)).filter(|id| !self.labels.is_lost_to(id, data));
-        let is_first = inherits && !order.returns() && self.data_names.find(order).is_none();
-        let allocation = is_first.then(inherited).flatten().or(found).unwrap_or_else(|| node(name));
+        let allocation = self.choose_allocation(me, name, order, label, inherits);
+
         let customer = Box::new(match share {
             Some(share) => Customer::Partner(share),
             None if pending.abroad => Customer::Foreign,
             None => Customer::Domain,
         });
-        let domain = pending.endorsement.domain().filter(|_| pending.abroad).unwrap_or(me.domain);
-        let standby =
-            order.get(STANDBY).filter(|_| !is_probe).map(|key| standby_id(&OrderName { key, ..*name }, &me.id));
-        let (trace, buyer) = (pending.trace, name.buyer);
+        let domain = match pending.endorsement.domain() {
+            Some(domain) if pending.abroad => domain,
+            _ => me.domain,
+        };
+        let is_probe = order.mode == Mode::Hold && order.has(PROBE);
+        let standby = match order.get(STANDBY) {
+            Some(key) if !is_probe => Some(standby_id(&OrderName { key, ..*name }, &me.id)),
+            _ => None,
+        };
+        let trace = pending.trace;
+        let request = ToRear::Reserve {
+            allocation,
+            buyer: name.buyer,
+            flavour,
+            partition: order.partition,
+            ceiling: order.ceiling,
+            is_probe,
+            workload: order.get(WORKLOAD),
+            name: data_name(order),
+            customer,
+            domain,
+            standby,
+            holder: pending.holder(me),
+            excess: pending.excess.clone(),
+            trace,
+        };
+
         if let Some(earlier) = self.sales.set_allocation(name, allocation) {
             return Some(earlier);
         }
         self.sales.request_mut(name)?.label = label.map(Box::new);
         self.yield_to_members(cx, me, name);
         cx.emit(Effect::StepDone(trace, Action::ContractDrawn));
-        cx.emit(Effect::Rear(ToRear::Reserve {
-            allocation,
-            buyer,
-            flavour,
-            partition,
-            ceiling,
-            is_probe,
-            workload,
-            name: data,
-            customer,
-            domain,
-            standby,
-            holder,
-            excess,
-            trace,
-        }));
+        cx.emit(Effect::Rear(request));
         None
+    }
+
+    /// Chooses the allocation for an order, and with it the data that the order gets.
+    ///
+    /// `label` is the partner behind the order and its scoped data label. `inherits` says whether the order may take
+    /// over data that the partner stored under an earlier key; see `labels.rs`.
+    fn choose_allocation(
+        &self,
+        me: &ThisNode,
+        name: &OrderName,
+        order: &Order,
+        label: Option<(DomainKey, Key)>,
+        inherits: bool,
+    ) -> AllocationId {
+        // Only an order that has no data of its own can inherit any.
+        let may_inherit = inherits && !order.returns() && self.data_names.find(order).is_none();
+        if may_inherit
+            && let Some((partner, label)) = label
+            && let Some(inherited) = self.labels.inherited(&partner, &label)
+        {
+            return inherited;
+        }
+
+        let granted_away = me.config.granted_away(order);
+        let away = if granted_away > Span::ZERO { Some(granted_away) } else { None };
+        let allocation = self.data_names.allocation(order, away);
+        // Data that has passed to a partner's new key is out of the old key's reach, so start with a new allocation.
+        if self.labels.is_lost_to(&allocation, data_name(order)) { node(name) } else { allocation }
     }
 
     /// Refuses an order that REAR can't reserve capacity for, or whose flavour Discovery can't resolve.
@@ -157,7 +203,11 @@ impl Seller {
         let Some(pending) = self.sales.get_mut(&name).and_then(Sale::take_request) else { return };
         let Some(sale) = self.sales.remove(&name) else { return };
         report_quota(cx, me, ToFederation::ReturnQuota { order: node(&name) });
-        let (until, most) = (cx.now + pending.deadline.times(2), me.config.max_refusals_per_buyer);
+
+        // Remember the outcome, so that the buyer's retries get the same answer. `Overloaded` is the exception, because
+        // it invites the buyer to try again.
+        let until = cx.now + pending.deadline.times(2);
+        let most = me.config.max_refusals_per_buyer;
         if let Some((reason, released)) = pending.early_release {
             self.keys.release(name, reason, until, most);
             released.respond_all(cx, &Response::Released);

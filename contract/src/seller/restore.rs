@@ -27,6 +27,7 @@ impl Seller {
         self.labels.restore(id, value)
     }
 
+    /// Restores the sale of a live contract that this node has sold.
     pub(crate) fn restore_contract(
         &mut self,
         cx: &mut Context<'_>,
@@ -35,22 +36,28 @@ impl Seller {
         entry: &ContractEntry,
     ) {
         let Some(contract) = entry.record.contract.claimed() else { return };
-        let relay = entry.record.link.and_then(|link| {
-            let back = contracts.get(&link.other)?;
+        let relay = if let Some(link) = entry.record.link
+            && let Some(back) = contracts.get(&link.other)
+        {
             Some(BackOrder::restored(back.order.key, &link, true))
-        });
+        } else {
+            None
+        };
         let allocation = entry.allocation(&self.data_names);
         let is_for_others = !entry.order.is_for_itself();
         let sale =
             Sale { order: contract.order.digest(), allocation, phase: Phase::Live(entry.id), relay, is_for_others };
+
         if entry.record.was_active {
-            return self.sales.add(entry.name(), sale);
+            self.sales.add(entry.name(), sale);
+            return;
         }
         self.sales.add_pending(entry.name(), sale);
         let firm_until = contract.firm_for().map(|firm| entry.record.since + firm);
         self.note_unused(cx, agenda, entry.name(), entry.order.flavour, firm_until);
     }
 
+    /// Restores the sale of a hold that this node has given, and that can still be purchased.
     pub(crate) fn restore_hold(
         &mut self,
         cx: &mut Context<'_>,
@@ -66,12 +73,14 @@ impl Seller {
         let is_for_others = !order.is_for_itself();
         let sale = Sale { order: reserved.order.digest(), allocation, phase: Phase::Held, relay, is_for_others };
         self.sales.add_pending(name, sale);
+
+        // Count from `lapses` rather than from the signed timestamp, which isn't adjusted when the clock is set.
         let firm_until = reserved.firm_for().map(|firm| hold.lapses - reserved.purchase_within + firm);
         self.note_unused(cx, agenda, name, order.flavour, firm_until);
     }
 
-    /// Restores a sale that is ending, because the next hop has yet to respond to a RELEASE. Until it does, a RELEASE
-    /// of the front order gets no response either.
+    /// At a relay: restores a sale that is ending, because the next hop has yet to respond to the RELEASE of the back
+    /// order. Until the next hop responds, a RELEASE of the front order gets no response either.
     pub(crate) fn restore_ending(
         &mut self,
         now: Time,
@@ -81,7 +90,8 @@ impl Seller {
         relay: BackOrder,
     ) {
         let Some(order) = self.keys.order(&front) else { return };
-        let (allocation, phase) = (forwarding(&front), Phase::Ending(Waiters::default()));
+        let allocation = forwarding(&front);
+        let phase = Phase::Ending(Waiters::default());
         self.sales.add(front, Sale { order, allocation, phase, relay: Some(relay), is_for_others: true });
         agenda.tasks.set(Task::AnswerRelease(front), now + me.config.capacity_back_within);
     }

@@ -39,9 +39,9 @@ pub(crate) struct Sale {
     pub(crate) order: Digest,
     pub(crate) allocation: AllocationId,
     pub(crate) phase: Phase,
-    /// At a relay: the own order that backs this sale.
+    /// At a relay: this node's own order to the next hop, which backs this sale.
     pub(crate) relay: Option<BackOrder>,
-    /// Whether its buyer may be a relay, which has placed the order for another node.
+    /// Whether the buyer may be a relay that has placed the order for another node.
     pub(crate) is_for_others: bool,
 }
 
@@ -50,13 +50,13 @@ pub(crate) struct Sale {
 pub(crate) enum Phase {
     /// Waits for Discovery, REAR or the next hop.
     Requested(Box<PendingReserve>),
-    /// The buyer can purchase it.
+    /// The buyer has a hold, and can purchase it.
     Held,
     /// Waits for the next hop to turn its hold into a contract.
     Purchasing(Box<ForwardedPurchase>),
-    /// It is a contract.
+    /// The sale has become a contract.
     Live(ContractId),
-    /// Ended, but its capacity is not free yet; the callers wait for that.
+    /// The sale has ended, but its capacity is not free yet. The buyer's RELEASEs get their response when it is.
     Ending(Waiters),
 }
 
@@ -74,7 +74,7 @@ pub(crate) struct PendingReserve {
     pub(crate) deadline: Span,
     /// When the requester stops waiting.
     pub(crate) until: Time,
-    /// Start of the terms that the next hop promises; see `promises_count_from`.
+    /// The time from which the next hop's time limits count; see `ThisNode::promises_count_from`.
     pub(crate) since: Time,
     /// Whether Discovery has yet to resolve the flavour.
     pub(crate) resolving: bool,
@@ -82,16 +82,20 @@ pub(crate) struct PendingReserve {
     pub(crate) excess: Option<Box<kernel::Resources>>,
     /// The partner that the order is for, and the label of its data.
     pub(crate) label: Option<Box<(kernel::DomainKey, Key)>>,
-    /// Set once it is released: the reason, and the callers that wait for the capacity.
+    /// Set if the order is released before it has a response: the reason, and the RELEASEs that wait for the capacity
+    /// to be free.
     pub(crate) early_release: Option<(EndReason, Waiters)>,
 }
 
-/// The input for a hold or a contract to sign.
+/// What the seller needs to know in order to sign a hold or a contract.
 pub(crate) struct Draft {
+    /// The order as the buyer signed it.
     pub(crate) signed: Signed<Order>,
+    /// The same order, decoded.
     pub(crate) order: Order,
+    /// The hold and its purchase, if the contract comes from a hold.
     pub(crate) held: Option<PurchasedHold>,
-    /// Whether the other end of its channel is in another domain.
+    /// Whether the other end of the future channel is in another domain.
     pub(crate) abroad: bool,
     pub(crate) trace: Trace,
 }
@@ -115,7 +119,10 @@ impl PendingReserve {
         Some(Draft { signed: self.order.clone(), order, held: None, abroad: self.abroad, trace: self.trace })
     }
 
-    /// Returns who is behind the order. Only supernodes may speak for other nodes.
+    /// Returns the user and the node that the order is really for. `None` if the order comes from another domain and
+    /// doesn't say.
+    ///
+    /// Only supernodes may speak for other nodes. For any other buyer, the holder is that buyer itself.
     pub(super) fn holder(&self, me: &ThisNode) -> Option<Holder> {
         let order = self.order.claimed()?;
         match order.get(HOLDER) {
@@ -141,7 +148,8 @@ impl Rebase for Sale {
 rebase!(Sales: by_name);
 
 impl Sale {
-    /// Takes the pending RESERVE out of a sale of this node's own capacity, so that the caller can answer it.
+    /// Takes the pending RESERVE out of a sale of this node's own capacity, so that the caller can answer it. The sale
+    /// is left in the phase `Ending`, unless the caller moves it on.
     pub(super) fn take_request(&mut self) -> Option<PendingReserve> {
         if self.relay.is_some() || !matches!(self.phase, Phase::Requested(_)) {
             return None;
@@ -154,6 +162,13 @@ impl Sale {
 
     pub(crate) const fn is_ending(&self) -> bool {
         matches!(self.phase, Phase::Ending(_))
+    }
+
+    const fn is_unsettled(&self) -> bool {
+        match self.phase {
+            Phase::Requested(_) | Phase::Purchasing(_) | Phase::Ending(_) => true,
+            Phase::Held | Phase::Live(_) => false,
+        }
     }
 }
 
@@ -177,9 +192,10 @@ impl Sales {
         Some(pending)
     }
 
-    /// Moves a sale to another phase; returns the previous one.
+    /// Moves a sale to another phase; returns the previous phase, or `None` if there is no such sale.
     pub(super) fn advance(&mut self, name: &OrderName, phase: Phase) -> Option<Phase> {
-        Some(std::mem::replace(&mut self.get_mut(name)?.phase, phase))
+        let sale = self.get_mut(name)?;
+        Some(std::mem::replace(&mut sale.phase, phase))
     }
 
     /// Returns the order that an allocation belongs to.
@@ -202,18 +218,14 @@ impl Sales {
         self.by_name.keys()
     }
 
-    /// Returns how many sales are not active yet: those of a buyer, and all.
+    /// Returns how many sales are not active yet: first the number for this buyer, then the number for all buyers.
     pub(super) fn pending(&self, buyer: NodeId) -> (usize, usize) {
         (self.pending.range(OrderName::all_of(buyer)).count(), self.pending.len())
     }
 
-    /// Returns how many sales wait for a response or for their capacity.
+    /// Returns how many sales wait for a response, or for their capacity to be free.
     pub(crate) fn unsettled(&self) -> usize {
-        let unsettled = |sale: &&Sale| match sale.phase {
-            Phase::Requested(_) | Phase::Purchasing(_) | Phase::Ending(_) => true,
-            Phase::Held | Phase::Live(_) => false,
-        };
-        self.by_name.values().filter(unsettled).count()
+        self.by_name.values().filter(|sale| sale.is_unsettled()).count()
     }
 
     /// Adds a sale that was active, or is ending.
@@ -237,15 +249,19 @@ impl Sales {
         self.by_allocation.remove(&sale.allocation);
         self.by_allocation.insert(allocation, *name);
         self.by_back.insert(relay.back, *name);
-        (sale.allocation, sale.relay) = (allocation, Some(relay));
+        sale.allocation = allocation;
+        sale.relay = Some(relay);
     }
 
-    /// Gives a sale the id of its allocation. Returns the earlier sale that still has this allocation, if there is one; then
-    /// nothing changes.
+    /// Gives a sale the id of its allocation. If an earlier sale still has that allocation, this returns the earlier
+    /// sale and changes nothing.
     pub(super) fn set_allocation(&mut self, name: &OrderName, allocation: AllocationId) -> Option<OrderName> {
-        if let Some(earlier) = self.by_allocation.get(&allocation).filter(|earlier| *earlier != name) {
+        if let Some(earlier) = self.by_allocation.get(&allocation)
+            && earlier != name
+        {
             return Some(*earlier);
         }
+
         if let Some(sale) = self.by_name.get_mut(name) {
             self.by_allocation.remove(&sale.allocation);
             self.by_allocation.insert(allocation, *name);
@@ -267,7 +283,9 @@ impl Sales {
 
     /// Removes a sale that is ending; returns the callers that wait for its end.
     pub(super) fn remove_ending(&mut self, name: &OrderName) -> Option<Waiters> {
-        self.get(name).filter(|sale| sale.is_ending())?;
+        if !self.get(name)?.is_ending() {
+            return None;
+        }
         match self.remove(name)?.phase {
             Phase::Ending(waiters) => Some(waiters),
             Phase::Requested(_) | Phase::Held | Phase::Purchasing(_) | Phase::Live(_) => None,
@@ -294,7 +312,10 @@ impl Sales {
 
 /// Checks that the buyer placed the order within [`LATEST_START`] of now, in either direction.
 pub(crate) fn check_age(now: Time, order: &Order) -> Result<(), Refusal> {
-    let (age, ahead, key) = (now.since(order.placed), order.placed.since(now), order.key);
+    let age = now.since(order.placed);
+    let ahead = order.placed.since(now);
+    let key = order.key;
+
     let text = if age > LATEST_START {
         format!("order {key} was placed {age} ago, more than the {LATEST_START} allowed: place a new order")
     } else if ahead > LATEST_START {

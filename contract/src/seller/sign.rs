@@ -1,6 +1,6 @@
 //! Signs holds and contracts, and starts them.
 
-use kernel::{AllocationId, Span};
+use kernel::{AllocationId, Span, Time};
 use manager_messages::{ToFederation, ToRear};
 use rear_proto::{
     Contract, Mode, Reserved, Response, Signed, Trace, away,
@@ -21,6 +21,7 @@ use super::{
 use crate::{
     agenda::Agenda,
     allocation::{data_name, node},
+    config::Config,
     contracts::{ContractEntry, Contracts},
     holds::Holds,
     messages::{Context, Effect},
@@ -33,11 +34,12 @@ use crate::{
 pub(crate) struct Grant {
     pub(crate) allocation: AllocationId,
     pub(crate) price: Rate,
+    /// The notice period, if the provider may preempt the contract.
     pub(crate) notice: Option<Span>,
 }
 
 impl Seller {
-    /// Handles REAR's grant: signs a hold or a contract, and responds.
+    /// Handles REAR's grant of capacity: signs a hold or a contract, and responds to the buyer.
     pub(crate) fn granted(
         &mut self,
         cx: &mut Context<'_>,
@@ -47,16 +49,23 @@ impl Seller {
         contracts: &mut Contracts,
         grant: Grant,
     ) {
-        let Grant { allocation, price, notice } = grant;
+        let allocation = grant.allocation;
         let Some(name) = self.sales.of_allocation(&allocation) else {
-            // Nobody waits for it any more.
-            return cx.emit(Effect::Rear(ToRear::Close { allocation, reason: EndReason::Released }));
+            // No order waits for this capacity any more, so give it back.
+            cx.emit(Effect::Rear(ToRear::Close { allocation, reason: EndReason::Released }));
+            return;
         };
         let Some(pending) = self.sales.get_mut(&name).and_then(Sale::take_request) else { return };
         let draft = pending.draft();
-        if let Some(((partner, label), draft)) = pending.label.as_deref().zip(draft.as_ref()) {
-            cx.emit_all(self.labels.ordered(allocation, (*partner, data_name(&draft.order)), *label).map(Effect::Keep));
+
+        if let Some(&(partner, label)) = pending.label.as_deref()
+            && let Some(draft) = &draft
+            && let Some(row) = self.labels.ordered(allocation, (partner, data_name(&draft.order)), label)
+        {
+            cx.emit(Effect::Keep(row));
         }
+
+        // While the order waited for REAR, it may have been released or have become too old.
         let answer = match (draft, &pending.early_release) {
             (_, Some((reason, _))) => Err(*reason),
             (None, None) => Err(EndReason::Released),
@@ -68,31 +77,25 @@ impl Seller {
                 self.sign_contract(cx, me, agenda, contracts, draft, grant).ok_or(EndReason::Released)
             }
             (Some(draft), None) => {
-                let purchase_within = me.config.purchase_within;
-                let term = me.config.granted_term(draft.order.term);
-                let extensions = away::granted(me.config.granted_away(&draft.order));
-                let extensions = with_firm_time(extensions, me.config.firm_time(purchase_within, None));
-                let mut reserved =
-                    Reserved { order: draft.signed.clone(), price, term, purchase_within, at: cx.now, extensions };
-                if let Some(notice) = notice {
-                    reserved.set(hold::NOTICE, &notice);
-                }
+                let reserved = hold_terms(cx.now, &me.config, &draft, &grant);
                 Ok(self.sign_hold(cx, me, agenda, holds, &draft, reserved))
             }
         };
+
         match answer {
             Ok(answer) => pending.waiters.respond_all(cx, &answer),
             Err(reason) => {
                 pending.waiters.refuse(cx, order_closed(&name, reason));
                 self.return_capacity(cx, me, agenda, name, reason);
-                if let Some((_, released)) = pending.early_release {
-                    self.sales.advance(&name, Phase::Ending(released));
+                // RELEASEs that came early get their response once REAR has the capacity back.
+                if let Some((_, releases)) = pending.early_release {
+                    self.sales.advance(&name, Phase::Ending(releases));
                 }
             }
         }
     }
 
-    /// Signs and stores a hold.
+    /// Signs and stores a hold, and returns the response for the buyer.
     pub(super) fn sign_hold(
         &mut self,
         cx: &mut Context<'_>,
@@ -106,6 +109,7 @@ impl Seller {
         self.rates.count_served(cx.now, &draft.order);
         let firm_until = reserved.firm_for().map(|firm| cx.now + firm);
         self.note_unused(cx, agenda, name, draft.order.flavour, firm_until);
+
         let relay = self.sales.get(&name).and_then(|sale| sale.relay);
         let hold = HoldRecord {
             lapses: cx.now + reserved.purchase_within,
@@ -124,7 +128,9 @@ impl Seller {
         answer
     }
 
-    /// Signs a contract over this node's own capacity.
+    /// Signs, stores and starts a contract for this node's own capacity, and returns the response for the buyer.
+    ///
+    /// Returns `None` if this node has no credentials to endorse its tunnel key with, or if the sale is gone.
     pub(crate) fn sign_contract(
         &mut self,
         cx: &mut Context<'_>,
@@ -138,9 +144,12 @@ impl Seller {
         let name = draft.name();
         let Draft { signed, order, held, abroad, trace } = draft;
         let tunnel_key = tunnel::offered(&me.signer, &order.key);
-        // The id of the allocation depends on it, so a contract keeps that of its hold.
-        let of_hold = held.as_ref().and_then(|held| held.reserved.claimed());
-        let away = of_hold.map_or_else(|| me.config.granted_away(&order), |hold| hold.away().unwrap_or_default());
+
+        // The allocation's id depends on the away time, so a contract must keep the away time of its hold.
+        let away = match held.as_ref().and_then(|held| held.reserved.claimed()) {
+            Some(hold) => hold.away().unwrap_or_default(),
+            None => me.config.granted_away(&order),
+        };
         let firm_for = me.config.firm_time(order.activate_within, None);
         let mut contract = Contract {
             order: signed,
@@ -157,6 +166,7 @@ impl Seller {
         if let Some(notice) = notice {
             contract.set(contract::NOTICE, &notice);
         }
+
         let record = ContractRecord::sold(Signed::new(contract, &me.signer), name.buyer, now, abroad);
         let entry = ContractEntry::new(record)?;
         let id = entry.id;
@@ -164,12 +174,31 @@ impl Seller {
         cx.emit(Effect::Keep(entry.row()));
         report_contract(cx, me, allocation, &entry, trace);
         cx.emit(Effect::Network(entry.deploy_router(trace)));
+
         let answer = Response::Contract(entry.record.contract.clone());
         contracts.start(now, me, agenda, entry);
         self.note_unused(cx, agenda, name, order.flavour, firm_for.map(|firm| now + firm));
         cx.emit(Effect::Changed { contract: id });
         Some(answer)
     }
+}
+
+/// Returns the unsigned hold for capacity that REAR has granted on this node.
+fn hold_terms(now: Time, config: &Config, draft: &Draft, grant: &Grant) -> Reserved {
+    let purchase_within = config.purchase_within;
+    let extensions = away::granted(config.granted_away(&draft.order));
+    let mut reserved = Reserved {
+        order: draft.signed.clone(),
+        price: grant.price,
+        term: config.granted_term(draft.order.term),
+        purchase_within,
+        at: now,
+        extensions: with_firm_time(extensions, config.firm_time(purchase_within, None)),
+    };
+    if let Some(notice) = grant.notice {
+        reserved.set(hold::NOTICE, &notice);
+    }
+    reserved
 }
 
 /// Tells REAR and Federation that an order has become a contract.

@@ -30,9 +30,9 @@ pub struct Account {
 pub enum Direction {
     Lent,
     Borrowed,
-    /// Its own workloads on its own capacity.
+    /// This node ran its own workloads on its own capacity.
     Own,
-    /// It relayed a contract between two members of its domain.
+    /// This node relayed a contract between two members of its domain.
     Relayed,
 }
 
@@ -53,32 +53,50 @@ impl Account {
         Self { direction: Direction::Own, peer: None, member: None, user, currency: None }
     }
 
-    /// Returns the account of a contract, regardless of any that is joined with it.
+    /// Returns the account of a contract taken by itself. For a relay's contracts, see [`Self::at_relay`].
     pub(crate) fn of(record: &ContractRecord, contract: &Contract) -> Self {
         let is_sold = record.side == Side::Provider;
-        // Another domain can't name this domain's users.
         let is_for_domain = !(is_sold && record.abroad);
+
+        let member = if is_sold && is_for_domain { Some(record.peer.node) } else { None };
+        // Ignore the user in another domain's order: that domain can't name this domain's users.
+        let user = match contract.order.claimed() {
+            Some(order) if is_for_domain => order.get(order::USER),
+            _ => None,
+        };
+        let is_free = contract.price.amount.0 == 0;
         Self {
             direction: if is_sold { Direction::Lent } else { Direction::Borrowed },
             peer: Some(record.peer.node),
-            member: (is_sold && is_for_domain).then_some(record.peer.node),
-            user: contract.order.claimed().filter(|_| is_for_domain).and_then(|it| it.get(order::USER)),
-            currency: (contract.price.amount.0 > 0).then_some(contract.price.currency),
+            member,
+            user,
+            currency: if is_free { None } else { Some(contract.price.currency) },
         }
     }
 
-    /// Returns the account for one of a relay's two contracts, if that one counts. Those count that lead to another domain, or else
-    /// the bought one.
+    /// Returns the account for one of a relay's two contracts, or `None` if that contract isn't counted. `joined` is
+    /// the account of the other contract.
+    ///
+    /// A contract is counted if it leads to another domain. If neither contract does, the bought one is counted.
     pub(crate) fn at_relay(self, is_abroad: bool, joined: Self) -> Option<Self> {
+        if self.direction == Direction::Lent {
+            return if is_abroad { Some(self) } else { None };
+        }
+
+        // The relay has bought this contract for the buyer of the joined contract.
         let for_buyer = Self { member: joined.member, user: joined.user.or(self.user), ..self };
-        match (self.direction == Direction::Lent, is_abroad) {
-            (true, _) => is_abroad.then_some(self),
-            (false, true) => Some(for_buyer),
-            (false, false) => joined.member.map(|_| Self { direction: Direction::Relayed, ..for_buyer }),
+        if is_abroad {
+            Some(for_buyer)
+        } else if joined.member.is_some() {
+            Some(Self { direction: Direction::Relayed, ..for_buyer })
+        } else {
+            None
         }
     }
 
+    /// Returns the nodes that the account names, without duplicates.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
-        self.peer.into_iter().chain(self.member.filter(|member| self.peer != Some(*member)))
+        let other_member = if self.member == self.peer { None } else { self.member };
+        [self.peer, other_member].into_iter().flatten()
     }
 }

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::record::{ContractRecord, RenewalRecord};
 
-/// The contracts that were active.
+/// Collects a ledger's contracts that were ever active, and the time that their renewals add.
 #[derive(Debug, Default)]
 pub(crate) struct Backfill {
     contracts: BTreeMap<ContractId, Used>,
@@ -44,6 +44,7 @@ pub fn rows_for_upgrade<'a>(now: Time, rows: impl IntoIterator<Item = (Table, &'
             backfill.add_renewal(id, &renewal);
         }
     }
+
     let mut meters = Meters::default();
     backfill.fill(now, &mut meters);
     meters.take_rows().collect()
@@ -63,10 +64,10 @@ impl Backfill {
 
     pub(crate) fn add_renewal(&mut self, id: ContractId, renewal: &Signed<Renewal>) {
         let total = self.renewed.entry(id).or_default();
-        *total = total.plus(renewal.claimed().map_or(Span::ZERO, |it| it.term));
+        *total = total.plus(renewal.claimed().map_or(Span::ZERO, |renewal| renewal.term));
     }
 
-    /// Adds the past to the sums, and starts the meters of live contracts.
+    /// Adds the contracts' past use to the sums, and starts the meters of the live contracts.
     pub(crate) fn fill(self, now: Time, meters: &mut Meters) {
         for (id, used) in &self.contracts {
             let mut meter = used.meter;
@@ -74,6 +75,8 @@ impl Backfill {
                 let Some(account) = meter.account.at_relay(used.is_abroad, joined.meter.account) else { continue };
                 meter.account = account;
             }
+
+            // A contract never counts beyond its term, even if this node only noticed the end later.
             let term_end = meter.since + used.term + self.renewed.get(id).copied().unwrap_or_default();
             if let Some(ended) = used.ended {
                 meters.add_ended(meter, ended.min(term_end));

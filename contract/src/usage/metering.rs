@@ -26,7 +26,8 @@ use crate::{
 pub struct Usage {
     meters: Meters,
     peers: Peers,
-    /// Collects the restored contracts until the start, unless the ledger has usage rows.
+    /// Collects the restored contracts until the manager starts. `None` as soon as a usage row is restored, because the
+    /// first sums then exist already.
     backfill: Option<Backfill>,
 }
 
@@ -60,6 +61,7 @@ impl Usage {
         self.meters.note_user(contract, user);
     }
 
+    /// Starts the meter of a contract that has become active for the first time.
     pub(crate) fn meter_contract(
         &mut self,
         cx: &mut Context<'_>,
@@ -69,6 +71,7 @@ impl Usage {
     ) {
         let Some(meter) = meter_for(cx.now, me, contracts, &id) else { return };
         self.meters.start(Subject::Contract(id), meter);
+
         for node in meter.account.nodes() {
             self.find_name(cx, me, node);
         }
@@ -102,27 +105,32 @@ impl Usage {
         self.meters.clock_set(set);
     }
 
-    /// Ends the handling of each input, so that usage is stored in the same batch as its cause.
+    /// Emits the rows that have changed. The manager calls this at the end of each input, so that usage is stored in
+    /// the same batch as its cause.
     pub(crate) fn store(&mut self, cx: &mut Context<'_>) {
         cx.emit_all(self.meters.take_rows().map(Effect::Keep));
     }
 
+    /// Finds the name of a node that occurs in an account. A partner's supernode is named at once. For any other node,
+    /// Federation's answer arrives in [`Self::name_member`].
     fn find_name(&mut self, cx: &mut Context<'_>, me: &ThisNode, node: NodeId) {
         self.peers.add(node);
         match me.partners.iter().find(|partner| partner.supernodes.contains(&node)) {
-            Some(partner) => cx.emit_all(self.peers.name_supernodes(partner).map(Effect::Keep)),
+            Some(partner) => cx.emit_all(self.peers.name_supernodes(partner).into_iter().map(Effect::Keep)),
             None => cx.emit(Effect::Federation(ToFederation::LookUpName { node })),
         }
     }
 
     pub(crate) fn name_partners(&mut self, cx: &mut Context<'_>, me: &ThisNode) {
         for partner in me.partners.iter() {
-            cx.emit_all(self.peers.name_supernodes(partner).map(Effect::Keep));
+            cx.emit_all(self.peers.name_supernodes(partner).into_iter().map(Effect::Keep));
         }
     }
 
     pub(crate) fn name_member(&mut self, cx: &mut Context<'_>, node: NodeId, name: &str) {
-        cx.emit_all(self.peers.name(node, name, None).map(Effect::Keep));
+        if let Some(row) = self.peers.name(node, name, None) {
+            cx.emit(Effect::Keep(row));
+        }
     }
 
     /// Returns the collector of restored contracts, while no usage row has been found.
@@ -139,12 +147,15 @@ impl Usage {
         self.meters.restore(key, value)
     }
 
-    /// Counts the downtime. Contracts must have their renewals by now, and must not have been closed yet.
+    /// Resumes the accounting after a restart, and counts the downtime.
+    ///
+    /// The contracts must have their renewals by now, and those that expired meanwhile must not have been closed yet.
     pub(crate) fn resume(&mut self, cx: &mut Context<'_>, me: &ThisNode, contracts: &Contracts) {
         if let Some(backfill) = self.backfill.take() {
             backfill.fill(cx.now, &mut self.meters);
         }
         self.wake(cx.now, contracts);
+
         let nodes = self.sums(cx.now, Day::ALL).flat_map(|(_, account, _)| account.nodes());
         let unnamed: BTreeSet<_> = nodes.filter(|node| self.peers.get(node).is_none()).collect();
         for node in unnamed {
@@ -160,12 +171,13 @@ impl Usage {
         account.peer.filter(|node| self.peers.get(node).is_some_and(|peer| peer.partner.is_some()))
     }
 
-    /// Sends Federation the sums that it may sign.
+    /// Sends Federation the monthly sums of each partner, for the months that it may still sign receipts for.
     pub(crate) fn report_partner_sums(&self, cx: &mut Context<'_>) {
         let first = monthly::first_day(cx.now);
-        let usage = self.sums(cx.now, first..Day::ALL.end);
-        let of_partners =
-            usage.filter_map(|(day, account, sum)| Some((self.partner_node(&account)?, day, account, sum)));
+        let of_partners = self
+            .sums(cx.now, first..Day::ALL.end)
+            .filter_map(|(day, account, sum)| self.partner_node(&account).map(|node| (node, day, account, sum)));
+
         let usage = PartnerUsage {
             months: monthly::month_of(first)..=monthly::month_of(Day::of(cx.now)),
             sums: monthly::add_up(of_partners),
@@ -175,6 +187,7 @@ impl Usage {
     }
 }
 
+/// Returns a meter for a contract that starts now. `None` if the contract isn't counted, which can happen at a relay.
 fn meter_for(now: Time, me: &ThisNode, contracts: &Contracts, id: &ContractId) -> Option<Meter> {
     let record = &contracts.get(id)?.record;
     let mut meter = Meter::of(record, now)?;
@@ -182,6 +195,8 @@ fn meter_for(now: Time, me: &ThisNode, contracts: &Contracts, id: &ContractId) -
         let joined = Meter::of(&contracts.get(&link.other)?.record, now)?;
         meter.account = meter.account.at_relay(record.abroad, joined.account)?;
     }
+
+    // The user that a member was invited for takes precedence over the user that the order names.
     let invited = meter.account.member.and_then(|member| me.roster.users.get(&member).copied());
     meter.account.user = invited.or(meter.account.user);
     Some(meter)

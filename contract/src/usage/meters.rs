@@ -1,8 +1,10 @@
 //! The running meters, and the rules by which their time is added to the sums.
 //!
-//! While any meter runs, the node stores a heartbeat. A *gap* between two heartbeats means that the node was down or asleep, or that its
-//! clock jumped ahead. Contracts count during a gap until the end of their term, as they do for the other party. Local use counts only
-//! until the heartbeat that is missing. If the clock is set back afterwards, that much of the gap never happened, and is subtracted.
+//! While any meter runs, the node stores a *heartbeat* every minute. A *gap* between two heartbeats means that the node
+//! was down or asleep, or that its clock jumped ahead. During a gap, a contract counts until the end of its term, as it
+//! does for the other party. Local use only counts until the first missing heartbeat was due.
+//!
+//! If the clock is set back after a gap, that much of the gap never happened, and is subtracted from the sums again.
 
 use std::{collections::BTreeMap, ops::Range};
 
@@ -17,15 +19,16 @@ use super::{
 };
 use crate::record::ContractRecord;
 
-/// The host stores its own time just as often.
+/// The time between two heartbeats. The host stores its own time just as often.
 const HEARTBEAT_INTERVAL: Span = Span::secs(60);
-/// The delay of a heartbeat that is not yet a gap. The host doesn't notice smaller clock jumps either.
+/// How late a heartbeat may be without making a gap. The host doesn't notice smaller clock jumps either.
 const TOLERANCE: Span = Span::secs(30);
 
+/// Measures one use of capacity.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Meter {
     pub(crate) account: Account,
-    /// The amounts of each millisecond.
+    /// The amounts that each millisecond adds.
     pub(crate) rate: Amounts,
     /// The start of the time that is not in the sums yet.
     pub(crate) since: Time,
@@ -34,6 +37,7 @@ pub(crate) struct Meter {
 impl Record for Meter {}
 
 impl Meter {
+    /// Returns a meter for a contract that counts from `since`. `None` if the record can't be decoded.
     pub(crate) fn of(record: &ContractRecord, since: Time) -> Option<Self> {
         let contract = record.contract.claimed()?;
         let rate = Amounts::per_millisecond(&contract.order.claimed()?.partition, Some(contract.price));
@@ -43,6 +47,7 @@ impl Meter {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Clock {
+    /// The time of the latest heartbeat.
     heartbeat: Time,
     /// The latest gap.
     gap: Range<Time>,
@@ -52,7 +57,7 @@ struct Clock {
 
 impl Record for Clock {}
 
-/// What a meter has counted during the latest gap.
+/// What a meter has counted during the latest gap. This is kept in case it has to be subtracted again.
 #[derive(Debug, Serialize, Deserialize)]
 struct GapUse {
     meter: Meter,
@@ -73,8 +78,10 @@ pub(crate) struct Meters {
     sums: Sums,
     clock: Clock,
     in_gap: BTreeMap<Subject, GapUse>,
-    /// The users of bought contracts that aren't active yet. An order to another domain doesn't name its user.
+    /// The users of bought contracts that aren't active yet. They can't be read from the contracts, because an order to
+    /// another domain doesn't name its user.
     users: BTreeMap<ContractId, UserName>,
+    /// The rows that `take_rows` has yet to return.
     rows: Vec<Row>,
 }
 
@@ -102,28 +109,37 @@ impl Meters {
         self.rows.push(RowKey::User(contract).put(&UserRecord(user)));
     }
 
+    /// Removes and returns the user that was noted for a contract.
     fn take_user(&mut self, subject: Subject) -> Option<UserName> {
         let Subject::Contract(contract) = subject else { return None };
-        self.users.remove(&contract).inspect(|_| self.rows.push(RowKey::User(contract).delete()))
+        let user = self.users.remove(&contract)?;
+        self.rows.push(RowKey::User(contract).delete());
+        Some(user)
     }
 
-    /// Starts a meter at the present time, unless the subject has one.
+    /// Starts a meter, unless the subject already has one. `meter.since` must be the present time.
     pub(crate) fn start(&mut self, subject: Subject, mut meter: Meter) {
         if self.running.contains_key(&subject) {
             return;
         }
+        // No heartbeats are stored while no meter runs, and that time must not look like a gap.
         if self.running.is_empty() {
             self.store_heartbeat(meter.since);
         }
-        meter.account.user = meter.account.user.or(self.take_user(subject));
+
+        let noted_user = self.take_user(subject);
+        meter.account.user = meter.account.user.or(noted_user);
+        // Once a day has too many accounts, further users share an account without a name.
         if !self.sums.has_room(Day::of(meter.since), &meter.account) {
             meter.account.user = None;
         }
+
         self.rows.push(RowKey::Meter(subject).put(&meter));
         self.running.insert(subject, meter);
     }
 
     pub(crate) fn stop(&mut self, now: Time, subject: Subject) {
+        // A contract that never became active has no meter, but may have a noted user.
         self.take_user(subject);
         if let Some(meter) = self.running.remove(&subject) {
             self.add_ended(meter, now);
@@ -142,17 +158,27 @@ impl Meters {
 
     // -- the passing of time ----------------------------------------------------------------------------
 
+    /// Returns when the next heartbeat is due, or `None` if no meter runs.
     pub(crate) fn next_heartbeat(&self) -> Option<Time> {
-        (!self.running.is_empty()).then(|| self.clock.heartbeat + HEARTBEAT_INTERVAL)
+        if self.running.is_empty() {
+            return None;
+        }
+        Some(self.clock.heartbeat + HEARTBEAT_INTERVAL)
     }
 
-    /// Stores the heartbeat if it is due.
+    /// Stores the heartbeat if it is due. `term_end` gives the end of a contract's term.
     pub(crate) fn wake(&mut self, now: Time, term_end: impl Fn(&ContractId) -> Option<Time>) {
-        let Some(due) = self.next_heartbeat().filter(|due| *due <= now) else { return };
-        if now.since(due) > TOLERANCE {
-            return self.cross_gap(now, term_end);
+        let Some(due) = self.next_heartbeat() else { return };
+        if now < due {
+            return;
         }
-        if Day::of(self.clock.heartbeat) < Day::of(now) {
+        if now.since(due) > TOLERANCE {
+            self.cross_gap(now, term_end);
+            return;
+        }
+
+        let is_new_day = Day::of(self.clock.heartbeat) < Day::of(now);
+        if is_new_day {
             self.restart_all(now, |_| now);
             if Mutation::CountTwice.is_active() {
                 self.rows.clear();
@@ -164,54 +190,71 @@ impl Meters {
     /// Counts the time since the last heartbeat as a gap.
     pub(crate) fn cross_gap(&mut self, now: Time, term_end: impl Fn(&ContractId) -> Option<Time>) {
         let Clock { heartbeat, set_back, .. } = self.clock;
-        let Some(due) = self.next_heartbeat().filter(|_| now.since(heartbeat) > TOLERANCE) else { return };
-        // A jump of the same size as the last step back restores the right time.
-        if set_back > Span::ZERO && (heartbeat + set_back - TOLERANCE..=due + set_back + TOLERANCE).contains(&now) {
-            return self.shift_all(now - set_back, now);
+        let Some(due) = self.next_heartbeat() else { return };
+        if now.since(heartbeat) <= TOLERANCE {
+            return;
         }
-        let until = |subject: &Subject| match subject {
-            Subject::Contract(id) => term_end(id).unwrap_or(due).max(due).min(now),
-            Subject::Local(_) => due.min(now),
-        };
+
+        // A jump forward of the same size as the last step back only restores the right time, so it is no gap.
+        let undoes_set_back =
+            set_back > Span::ZERO && (heartbeat + set_back - TOLERANCE..=due + set_back + TOLERANCE).contains(&now);
+        if undoes_set_back {
+            self.shift_all(now - set_back, now);
+            return;
+        }
+
+        // Only the latest gap can be undone, so replace the records of the previous gap.
         self.take_gap();
         self.clock.gap = heartbeat..now;
         for (subject, meter) in &self.running {
-            let counted = GapUse { meter: *meter, until: until(subject) };
+            let counted = GapUse { meter: *meter, until: counts_until(subject, due, now, &term_end) };
             self.rows.push(RowKey::Gap(*subject).put(&counted));
             self.in_gap.insert(*subject, counted);
         }
-        self.restart_all(now, until);
+
+        self.restart_all(now, |subject| counts_until(subject, due, now, &term_end));
         self.store_heartbeat(now);
     }
 
-    /// Continues with a clock that was set. Unlike other stored times, the past doesn't move: the new setting may be the wrong one.
+    /// Continues after the clock was set.
+    ///
+    /// Unlike other stored times, past usage isn't moved, because the new setting may be the wrong one.
     pub(crate) fn clock_set(&mut self, set: &ClockCorrection) {
         if self.running.is_empty() && self.in_gap.is_empty() {
             return;
         }
+
         let gap = self.clock.gap.clone();
-        let real_end = gap.end - set.offset();
+        let real_gap_end = gap.end - set.offset();
         if set.after > set.before {
             self.shift_all(set.before, set.after);
-        } else if (gap.start..gap.end + TOLERANCE).contains(&set.since) && real_end + TOLERANCE >= gap.start {
+            return;
+        }
+
+        let undoes_gap = (gap.start..gap.end + TOLERANCE).contains(&set.since) && real_gap_end + TOLERANCE >= gap.start;
+        if undoes_gap {
+            // The latest gap was at least partly a jump of the clock, so subtract what was counted for that part.
             for GapUse { meter, until } in self.take_gap().into_values() {
-                self.sums.subtract(meter.account, meter.rate, meter.since.max(real_end)..until);
+                self.sums.subtract(meter.account, meter.rate, meter.since.max(real_gap_end)..until);
             }
             self.shift_all(set.before, set.after);
         } else {
+            // Count up to now by the old clock, and continue by the new one. Remember the step, so that `cross_gap` can
+            // recognise a jump that reverses it.
             self.restart_all(set.after, |_| set.before);
             self.clock.set_back = set.offset();
             self.store_heartbeat(set.after);
         }
     }
 
+    /// Forgets the latest gap, and returns what each meter had counted during it.
     fn take_gap(&mut self) -> BTreeMap<Subject, GapUse> {
         self.clock.gap = Range::default();
         self.rows.extend(self.in_gap.keys().map(|subject| RowKey::Gap(*subject).delete()));
         std::mem::take(&mut self.in_gap)
     }
 
-    /// Adds the time of all meters to the sums.
+    /// Adds each meter's time to the sums, up to the end that `until` gives for it, and restarts the meter at `now`.
     fn restart_all(&mut self, now: Time, until: impl Fn(&Subject) -> Time) {
         for (subject, meter) in &mut self.running {
             self.sums.add(meter.account, meter.rate, meter.since..until(subject));
@@ -220,7 +263,7 @@ impl Meters {
         }
     }
 
-    /// Moves all meters from a wrong clock to the right one.
+    /// Moves all meters from a wrong clock to the right one, without changing how long each has run.
     fn shift_all(&mut self, wrong_now: Time, now: Time) {
         for (subject, meter) in &mut self.running {
             meter.since = now - wrong_now.since(meter.since);
@@ -240,11 +283,26 @@ impl Meters {
         match key {
             RowKey::Clock => self.clock = decode(table, value)?,
             RowKey::Sum { day, account } => self.sums.restore(Day(day), account, decode(table, value)?),
-            RowKey::Meter(subject) => _ = self.running.insert(subject, decode(table, value)?),
-            RowKey::Gap(subject) => _ = self.in_gap.insert(subject, decode(table, value)?),
-            RowKey::User(contract) => _ = self.users.insert(contract, decode::<UserRecord>(table, value)?.0),
+            RowKey::Meter(subject) => {
+                self.running.insert(subject, decode(table, value)?);
+            }
+            RowKey::Gap(subject) => {
+                self.in_gap.insert(subject, decode(table, value)?);
+            }
+            RowKey::User(contract) => {
+                let UserRecord(user) = decode(table, value)?;
+                self.users.insert(contract, user);
+            }
             RowKey::Peer(_) => {}
         }
         Ok(())
+    }
+}
+
+/// Returns until when a use counts during a gap that ends `now`. `due` is when the missing heartbeat was due.
+fn counts_until(subject: &Subject, due: Time, now: Time, term_end: impl Fn(&ContractId) -> Option<Time>) -> Time {
+    match subject {
+        Subject::Contract(id) => term_end(id).unwrap_or(due).max(due).min(now),
+        Subject::Local(_) => due.min(now),
     }
 }

@@ -1,4 +1,4 @@
-//! The sums of each day and account. They are integers and never rounded, so it makes no difference how a period is split.
+//! The sums of each day and account. They are exact integers, so it makes no difference how a period is split.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -6,7 +6,7 @@ use std::{
 };
 
 use jiff::{Timestamp, civil::Date, tz::Offset};
-use kernel::{Resources, Time};
+use kernel::{Resources, Span, Time};
 use rear_proto::{
     Record, Row,
     price::{Money, Period, Rate},
@@ -16,7 +16,8 @@ use serde::{Deserialize, Serialize};
 use super::{account::Account, row::RowKey};
 
 const DAY_MILLIS: u64 = 86_400_000;
-/// The number of a day's accounts from which further users aren't told apart. Members choose these names, and sums stay in memory.
+/// Once a day has this many accounts, further users aren't told apart. The limit is needed because members choose the
+/// users' names, and all sums stay in memory.
 const MAX_ACCOUNTS: usize = 4096;
 
 /// A UTC day, counted from 1970.
@@ -35,7 +36,7 @@ impl Day {
     }
 
     pub fn date(self) -> Date {
-        let start = i64::try_from(self.start().0).ok().and_then(|it| Timestamp::from_millisecond(it).ok());
+        let start = i64::try_from(self.start().0).ok().and_then(|millis| Timestamp::from_millisecond(millis).ok());
         Offset::UTC.to_datetime(start.unwrap_or(Timestamp::MAX)).date()
     }
 }
@@ -46,33 +47,32 @@ pub struct Amounts {
     pub millicores: u128,
     pub memory_bytes: u128,
     pub gpus: u128,
-    /// Millionths of the currency per month, which is a multiple of all other periods.
+    /// The price in millionths of the currency per month. A month is a multiple of all other periods, so converting to
+    /// it needs no rounding.
     pub monthly_price: u128,
 }
 
 impl Amounts {
+    /// Returns the amounts that one millisecond of these resources adds.
     pub(crate) fn per_millisecond(resources: &Resources, price: Option<Rate>) -> Self {
-        let monthly = |it: Rate| u128::from(it.amount.0) * u128::from(Period::Month.seconds() / it.period.seconds());
         Self {
             millicores: resources.cpu.to_millis().into(),
             memory_bytes: resources.memory.to_units().into(),
             gpus: resources.gpu.to_units().into(),
-            monthly_price: price.map_or(0, monthly),
+            monthly_price: price.map_or(0, per_month),
         }
     }
 
     /// Returns the hours of cores, GiB and GPUs, each rounded to the nearest millionth.
     pub fn microhours(&self) -> [u64; 3] {
-        // A millionth of an hour has 3.6 milliseconds.
-        [(self.millicores, 1000), (self.memory_bytes, 1 << 30), (self.gpus, 1)].map(|(sum, unit): (u128, u128)| {
-            (sum.saturating_mul(10).saturating_add(18 * unit) / (36 * unit)).try_into().unwrap_or(u64::MAX)
-        })
+        [to_microhours(self.millicores, 1000), to_microhours(self.memory_bytes, 1 << 30), to_microhours(self.gpus, 1)]
     }
 
     /// Returns the cost, rounded to the nearest millionth.
     pub fn cost(&self) -> Money {
-        let month = u128::from(Period::Month.seconds()) * 1000;
-        Money((self.monthly_price.saturating_add(month / 2) / month).try_into().unwrap_or(u64::MAX))
+        let month_millis = u128::from(Period::Month.seconds()) * 1000;
+        let rounded = self.monthly_price.saturating_add(month_millis / 2) / month_millis;
+        Money(rounded.try_into().unwrap_or(u64::MAX))
     }
 
     #[must_use]
@@ -89,15 +89,42 @@ impl Amounts {
         }
     }
 
-    /// Returns the sums of the days in a period, if these are the amounts of each millisecond.
+    /// Splits a period into days, and returns each day's sum if `self` is what one millisecond adds.
     pub(super) fn during(self, period: Range<Time>) -> impl Iterator<Item = (Day, Sum)> {
         (Day::of(period.start).0..=Day::of(period.end).0).filter_map(move |day| {
             let since = period.start.max(Day(day).start());
-            let millis = period.end.min(Day(day + 1).start()).since(since).0;
-            let amounts = self.combine(self, |amount, _| amount.saturating_mul(millis.into()));
-            (millis > 0).then_some((Day(day), Sum { amounts, since, ended: 0 }))
+            let until = period.end.min(Day(day + 1).start());
+            let Span(millis) = until.since(since);
+            if millis == 0 {
+                return None;
+            }
+            Some((Day(day), Sum { amounts: self.times(millis), since, ended: 0 }))
         })
     }
+
+    fn times(self, factor: u64) -> Self {
+        let factor = u128::from(factor);
+        Self {
+            millicores: self.millicores.saturating_mul(factor),
+            memory_bytes: self.memory_bytes.saturating_mul(factor),
+            gpus: self.gpus.saturating_mul(factor),
+            monthly_price: self.monthly_price.saturating_mul(factor),
+        }
+    }
+}
+
+/// Converts a price to millionths of its currency per month.
+fn per_month(price: Rate) -> u128 {
+    let periods_per_month = Period::Month.seconds() / price.period.seconds();
+    u128::from(price.amount.0) * u128::from(periods_per_month)
+}
+
+/// Converts an amount multiplied by milliseconds to millionths of an hour of one `unit`, rounded to the nearest.
+fn to_microhours(sum: u128, unit: u128) -> u64 {
+    // A millionth of an hour has 3.6 milliseconds, so multiply by 10 and divide by 36. Adding half of the divisor first
+    // rounds the result.
+    let rounded = sum.saturating_mul(10).saturating_add(18 * unit) / (36 * unit);
+    rounded.try_into().unwrap_or(u64::MAX)
 }
 
 /// The usage of an account.
@@ -130,6 +157,7 @@ impl std::ops::AddAssign for Sum {
 #[derive(Debug, Default)]
 pub(super) struct Sums {
     days: BTreeMap<Day, BTreeMap<Account, Sum>>,
+    /// The sums whose rows `take_rows` has yet to return.
     changed: BTreeSet<(Day, Account)>,
 }
 
@@ -139,6 +167,7 @@ impl Sums {
         days.flat_map(|(day, sums)| sums.iter().map(|(account, sum)| (*day, *account, *sum)))
     }
 
+    /// Returns whether an account already has a sum on this day, or can still get one within [`MAX_ACCOUNTS`].
     pub(super) fn has_room(&self, day: Day, account: &Account) -> bool {
         self.days.get(&day).is_none_or(|sums| sums.len() < MAX_ACCOUNTS || sums.contains_key(account))
     }
@@ -168,7 +197,8 @@ impl Sums {
     /// Returns the rows of the sums that have changed since the last call.
     pub(super) fn take_rows(&mut self) -> impl Iterator<Item = Row> {
         std::mem::take(&mut self.changed).into_iter().filter_map(|(day, account)| {
-            Some(RowKey::Sum { day: day.0, account }.put(self.days.get(&day)?.get(&account)?))
+            let sum = self.days.get(&day)?.get(&account)?;
+            Some(RowKey::Sum { day: day.0, account }.put(sum))
         })
     }
 

@@ -16,8 +16,9 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct PendingRenewal {
     pub(crate) request: Signed<RenewalRequest>,
+    /// The latest try, while it waits for its response.
     pub(crate) inflight: Option<OutgoingRequestId>,
-    /// Operators that wait for it.
+    /// The operators' commands that wait for the renewal.
     pub(crate) waiters: Vec<Ticket>,
 }
 
@@ -27,11 +28,13 @@ impl ContractEntry {
         u32::try_from(self.renewals.len()).unwrap_or(u32::MAX).saturating_add(1)
     }
 
-    /// Returns when to renew it: after `percent` of the newest term. The first term is longer than a renewal by the time that the
-    /// contract lasts without contact, and that much is always left.
+    /// Returns when to renew the contract: once `percent` of the newest renewal's duration has passed.
     pub(crate) fn renew_at(&self, percent: u64) -> Time {
-        let left = self.latest_term.times(100u64.saturating_sub(percent)).divided(100);
-        self.ends() - left.plus(self.term.minus(self.renewal_term()))
+        let left_of_renewal = self.latest_term.times(100u64.saturating_sub(percent)).divided(100);
+        // The first term is longer than a renewal by the away time. That much must always be left, so that the contract
+        // can last through an outage.
+        let outage_reserve = self.term.minus(self.renewal_term());
+        self.ends() - left_of_renewal.plus(outage_reserve)
     }
 
     /// Returns the term of a renewal.
@@ -90,7 +93,8 @@ impl ContractEntry {
 
     // -- at the seller ----------------------------------------------------------------------------------
 
-    /// Returns the renewal that the seller granted before, if the buyer repeats its request.
+    /// Returns the renewal that the seller granted before, if the buyer repeats its request. `None` if the request is
+    /// for the next renewal.
     ///
     /// # Errors
     /// When the request is neither a repeat nor the next renewal.
@@ -99,34 +103,38 @@ impl ContractEntry {
         n: u32,
         request: &Signed<RenewalRequest>,
     ) -> Result<Option<Signed<Renewal>>, Refusal> {
+        // Renewals are numbered from 1, without gaps.
         let next = self.next_renewal();
         if n == 0 || n > next {
             let text = format!("renewal {n} of contract {} is out of order; renewals so far: {}", self.id, next - 1);
             return Err(Refusal::new(Code::Malformed, text));
         }
-        let Some(before) = self.renewals.get(n as usize - 1) else { return Ok(None) };
-        let same = before.claimed().is_some_and(|renewal| renewal.request.digest() == request.digest());
-        if same { Ok(Some(before.clone())) } else { Err(key_reused(&self.name())) }
+
+        let Some(granted) = self.renewals.get(n as usize - 1) else { return Ok(None) };
+        let is_repeat = granted.claimed().is_some_and(|renewal| renewal.request.digest() == request.digest());
+        if is_repeat { Ok(Some(granted.clone())) } else { Err(key_reused(&self.name())) }
     }
 
     /// Checks a renewal request against the contract, and against this node's limits for one term and for the total
     /// duration.
     pub(crate) fn check_renewal(&self, request: &RenewalRequest, max: Span, max_total: Span) -> Result<(), Refusal> {
-        let refusal = |code, text: String| Err(Refusal::new(code, text));
-        let (id, price) = (self.id, self.price);
+        let id = self.id;
+        let price = self.price;
         match price.within(&request.ceiling) {
             Some(true) => {}
             Some(false) => {
                 let text = format!("contract {id} costs {price}, more than the maximum price of {}", request.ceiling);
-                return refusal(Code::PriceTooLow, text);
+                return Err(Refusal::new(Code::PriceTooLow, text));
             }
             None => {
                 let text = format!("contract {id} is paid in {}, not {}", price.currency, request.ceiling.currency);
-                return refusal(Code::CurrencyMismatch, text);
+                return Err(Refusal::new(Code::CurrencyMismatch, text));
             }
         }
+
         if request.term == Span::ZERO {
-            return refusal(Code::Malformed, format!("the request to renew contract {id} does not specify a duration"));
+            let text = format!("the request to renew contract {id} does not specify a duration");
+            return Err(Refusal::new(Code::Malformed, text));
         }
         let total = self.term.plus(self.renewed).plus(request.term);
         if request.term > max || total > max_total {
@@ -134,7 +142,7 @@ impl ContractEntry {
                 "cannot extend the contract by {} to a total of {total}: the limits are {max} per renewal and {max_total} in total",
                 request.term
             );
-            return refusal(Code::TooLarge, text);
+            return Err(Refusal::new(Code::TooLarge, text));
         }
         Ok(())
     }
