@@ -1,4 +1,8 @@
 //! Sends feeds of offers: chooses the receivers and the offers for each, and handles their responses.
+//!
+//! A node *advertises* its own offers to the supernodes of its domain, *publishes* signed offers at catalogues, and
+//! sends its subscribers the offers that they may see. `feeds.rs` builds and numbers the messages for all three. An
+//! *item* is one offer in a feed. A published offer is a separate item for each domain that it is signed for.
 
 mod subscribers;
 
@@ -25,7 +29,7 @@ use crate::{
     visibility::{Viewer, VisibilityState, domain_of},
 };
 
-/// Number of failures in a row after which a subscriber's feed ends: the subscriber has disappeared, and subscribes
+/// Number of failures in a row after which a subscriber's feed ends. The subscriber has disappeared, and will subscribe
 /// again when it is back.
 const MAX_FAILURES: u32 = 5;
 
@@ -59,9 +63,9 @@ impl Advertiser {
         Pace { every: self.config.feed_every, most: self.config.feed_offers, offer_bytes: self.config.offer_bytes }
     }
 
-    /// A node is reachable: starts its feed.
+    /// Starts the feed to a node that has become reachable, if that node gets one.
     ///
-    /// This happens again if the node has moved or restarted. It may have forgotten the offers, so the feed starts anew.
+    /// This is called again if the node moves or restarts. It may have forgotten the offers, so the feed starts again.
     pub(crate) fn node_connected(
         &mut self,
         now: Time,
@@ -71,23 +75,19 @@ impl Advertiser {
         role: Role,
         realm: Realm,
     ) {
-        let kind = match realm {
-            Realm::Own if role == Role::Supernode => Some(Kind::Supernode),
-            Realm::Catalogue
-                if offers.visibility().role() == Role::Supernode || needs_catalogue(peers, offers.visibility()) =>
-            {
-                Some(Kind::Catalogue)
+        let visibility = offers.visibility();
+        match realm {
+            Realm::Own if role == Role::Supernode => self.feeds.open(now, party.clone(), Kind::Supernode),
+            Realm::Catalogue if visibility.is_supernode() || needs_catalogue(peers, visibility) => {
+                self.feeds.open(now, party.clone(), Kind::Catalogue);
             }
-            Realm::Own | Realm::Partner(_) | Realm::Catalogue => None,
-        };
-        if let Some(kind) = kind {
-            self.feeds.open(now, party.clone(), kind);
+            Realm::Own | Realm::Partner(_) | Realm::Catalogue => {}
         }
 
         self.update_catalogue_feeds(now, peers, offers);
     }
 
-    /// A node is unreachable: ends its feed, which restarts at the next connection.
+    /// Ends the feed to a node that has become unreachable. The feed starts again at the next connection.
     pub(crate) fn node_disconnected(&mut self, now: Time, peers: &Peers, offers: &Offers, node: &NodeId) {
         self.feeds.close(node);
         self.update_catalogue_feeds(now, peers, offers);
@@ -104,10 +104,11 @@ impl Advertiser {
         }
         let publishes = needs_catalogue(peers, offers.visibility());
         for party in peers.endpoints.all(Group::Catalogue) {
-            match (publishes, self.feeds.of(&party.node).is_some()) {
-                (true, false) => self.feeds.open(now, party, Kind::Catalogue),
-                (false, true) => self.feeds.close(&party.node),
-                (true, true) | (false, false) => {}
+            let has_feed = self.feeds.of(&party.node).is_some();
+            if publishes && !has_feed {
+                self.feeds.open(now, party, Kind::Catalogue);
+            } else if !publishes && has_feed {
+                self.feeds.close(&party.node);
             }
         }
     }
@@ -118,14 +119,15 @@ impl Advertiser {
         let viewers = published_viewers(offers.visibility());
         let me = offers.me();
         let role = offers.visibility().role();
-        let is_catalogue = role == Role::Catalogue;
         self.feeds.mark_changed(at, |feed| match &feed.kind {
-            Kind::Supernode => keys.iter().filter(|key| key.0 == me).map(|key| (None, *key)).collect(),
+            Kind::Supernode => keys.iter().filter(|(provider, _)| *provider == me).map(|key| (None, *key)).collect(),
             Kind::Catalogue => {
-                let published = keys.iter().filter(|key| role == Role::Supernode || key.0 == me);
+                // Only a supernode publishes the offers of other nodes.
+                let published = keys.iter().filter(|(provider, _)| role == Role::Supernode || *provider == me);
                 published.flat_map(|key| viewers.iter().map(|viewer| (Some(*viewer), *key))).collect()
             }
-            Kind::Subscriber { .. } if is_catalogue => Vec::new(),
+            // A catalogue's subscribers get the offers that are published there (see `catalogue_changed`).
+            Kind::Subscriber { .. } if role == Role::Catalogue => Vec::new(),
             Kind::Subscriber { .. } => keys.iter().map(|key| (None, *key)).collect(),
         });
     }
@@ -137,11 +139,11 @@ impl Advertiser {
         self.feeds.mark_changed(at, |feed| match &feed.kind {
             Kind::Supernode | Kind::Catalogue => Vec::new(),
             Kind::Subscriber { caller, .. } => {
-                let viewer = domain_of(caller, own_domain);
+                let subscriber_domain = domain_of(caller, own_domain);
                 stored_keys
                     .iter()
-                    .filter(|stored_key| Some(stored_key.0) == viewer)
-                    .map(|stored_key| (Some(stored_key.0), stored_key.1))
+                    .filter(|(viewer, _)| Some(*viewer) == subscriber_domain)
+                    .map(|(viewer, key)| (Some(*viewer), *key))
                     .collect()
             }
         });
@@ -151,10 +153,11 @@ impl Advertiser {
     /// withdrawn.
     pub(crate) fn visibility_changed(&mut self, now: Time, offers: &Offers) {
         let at = now + self.config.feed_every;
-        let kinds: Vec<(NodeId, BTreeSet<Item>)> =
+        let items_by_receiver: Vec<(NodeId, BTreeSet<Item>)> =
             self.feeds.iter().map(|feed| (feed.to.node, self.items(offers, &feed.kind))).collect();
-        for (node, items) in kinds {
+        for (node, items) in items_by_receiver {
             self.feeds.mark_changed(at, |feed| {
+                // A supernode of this domain always gets this node's own offers as they are.
                 if feed.to.node != node || feed.kind == Kind::Supernode {
                     return Vec::new();
                 }
@@ -163,39 +166,38 @@ impl Advertiser {
         }
     }
 
-    /// Returns the items that a feed may contain: own offers first, and at most `MAX_SNAPSHOT`.
+    /// Returns the items that a feed may contain. If there are more than `MAX_SNAPSHOT`, this node's own offers have
+    /// priority.
+    ///
+    /// This only leaves out offers that the receiver can't possibly see. `visible_item` checks each item
+    /// before it is sent.
     fn items(&self, offers: &Offers, kind: &Kind) -> BTreeSet<Item> {
-        let own = || offers.index().all(OfferScope::Own).map(Offer::key);
-        // Visibility is checked for each item before it is sent; this only leaves out offers that no receiver may see.
+        let role = offers.visibility().role();
         let resale = self.config.allows_resale();
-        let visible = |abroad: bool| {
-            let foreign = abroad.then(|| offers.index().all(OfferScope::Foreign)).into_iter().flatten();
-            own().chain(offers.index().all(OfferScope::Domain).chain(foreign).map(Offer::key))
-        };
         match kind {
-            Kind::Supernode => own().map(|key| (None, key)).collect(),
+            Kind::Supernode => own_keys(offers).map(|key| (None, key)).collect(),
             Kind::Catalogue => {
                 let viewers = published_viewers(offers.visibility());
-                let each = MAX_SNAPSHOT / viewers.len().max(1);
-                let keys: Vec<OfferKey> = match offers.visibility().role() {
-                    Role::Node => own().take(each).collect(),
-                    Role::Supernode | Role::Catalogue => visible(resale).take(each).collect(),
+                let most_per_viewer = MAX_SNAPSHOT / viewers.len().max(1);
+                let keys: Vec<OfferKey> = match role {
+                    Role::Node => own_keys(offers).take(most_per_viewer).collect(),
+                    Role::Supernode | Role::Catalogue => known_keys(offers, resale).take(most_per_viewer).collect(),
                 };
                 viewers.into_iter().flat_map(|viewer| keys.iter().map(move |key| (Some(viewer), *key))).collect()
             }
-            Kind::Subscriber { caller, .. } if offers.visibility().role() == Role::Catalogue => {
-                let viewer = domain_of(caller, offers.visibility().own_domain());
-                let published = |viewer| offers.catalogue().offers_for(viewer).map(move |key| (Some(viewer), key));
-                viewer.into_iter().flat_map(published).collect()
+            Kind::Subscriber { caller, .. } if role == Role::Catalogue => {
+                let Some(viewer) = domain_of(caller, offers.visibility().own_domain()) else { return BTreeSet::new() };
+                offers.catalogue().offers_for(viewer).map(|key| (Some(viewer), key)).collect()
             }
             Kind::Subscriber { caller, .. } => {
-                let abroad = resale || matches!(caller, Caller::Member(_));
-                visible(abroad).take(MAX_SNAPSHOT).map(|key| (None, key)).collect()
+                let with_foreign = resale || matches!(caller, Caller::Member(_));
+                known_keys(offers, with_foreign).take(MAX_SNAPSHOT).map(|key| (None, key)).collect()
             }
         }
     }
 
-    /// Returns an item as the receiver may see it now.
+    /// Returns an item as the receiver may see it now; `None` if the offer is gone, is hidden from the receiver, or
+    /// doesn't match its subscription. The work of matching is charged to `budget`.
     fn visible_item(
         &mut self,
         now: Time,
@@ -204,38 +206,37 @@ impl Advertiser {
         item: &Item,
         budget: &mut ScanBudget,
     ) -> Option<VisibleItem> {
+        let (published_for, key) = *item;
         match kind {
             Kind::Supernode => {
-                let flavour =
-                    offers.index().offer(&item.1).filter(|offer| offer.reception.is_none())?.flavour.as_ref().clone();
-                Some(direct(flavour))
+                let own_offer = offers.index().offer(&key).filter(|offer| offer.reception.is_none())?;
+                Some(direct(Flavour::clone(&own_offer.flavour)))
             }
             Kind::Catalogue => {
-                let domain = item.0?;
+                let domain = published_for?;
                 let viewer =
                     if domain == offers.visibility().own_domain() { Viewer::Member } else { Viewer::Partner(domain) };
-                let seen = visible_to(now, offers, &item.1, viewer);
-                match seen {
-                    Some(flavour) => self.publishing.signed(now, *item, flavour, &self.signer),
-                    None => {
-                        self.publishing.forget(item);
-                        None
-                    }
-                }
+                let Some(flavour) = visible_to(now, offers, &key, viewer) else {
+                    self.publishing.forget(item);
+                    return None;
+                };
+                self.publishing.signed(now, *item, flavour, &self.signer)
             }
             Kind::Subscriber { selector, .. } if offers.visibility().role() == Role::Catalogue => {
-                let stored_key = (item.0?, item.1);
+                let stored_key = (published_for?, key);
                 offers.catalogue().visible_item(now, &stored_key, |flavour| {
                     budget.charge(flavour);
                     selector.fit(flavour, None).is_some()
                 })
             }
             Kind::Subscriber { caller, selector, .. } => {
-                let mut flavour = visible_to(now, offers, &item.1, viewer_of(caller)?)?;
-                // Expired offers are withdrawn, so the receiver needs the full lifetime, not the remaining one.
-                flavour.expires_in = offers.index().offer(&item.1)?.flavour.expires_in.min(self.config.longest_life);
+                let mut flavour = visible_to(now, offers, &key, viewer_of(caller)?)?;
+                // The feed withdraws an offer when it expires, so the receiver gets the full lifetime, not the
+                // remaining one.
+                flavour.expires_in = offers.index().offer(&key)?.flavour.expires_in.min(self.config.longest_life);
                 budget.charge(&flavour);
-                selector.fit(&flavour, None).is_some().then(|| direct(flavour))
+                let matches = selector.fit(&flavour, None).is_some();
+                if matches { Some(direct(flavour)) } else { None }
             }
         }
     }
@@ -243,6 +244,7 @@ impl Advertiser {
     /// Sends all messages that are due.
     pub(crate) fn send_due(&mut self, cx: &mut Context<'_>, peers: &mut Peers, offers: &Offers) {
         let now = cx.now;
+        // An offer is signed again when it is next sent, so a signature that needs renewal counts as a change.
         if self.publishing.due().is_some_and(|at| at <= now) {
             let renewals = self.publishing.renewals(now);
             self.feeds.mark_changed(now + self.config.feed_every, |feed| match feed.kind {
@@ -255,6 +257,7 @@ impl Advertiser {
             && at <= now
         {
             let Some(mut feed) = self.feeds.take(&node) else { break };
+            // The feed of an expired subscription isn't put back, which ends it.
             if matches!(feed.kind, Kind::Subscriber { until, .. } if until <= now) {
                 continue;
             }
@@ -269,21 +272,25 @@ impl Advertiser {
         }
     }
 
+    /// Returns a feed's next message, or `None` if there is nothing to send.
     fn next_message(&mut self, now: Time, offers: &Offers, feed: &mut Feed) -> Option<Request> {
         if feed.needs_snapshot() {
             let id = self.feeds.number();
             feed.begin(id, self.items(offers, &feed.kind));
         }
+
         let kind = feed.kind.clone();
         feed.message(now, &self.pace(), |item| {
             let mut budget = match &kind {
                 Kind::Subscriber { selector, .. } => ScanBudget::of(selector),
                 Kind::Supernode | Kind::Catalogue => ScanBudget::default(),
             };
-            // A receiver keeps no offer for longer without a confirmation.
-            let longest = self.config.longest_life;
-            let visible = self.visible_item(now, offers, &kind, item, &mut budget);
-            let visible = visible.map(|item| VisibleItem { lifetime: item.lifetime.min(longest), ..item });
+            let mut visible = self.visible_item(now, offers, &kind, item, &mut budget);
+            if let Some(visible) = &mut visible {
+                // A receiver keeps no offer for longer than this without a confirmation, whatever lifetime
+                // the offer states.
+                visible.lifetime = visible.lifetime.min(self.config.longest_life);
+            }
             (visible, budget.done())
         })
     }
@@ -291,10 +298,11 @@ impl Advertiser {
     /// Returns when to send the next message, or to sign an offer again.
     pub(crate) fn next_wake(&self) -> Option<Wake> {
         let feeds = self.feeds.due().map(|(at, _)| (at, "feeds"));
-        feeds.into_iter().chain(self.publishing.due().map(|at| (at, "signatures"))).min()
+        let signatures = self.publishing.due().map(|at| (at, "signatures"));
+        [feeds, signatures].into_iter().flatten().min()
     }
 
-    /// Handles the response to a feed message; returns whether the request was one.
+    /// Handles the response to a feed's message. Returns `false` if the response belongs to another kind of request.
     pub(crate) fn handle_response(&mut self, now: Time, response: &PeerResponse) -> bool {
         let Some(node) = self.feeds.receiver_of(&response.request_id) else { return false };
         let next = match response.answer {
@@ -312,8 +320,8 @@ impl Advertiser {
     }
 }
 
-/// Returns whether this is a plain node that reaches no supernode: it then publishes its offers at the domain's
-/// catalogues, and queries them. Plain nodes know no other catalogues.
+/// Returns whether this node is a plain node that reaches no supernode. Such a node publishes its offers at the
+/// domain's catalogues, and queries them. Plain nodes know no other catalogues.
 fn needs_catalogue(peers: &Peers, visibility: &VisibilityState) -> bool {
     visibility.role() == Role::Node && peers.endpoints.all(Group::Supernode).next().is_none()
 }
@@ -326,7 +334,22 @@ fn published_viewers(visibility: &VisibilityState) -> Vec<DomainKey> {
     }
 }
 
-/// Returns an offer as another viewer may see it.
+/// Returns the keys of this node's own offers.
+fn own_keys(offers: &Offers) -> impl Iterator<Item = OfferKey> {
+    offers.index().all(OfferScope::Own).map(Offer::key)
+}
+
+/// Returns the keys of this node's own offers, then those of its domain, and then optionally those of other domains.
+fn known_keys(offers: &Offers, with_foreign: bool) -> impl Iterator<Item = OfferKey> {
+    let scopes: &[OfferScope] = if with_foreign {
+        &[OfferScope::Own, OfferScope::Domain, OfferScope::Foreign]
+    } else {
+        &[OfferScope::Own, OfferScope::Domain]
+    };
+    scopes.iter().flat_map(|scope| offers.index().all(*scope)).map(Offer::key)
+}
+
+/// Returns an offer as a viewer sees it, or `None` if the offer is gone or hidden from the viewer.
 fn visible_to(now: Time, offers: &Offers, key: &OfferKey, viewer: Viewer) -> Option<Flavour> {
     let offer = offers.index().offer(key)?;
     let seen = offers.viewer_filter(now, viewer).visible_flavour(offers.index().scope_of(offer), offer)?;
@@ -341,6 +364,7 @@ const fn viewer_of(caller: &Caller) -> Option<Viewer> {
     }
 }
 
+/// Returns an offer as an unsigned item of a feed.
 fn direct(flavour: Flavour) -> VisibleItem {
     VisibleItem {
         id: flavour.id,

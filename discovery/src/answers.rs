@@ -1,4 +1,6 @@
-//! Answers other nodes' queries from the offers that are known here. A query may wait for a search first.
+//! Answers other nodes' queries (LIST_FLAVOURS) from the offers in the index.
+//!
+//! At a supernode, a query may first wait for a search among partners and catalogues (`searches.rs`).
 
 mod queries;
 
@@ -30,27 +32,35 @@ use crate::{
     query::{self, has_few_words},
 };
 
-/// Maximum number of words in another domain's query.
-const WORDS: usize = 256;
+/// Maximum number of words in the selector of another domain's query.
+const MAX_WORDS: usize = 256;
 
+/// The queries that other nodes have sent to this node.
 #[derive(Debug)]
 pub(crate) struct Answers {
     config: Arc<Config>,
     queries: Queries,
-    /// Recent queries from nodes of other domains, per node.
+    /// Limits the rate of queries from each node of another domain.
     rates: RateLimit<NodeId>,
 }
 
 kernel::rebase!(Answers: queries, rates);
 
-/// The offers for a response, and whether there may be more.
-pub(crate) type Matches = (Vec<Arc<Flavour>>, bool);
+/// The offers for a response.
+pub(crate) struct Matches {
+    pub(crate) flavours: Vec<Arc<Flavour>>,
+    /// Whether further offers may match.
+    pub(crate) more: bool,
+}
 
 /// The result of a search, for one caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Outcome {
+    /// Number of endpoints that were queried.
     pub(crate) asked: u32,
+    /// Number of nodes that didn't respond.
     pub(crate) silent: u32,
+    /// Whether there may be more offers than were found.
     pub(crate) partial: bool,
 }
 
@@ -71,11 +81,16 @@ impl Answers {
             return Ok(());
         }
         let most = self.config.asked_per_minute;
-        self.rates.check(now, &from, 1, most).map_err(|after| Config::too_many_messages(most, after))?;
-        has_few_words(selector, WORDS)
+        if let Err(retry_after) = self.rates.check(now, &from, 1, most) {
+            return Err(Config::too_many_messages(most, retry_after));
+        }
+        has_few_words(selector, MAX_WORDS)
     }
 
-    /// Answers a query if it is a repeat, or lets it wait with the first one. Returns whether it is new.
+    /// Deals with repeated and looping queries. Returns `true` if the query is new, and the caller must answer it.
+    ///
+    /// A repeat gets the same response as the original, or waits with the original if that has no response yet. A query
+    /// that has reached this node by another path is refused.
     pub(crate) fn admit(
         &mut self,
         cx: &mut Context<'_>,
@@ -100,7 +115,7 @@ impl Answers {
         }
     }
 
-    /// Lets a query wait for a search; returns `false` if too many wait.
+    /// Lets a query wait for a search. Returns `false` if too many queries are waiting already.
     pub(crate) fn wait(&mut self, now: Time, pending: &Pending) -> bool {
         let until = now + pending.list.deadline.min(MAX_DEADLINE);
         self.queries.wait(pending.list.query, until, pending.clone(), self.config.queries)
@@ -119,27 +134,31 @@ impl Answers {
         query: &QueryId,
         outcome: Outcome,
     ) {
-        if let Some(pending) = self.queries.take(query) {
-            for (_, trace) in &pending.tickets {
-                cx.emit(Effect::StepDone(*trace, Action::CandidatesPopulated));
-            }
-            let matches = self.all_matches(cx.now, peers, offers, &pending);
-            self.respond(cx, peers, offers, pending, matches, Some(outcome));
+        let Some(pending) = self.queries.take(query) else { return };
+        for (_, trace) in &pending.tickets {
+            cx.emit(Effect::StepDone(*trace, Action::CandidatesPopulated));
         }
+        let matches = self.all_matches(cx.now, peers, offers, &pending);
+        self.respond(cx, peers, offers, pending, matches, Some(outcome));
     }
 
+    /// Sends the response to a query and to its repeats, and remembers the response for later repeats.
+    ///
+    /// `outcome` is the result of the search that the query has waited for, if there was one.
     pub(crate) fn respond(
         &mut self,
         cx: &mut Context<'_>,
         peers: &Peers,
         offers: &Offers,
         pending: Pending,
-        (mut flavours, more): Matches,
+        matches: Matches,
         outcome: Option<Outcome>,
     ) {
+        let Matches { mut flavours, more } = matches;
         if pending.list.has(BUSY) && !pending.list.has(ONLY) {
             self.add_busy_offers(cx.now, peers, offers, &pending, &mut flavours);
         }
+
         let Pending { from, list, tickets, .. } = pending;
         let partial = more || outcome.is_some_and(|outcome| outcome.partial);
         let silent = outcome.map_or(0, |outcome| outcome.silent);
@@ -147,11 +166,14 @@ impl Answers {
         for (ticket, trace) in tickets {
             answer(cx, ticket, trace, &listed);
         }
+
         let until = cx.now + list.deadline.min(MAX_DEADLINE);
         self.queries.remember(list.query, from, until, listed, self.config.queries);
     }
 
-    /// Fills up a response with offers that would match later. This comes last, so they never end the search for free ones.
+    /// Fills up a response with busy offers, which would match if their guests left or if they weren't closed.
+    ///
+    /// Busy offers are added just before the response is sent, so that they never end the search for free offers.
     fn add_busy_offers(
         &self,
         now: Time,
@@ -168,15 +190,20 @@ impl Answers {
             sender: Some(from),
             most: self.max_offers(list).saturating_sub(found.len()),
         };
+
         let mut ids: BTreeSet<_> = list.exclude.iter().copied().chain(found.iter().map(|offer| offer.id)).collect();
         let busy = offers.busy_offers(now, peers, &search, |busy| {
             let provider = &busy.offer.flavour.provider.node;
             *provider != from && !peers.endpoints.is_down(provider) && !ids.contains(&busy.flavour().id)
         });
-        found.extend(busy.iter().filter(|busy| ids.insert(busy.flavour().id)).map(|busy| busy.view()));
+        for offer in busy {
+            if ids.insert(offer.flavour().id) {
+                found.push(offer.view());
+            }
+        }
     }
 
-    /// Returns the matching offers in the index, as the sender may see them.
+    /// Returns the matching offers in the given parts of the index, in the form in which the sender may see them.
     pub(crate) fn visible_matches(
         &self,
         now: Time,
@@ -187,19 +214,32 @@ impl Answers {
     ) -> Matches {
         let Pending { viewer, from, ref list, .. } = *pending;
         let excluded: BTreeSet<_> = list.exclude.iter().collect();
-        // A malformed id matches no flavour.
-        let only = list.has(ONLY).then(|| list.get(ONLY));
-        let is_other = |id: &FlavourId| only.is_some_and(|only| only != Some(*id));
+        // The extension ONLY restricts the query to one flavour. If its id is malformed, no flavour matches.
+        let wants_one_flavour = list.has(ONLY);
+        let wanted_flavour: Option<FlavourId> = list.get(ONLY);
+
         let search =
             Search { viewer, scopes, selector: &list.selector, sender: Some(from), most: self.max_offers(list) };
-        let (hits, more) = offers.search_for(now, peers, &search, |id| excluded.contains(id) || is_other(id));
-        let named = list.get(WITH_DATA).map(|name| offers.named_offers(now, peers, &search, name)).unwrap_or_default();
+        let (hits, more) = offers.search_for(now, peers, &search, |id| {
+            excluded.contains(id) || (wants_one_flavour && wanted_flavour != Some(*id))
+        });
+
+        // The offer that holds the buyer's data comes first, even if it doesn't match the selector.
+        let with_data = match list.get(WITH_DATA) {
+            Some(name) => offers.named_offers(now, peers, &search, name),
+            None => Vec::new(),
+        };
         let mut ids = BTreeSet::new();
-        let all = named.into_iter().chain(hits.into_iter().map(|hit| hit.view()));
-        let mut found: Vec<_> = all.filter(|offer| !excluded.contains(&offer.id) && ids.insert(offer.id)).collect();
-        let more = more || found.len() > search.most;
-        found.truncate(search.most);
-        (found, more)
+        let mut flavours = Vec::new();
+        for flavour in with_data.into_iter().chain(hits.iter().map(|hit| hit.view())) {
+            if !excluded.contains(&flavour.id) && ids.insert(flavour.id) {
+                flavours.push(flavour);
+            }
+        }
+
+        let more = more || flavours.len() > search.most;
+        flavours.truncate(search.most);
+        Matches { flavours, more }
     }
 
     /// Returns the visible matches in all the scopes that a query asks for.
@@ -209,7 +249,7 @@ impl Answers {
 
     /// Returns whether the index contains no match for a query.
     pub(crate) fn has_no_match(&self, now: Time, peers: &Peers, offers: &Offers, pending: &Pending) -> bool {
-        self.all_matches(now, peers, offers, pending).0.is_empty()
+        self.all_matches(now, peers, offers, pending).flavours.is_empty()
     }
 
     pub(crate) fn max_offers(&self, list: &List) -> usize {
@@ -217,6 +257,7 @@ impl Answers {
     }
 }
 
+/// Returns the parts of the index that a query asks for.
 const fn scopes(list: &List) -> &'static [OfferScope] {
     match list.scope {
         Scope::Own => &[OfferScope::Own],

@@ -5,9 +5,10 @@
 //!                                  └─ any other change ─► all offers checked again after some seconds
 //!  nothing has changed since the last digest ─► sent again as a heartbeat
 //! ```
-//! Partners' views differ only by the rules that apply to them, so there is one *outline* for each set of rules. An
-//! outline never understates the capacity; it may overstate it until all offers are checked again. Visibility
-//! is decided elsewhere (`visibility.rs`).
+//! Partners to which the same rules apply see the same offers, so they share an *outline*: the summary from which their
+//! digests are made. An outline *grows* when an offer appears that it doesn't cover. It only shrinks in a *check*,
+//! which builds it again from all offers. An outline thus never understates the capacity, but may overstate it until
+//! the next check. Which offers a partner sees is decided in `visibility.rs`.
 
 mod partners;
 
@@ -25,22 +26,23 @@ use crate::config::Config;
 
 /// A digest is valid for this many heartbeats: one may be lost, and the next be late.
 const HEARTBEATS: u64 = 3;
-/// How often an outline may grow between two checks of all offers. If it grows more often, it claims until the next
-/// check that any offer may exist. This limits the digests sent in that time; while capacity fluctuates that fast,
-/// partners send queries as if there were no digests.
+/// How often an outline may grow between two checks.
+///
+/// If it grows more often, it claims that any offer may exist, until the next check. This limits the number of digests.
+/// While capacity fluctuates that fast, partners send queries as if there were no digests.
 const MAX_GROWTHS: u32 = 3;
 /// First wait before a rejected digest is sent again; it doubles, up to a heartbeat.
 const FIRST_RETRY_PAUSE: Span = Span::secs(1);
 
-/// The exposure rules that apply to a partner, by their positions in the configuration.
+/// Identifies what a partner sees: the `expose` rules and the zones that apply to it. See `rules_for` for the numbers.
 type Rules = Vec<usize>;
 
 /// When to send digests.
 #[derive(Debug, Clone, Copy)]
 struct Pace {
-    /// How long growth waits for further growth.
+    /// How long to wait for further growth before sending a digest.
     growth: Span,
-    /// How long a decrease waits.
+    /// How long to wait after any change before checking all offers, which is when decreases are noticed.
     shrink: Span,
     /// Interval at which an unchanged digest is repeated.
     heartbeat: Span,
@@ -54,9 +56,9 @@ pub(crate) struct Digests {
     receivers: BTreeMap<NodeId, Receiver>,
     due: Timers<NodeId>,
     requests: BTreeMap<OutgoingRequestId, NodeId>,
-    /// Number of the last digest sent; at least the time at which it was sent.
+    /// Number of the last digest sent. Its counter is at least the time at which the digest was sent.
     last: Epoch,
-    /// Time until which the offers are not yet complete: after a restart, until the domain's nodes have reconnected.
+    /// After a restart: the time until which offers may be missing, because the domain's nodes are still reconnecting.
     incomplete_until: Time,
 }
 
@@ -65,13 +67,14 @@ kernel::rebase!(Digests: outlines, due, incomplete_until);
 /// The offers that viewers with the same rules see, summarised.
 #[derive(Debug)]
 struct Outline {
-    /// The partner whose view the outline is made for: one of its receivers.
+    /// The partner from whose view the outline is made. It can be any of the partners that receive the outline.
     viewer: DomainKey,
+    /// This node's domain, as of the last check.
     domain: Domain,
     content: OutlineContent,
-    /// Incremented at each change of the content.
+    /// Incremented at each change of the content. It is 0 until the first check.
     version: u64,
-    /// How often it has grown since the last check of all offers.
+    /// How often the outline has grown since the last check of all offers.
     growths: u32,
     /// Time until which further growth counts as the same growth.
     growth_until: Option<Time>,
@@ -105,7 +108,7 @@ impl OutlineContent {
     fn is_the_same(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Everything, Self::Everything) => true,
-            (Self::These(a), Self::These(b)) => a.says_the_same(b),
+            (Self::These(one), Self::These(other)) => one.says_the_same(other),
             (Self::Everything, Self::These(_)) | (Self::These(_), Self::Everything) => false,
         }
     }
@@ -116,9 +119,10 @@ impl Digests {
         Self { config, ..Self::default() }
     }
 
-    // -- receivers and outlines ---------------------------------------------------------------------------
-    /// Starts numbering digests above those of earlier runs. After a restart, digests claim until this time that any
-    /// offer may exist: the domain's nodes are still running, but have to reconnect and advertise again.
+    /// Starts numbering digests above those of earlier runs.
+    ///
+    /// After a restart, digests claim that any offer may exist until the time `until`. The domain's nodes are still
+    /// running, but have to reconnect and advertise their offers again.
     pub(crate) const fn begin(&mut self, starts: u32, until: Time) {
         self.last = Epoch { starts, changes: 0 };
         if starts > 1 {
@@ -135,7 +139,10 @@ impl Digests {
             return;
         }
         self.close(&node);
-        let missing = || Outline {
+
+        // A new outline only has placeholders for its domain and content. `send_due` checks it before it
+        // sends a digest.
+        self.outlines.entry(rules.clone()).or_insert_with(|| Outline {
             viewer,
             domain: Domain { key: viewer, name: String::new() },
             content: OutlineContent::Everything,
@@ -143,8 +150,7 @@ impl Digests {
             growths: 0,
             growth_until: None,
             next_check: Some(now),
-        };
-        self.outlines.entry(rules.clone()).or_insert_with(missing);
+        });
         self.due.set(node, now);
         self.receivers.insert(node, Receiver { to, viewer, rules, last_sent: None, failures: 0 });
     }
@@ -154,7 +160,8 @@ impl Digests {
         let Some(Receiver { rules, .. }) = self.receivers.remove(node) else { return };
         self.due.cancel(node);
         self.requests.retain(|_, asked| asked != node);
-        // This partner may not see the offers any longer, so the outline needs the view of another receiver.
+
+        // This partner may no longer see the offers, so the outline must be made from the view of another receiver.
         match self.receivers.values().find(|other| other.rules == rules) {
             Some(other) => {
                 if let Some(outline) = self.outlines.get_mut(&rules) {
@@ -174,13 +181,14 @@ impl Digests {
 
     // -- content ------------------------------------------------------------------------------------------
 
-    /// Updates the outlines with changed or removed offers; `seen` returns them as a viewer sees them.
+    /// Updates the outlines after offers have changed or were removed. `visible_changes` returns the groups of the
+    /// changed offers that a viewer sees.
     fn offers_changed(
         &mut self,
         now: Time,
         pace: &Pace,
         own_domain: &Domain,
-        seen: impl Fn(DomainKey) -> Vec<Option<Group>>,
+        visible_changes: impl Fn(DomainKey) -> Vec<Group>,
     ) {
         let mut grown = Vec::new();
         for (rules, outline) in &mut self.outlines {
@@ -188,13 +196,17 @@ impl Digests {
             if rules.is_empty() {
                 continue;
             }
+
+            // Any change may be a decrease, which only a check can find. A new name of the domain is passed on at once.
             if outline.domain != *own_domain {
                 outline.next_check = Some(now);
             }
             outline.next_check.get_or_insert(now + pace.shrink);
+
+            // Growth can't wait for the check, because a digest that understates the capacity hides offers.
             let OutlineContent::These(known) = &outline.content else { continue };
-            let added: Vec<Group> =
-                seen(outline.viewer).into_iter().flatten().filter(|one| !known.covers(one)).collect();
+            let mut added = visible_changes(outline.viewer);
+            added.retain(|group| !known.covers(group));
             if !added.is_empty() {
                 outline.grow(now, pace, added);
                 grown.push(rules.clone());
@@ -207,40 +219,48 @@ impl Digests {
 
     /// Schedules an immediate check of all offers: the visibility of some has changed.
     fn visibility_changed(&mut self, now: Time) {
-        self.outlines.values_mut().for_each(|outline| outline.next_check = Some(now));
+        for outline in self.outlines.values_mut() {
+            outline.next_check = Some(now);
+        }
     }
 
-    /// Returns an outline that is due for a check, with its viewer.
+    /// Returns the rules and the viewer of an outline that is due for a check.
     fn due_check(&self, now: Time) -> Option<(Rules, DomainKey)> {
-        let due = |outline: &&Outline| outline.next_check.is_some_and(|at| at <= now);
-        let viewer = |(rules, outline): (&Rules, &Outline)| (rules.clone(), outline.viewer);
-        self.outlines.iter().find(|(_, outline)| due(outline)).map(viewer)
+        let (rules, outline) =
+            self.outlines.iter().find(|(_, outline)| outline.next_check.is_some_and(|at| at <= now))?;
+        Some((rules.clone(), outline.viewer))
     }
 
-    /// Stores the result of a check of all offers.
-    fn store_check(&mut self, now: Time, rules: &Rules, domain: Domain, content: OutlineContent) {
+    /// Stores the result of a check of all offers, and schedules digests if the outline has changed.
+    fn store_check(&mut self, now: Time, rules: &Rules, domain: Domain, mut content: OutlineContent) {
         let Some(outline) = self.outlines.get_mut(rules) else { return };
-        (outline.next_check, outline.growths, outline.growth_until) = (None, 0, None);
-        let is_incomplete = now < self.incomplete_until && !rules.is_empty();
-        let content = if is_incomplete { OutlineContent::Everything } else { content };
-        if is_incomplete {
+        outline.next_check = None;
+        outline.growths = 0;
+        outline.growth_until = None;
+
+        // Just after a restart, offers may be missing. That makes no difference to a viewer without rules,
+        // which sees none.
+        if now < self.incomplete_until && !rules.is_empty() {
+            content = OutlineContent::Everything;
             outline.next_check = Some(self.incomplete_until);
         }
-        if outline.version > 0 && outline.domain == domain && outline.content.is_the_same(&content) {
-            // At most the counts of offers differ; the next digest contains the new ones.
-            outline.content = content;
-            return;
+
+        let is_unchanged = outline.version > 0 && outline.domain == domain && outline.content.is_the_same(&content);
+        // Even in an unchanged outline, the counts of offers may differ. The next digest contains the new counts.
+        outline.content = content;
+        if !is_unchanged {
+            outline.domain = domain;
+            outline.version += 1;
+            self.schedule(now, rules);
         }
-        (outline.domain, outline.content) = (domain, content);
-        outline.version += 1;
-        self.schedule(now, rules);
     }
 
     /// Schedules a digest for all receivers with these rules that do not have the current version.
     fn schedule(&mut self, at: Time, rules: &Rules) {
-        let Some(version) = self.outlines.get(rules).map(|outline| outline.version) else { return };
-        for (node, receiver) in self.receivers.iter().filter(|(_, receiver)| receiver.rules == *rules) {
-            if receiver.last_sent.is_none_or(|(last_sent, _)| last_sent != version) {
+        let Some(outline) = self.outlines.get(rules) else { return };
+        for (node, receiver) in &self.receivers {
+            let is_up_to_date = receiver.last_sent.is_some_and(|(version, _)| version == outline.version);
+            if receiver.rules == *rules && !is_up_to_date {
                 self.due.set_earlier(*node, at);
             }
         }
@@ -253,9 +273,13 @@ impl Digests {
 
     /// Returns a digest that is due, with its receiver, and stores the request's id.
     fn next(&mut self, now: Time, pace: &Pace, request_id: OutgoingRequestId) -> Option<(Party, CapacityDigest)> {
-        let node = self.due.first().filter(|(at, _)| *at <= now).map(|(_, node)| *node)?;
+        let (at, &node) = self.due.first()?;
+        if at > now {
+            return None;
+        }
         let receiver = self.receivers.get_mut(&node)?;
         let outline = self.outlines.get(&receiver.rules)?;
+
         // Numbers follow the clock, so that a partner can't infer from them how many digests others receive.
         self.last.changes = self.last.changes.saturating_add(1).max(now.0);
         let (groups, everything) = match &outline.content {
@@ -270,6 +294,7 @@ impl Digests {
             expires_in: pace.heartbeat.times(HEARTBEATS).min(MAX_LIFETIME),
             extensions: Extensions::new(),
         };
+
         receiver.last_sent = Some((outline.version, request_id));
         self.requests.insert(request_id, node);
         let to = receiver.to.clone();
@@ -277,7 +302,7 @@ impl Digests {
         Some((to, digest))
     }
 
-    /// Handles the response to a digest; returns whether the request was one.
+    /// Handles the response to a digest. Returns `false` if the request wasn't a digest.
     fn answered(&mut self, now: Time, pace: &Pace, request_id: &OutgoingRequestId, is_taken: bool) -> bool {
         let Some(node) = self.requests.remove(request_id) else { return false };
         let Some(receiver) = self.receivers.get_mut(&node) else { return true };
@@ -285,13 +310,14 @@ impl Digests {
         if receiver.last_sent.is_none_or(|(_, last)| last != *request_id) {
             return true;
         }
+
         if is_taken {
             receiver.failures = 0;
         } else {
             let wait = Backoff { first: FIRST_RETRY_PAUSE, longest: pace.heartbeat }.wait(receiver.failures);
             receiver.failures = receiver.failures.saturating_add(1);
             receiver.last_sent = None;
-            // New growth does not wait for the back-off.
+            // Keep an earlier time if one is set: a digest that announces growth doesn't wait for the back-off.
             self.due.set_earlier(node, now + wait);
         }
         true
@@ -314,7 +340,9 @@ impl Outline {
         self.version += 1;
         match &mut self.content {
             OutlineContent::These(these) if self.growths <= MAX_GROWTHS => {
-                added.into_iter().for_each(|one| these.add(one));
+                for group in added {
+                    these.add(group);
+                }
                 these.fit();
             }
             content => *content = OutlineContent::Everything,

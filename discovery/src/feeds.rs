@@ -6,9 +6,9 @@
 //!    │                                                  └──────────────── Taken{the next number} ◄─────────┤
 //!    └─────────── timeout, refusal, or another number: a new feed with a new id ◄──────────────────────────┘
 //! ```
-//! At most one message is in flight to each receiver. Pending offers are stored by key alone and looked up when the
-//! message is built: a thousand changes of one offer become one, and the memory is bounded by the number of offers.
-//! This module knows neither the content of the offers nor their visibility.
+//! At most one message is in flight to each receiver. Of an offer that waits to be sent, only the key is stored, and
+//! the offer is looked up when the message is built. A thousand changes to one offer thus become one, and the memory is
+//! bounded by the number of offers. This module knows neither the content of the offers nor who may see them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +34,7 @@ const MAX_CHECKS: usize = 2048;
 /// Maximum back-off before a failed feed restarts.
 const MAX_WAIT: Span = Span::secs(60);
 
-/// An offer in a feed: the viewer domain if it is published, and the key in the index.
+/// An offer in a feed: the domain that it is signed for, if it goes to or comes from a catalogue, and its key.
 pub(crate) type Item = (Option<DomainKey>, OfferKey);
 
 /// An item in the form that the receiver may see.
@@ -49,7 +49,8 @@ pub(crate) struct VisibleItem {
     pub(crate) bytes: usize,
 }
 
-/// An item in its visible form, if the receiver may see it, and the cost of the check in average checks.
+/// The result of checking an item: its visible form if the receiver may see it, and the cost of the check, in the units
+/// of `ScanBudget`.
 pub(crate) type CheckedItem = (Option<VisibleItem>, usize);
 
 /// The kind of receiver, which determines the offers that it gets.
@@ -57,8 +58,8 @@ pub(crate) type CheckedItem = (Option<VisibleItem>, usize);
 pub(crate) enum Kind {
     /// A supernode of this domain, which gets this node's own offers.
     Supernode,
-    /// A catalogue, which gets signed offers: from a supernode those that each partner may see, from a plain node its own
-    /// for the domain.
+    /// A catalogue, which gets signed offers. A supernode sends the offers that each partner may see, and a plain node
+    /// sends its own offers, signed for its own domain.
     Catalogue,
     /// A subscriber, which gets the matching offers that it may see.
     Subscriber {
@@ -97,8 +98,11 @@ pub(crate) struct Feeds {
     /// Boxed, since a map allocates room for eleven entries at once, and most nodes have only one or two feeds.
     feeds: BTreeMap<NodeId, Box<Feed>>,
     due: Timers<NodeId>,
+    /// The receiver of each message in flight.
     requests: BTreeMap<OutgoingRequestId, NodeId>,
+    /// How often this node has started. This is the upper half of a feed's id.
     starts: u32,
+    /// Number of feeds begun since the start. This is the lower half of a feed's id.
     opened: u32,
 }
 
@@ -110,10 +114,11 @@ pub(crate) struct Feed {
     pub(crate) to: Party,
     pub(crate) kind: Kind,
     id: u64,
+    /// Number of the next message.
     next: u64,
     /// When to restart with a snapshot, if the feed has to.
     restart_at: Option<Time>,
-    /// Items of the snapshot that are still to be sent.
+    /// Items of the snapshot that are still to be sent; `None` unless a snapshot is in progress.
     unsent: Option<BTreeSet<Item>>,
     /// Items that may have changed since they were sent.
     changed: BTreeSet<Item>,
@@ -149,7 +154,7 @@ impl Feeds {
         drop(self.take(node));
     }
 
-    /// Removes a feed, to be changed and put back.
+    /// Removes a feed together with its timer and its request. The caller may change the feed, and then `put` it back.
     pub(crate) fn take(&mut self, node: &NodeId) -> Option<Feed> {
         let feed = *self.feeds.remove(node)?;
         self.due.cancel(node);
@@ -159,13 +164,15 @@ impl Feeds {
         Some(feed)
     }
 
-    /// Puts a feed back.
+    /// Puts a feed back, and sets its timer.
     pub(crate) fn put(&mut self, feed: Feed) {
         let node = feed.to.node;
         if let Some(at) = feed.due() {
             self.due.set(node, at);
         }
-        self.requests.extend(feed.pending_request.map(|request_id| (request_id, node)));
+        if let Some(request_id) = feed.pending_request {
+            self.requests.insert(request_id, node);
+        }
         self.feeds.insert(node, Box::new(feed));
     }
 
@@ -194,10 +201,14 @@ impl Feeds {
         self.feeds.values().map(Box::as_ref)
     }
 
-    /// Marks items as possibly changed, in each feed for which `items` returns some.
-    pub(crate) fn mark_changed(&mut self, at: Time, items: impl Fn(&Feed) -> Vec<Item>) {
-        let touched: Vec<(NodeId, Vec<Item>)> =
-            self.feeds.iter().map(|(node, feed)| (*node, items(feed))).filter(|(_, items)| !items.is_empty()).collect();
+    /// Marks in each feed the items that `items_of` returns for it as possibly changed. They are sent by the time `at`.
+    pub(crate) fn mark_changed(&mut self, at: Time, items_of: impl Fn(&Feed) -> Vec<Item>) {
+        let touched: Vec<(NodeId, Vec<Item>)> = self
+            .feeds
+            .iter()
+            .map(|(node, feed)| (*node, items_of(feed)))
+            .filter(|(_, items)| !items.is_empty())
+            .collect();
         for (node, items) in touched {
             if let Some(mut feed) = self.take(&node) {
                 feed.mark_changed(at, items);
@@ -231,17 +242,24 @@ impl Feed {
         if self.pending_request.is_some() {
             return None;
         }
-        self.restart_at.or_else(|| [self.send_at, self.confirm_at].into_iter().flatten().min())
+        if self.needs_snapshot() {
+            return self.restart_at;
+        }
+        [self.send_at, self.confirm_at].into_iter().flatten().min()
     }
 
     fn mark_changed(&mut self, at: Time, items: Vec<Item>) {
-        // The unsent part of a snapshot, at first all items, will contain each item's latest state anyway.
-        if self.restart_at.is_some() {
+        // A snapshot contains each item's latest state anyway, so there is no need to mark items that it
+        // has yet to send.
+        if self.needs_snapshot() {
             return;
         }
-        let unsent = self.unsent.as_ref();
-        let items = items.into_iter().filter(|item| unsent.is_none_or(|unsent| !unsent.contains(item)));
-        self.changed.extend(items);
+        for item in items {
+            let is_unsent = self.unsent.as_ref().is_some_and(|unsent| unsent.contains(&item));
+            if !is_unsent {
+                self.changed.insert(item);
+            }
+        }
         if !self.changed.is_empty() {
             self.send_at.get_or_insert(at);
         }
@@ -287,16 +305,20 @@ impl Feed {
         } else {
             self.changes(now, pace, check)
         };
-        let has_offers = matches!(request, Some(Request::Advertise(_) | Request::Refresh(_)));
-        if has_offers {
+
+        // ADVERTISE and REFRESH keep the receiver's offers alive, but WITHDRAW doesn't. The next confirmation is due
+        // after a third of the shortest lifetime.
+        let confirms_offers = matches!(request, Some(Request::Advertise(_) | Request::Refresh(_)));
+        if confirms_offers {
             let shortest = self.sent_items.values().map(|(_, lifetime)| *lifetime).min();
             self.confirm_at = shortest.map(|lifetime| now + lifetime.divided(3).max(pace.every));
         } else if self.sent_items.is_empty() {
             self.confirm_at = None;
         }
-        // Send items that did not fit without another delay.
-        let more = self.unsent.is_some() || !self.changed.is_empty() || !self.withdrawn.is_empty();
-        self.send_at = more.then_some(now);
+
+        // Items that didn't fit into this message are sent without another delay.
+        let has_more = self.unsent.is_some() || !self.changed.is_empty() || !self.withdrawn.is_empty();
+        self.send_at = if has_more { Some(now) } else { None };
         request
     }
 
@@ -310,29 +332,50 @@ impl Feed {
         let mut unsent = self.unsent.take().unwrap_or_default();
         let offers = self.gather(&mut unsent, pace, check);
         let more = !unsent.is_empty();
-        self.unsent = more.then_some(unsent);
+        if more {
+            self.unsent = Some(unsent);
+        }
         // Removed items need no withdrawal: the snapshot replaces all offers that the receiver has.
         Advertise { feed: self.id, number: self.next_number(), offers, more, extensions: Extensions::new() }
     }
 
+    /// Returns the next message after the snapshot: changed offers first, then withdrawals, and otherwise a REFRESH
+    /// without offers if a confirmation is due.
     fn changes(&mut self, now: Time, pace: &Pace, check: impl FnMut(&Item) -> CheckedItem) -> Option<Request> {
         let mut changed = std::mem::take(&mut self.changed);
         let offers = self.gather(&mut changed, pace, check);
         self.changed = changed;
-        let (feed, extensions) = (self.id, Extensions::new());
+
         if offers.is_empty() && !self.withdrawn.is_empty() {
-            let offers = std::iter::from_fn(|| self.withdrawn.pop_first()).take(MAX_WITHDRAWN).collect();
-            return Some(Request::Withdraw(Withdraw { feed, number: self.next_number(), offers, extensions }));
+            return Some(Request::Withdraw(self.withdraw()));
         }
+
         // A change that the receiver may not see must not cause a message.
-        if offers.is_empty() && self.confirm_at.is_none_or(|at| at > now) {
+        let is_confirmation_due = self.confirm_at.is_some_and(|at| at <= now);
+        if offers.is_empty() && !is_confirmation_due {
             return None;
         }
-        Some(Request::Refresh(Refresh { feed, number: self.next_number(), offers, extensions }))
+        Some(Request::Refresh(Refresh {
+            feed: self.id,
+            number: self.next_number(),
+            offers,
+            extensions: Extensions::new(),
+        }))
     }
 
-    /// Takes items from `items`, as many as fit, and returns them in their visible form. Marks items that the receiver
-    /// may no longer see for withdrawal.
+    /// Returns a WITHDRAW for as many of the withdrawn offers as fit.
+    fn withdraw(&mut self) -> Withdraw {
+        let mut offers = Vec::new();
+        while offers.len() < MAX_WITHDRAWN
+            && let Some(offer) = self.withdrawn.pop_first()
+        {
+            offers.push(offer);
+        }
+        Withdraw { feed: self.id, number: self.next_number(), offers, extensions: Extensions::new() }
+    }
+
+    /// Removes as many items from `items` as fit into one message, and returns them in their visible form. Items that
+    /// the receiver may no longer see are marked for withdrawal.
     fn gather(
         &mut self,
         items: &mut BTreeSet<Item>,
@@ -340,38 +383,48 @@ impl Feed {
         mut check: impl FnMut(&Item) -> CheckedItem,
     ) -> Vec<FeedOffer> {
         let mut offers = Vec::new();
-        let (mut bytes, mut checks) = (0, 0);
+        let mut bytes = 0;
+        let mut checks = 0;
         while checks < MAX_CHECKS
             && offers.len() < MAX_LIST as usize
             && let Some(item) = items.pop_first()
         {
+            // A new offer that exceeds the feed's limit, and an offer that is too large, are treated like
+            // hidden offers.
             let has_capacity = self.sent_items.len() < pace.most || self.sent_items.contains_key(&item);
             let (visible, cost) = if has_capacity { check(&item) } else { (None, 0) };
             checks += cost.max(1);
-            let visible = visible.filter(|visible| visible.bytes <= pace.offer_bytes);
-            let Some(visible) = visible else {
+            let Some(visible) = visible.filter(|visible| visible.bytes <= pace.offer_bytes) else {
                 self.mark_withdrawn(&item);
                 continue;
             };
+
+            // Leave the item for the next message if this one is full. The first offer is always sent, or
+            // the feed would stall.
             bytes += visible.bytes;
             if bytes > MESSAGE_BYTES && !offers.is_empty() {
                 items.insert(item);
                 break;
             }
-            // The same offer under another id is a new one for the receiver.
+
+            // For the receiver, the same offer under another id is a new offer, so the old id must be withdrawn.
             if self.sent_items.get(&item).is_some_and(|(id, _)| *id != visible.id) {
                 self.mark_withdrawn(&item);
             }
-            self.withdrawn.remove(&Withdrawn { viewer: item.0, flavour: visible.id });
+            // If the offer is back before its withdrawal was sent, cancel the withdrawal.
+            let (viewer, _) = item;
+            self.withdrawn.remove(&Withdrawn { viewer, flavour: visible.id });
             self.sent_items.insert(item, (visible.id, visible.lifetime));
             offers.push(visible.offer);
         }
         offers
     }
 
+    /// Marks an item for withdrawal, if the receiver has it.
     fn mark_withdrawn(&mut self, item: &Item) {
+        let (viewer, _) = *item;
         if let Some((flavour, _)) = self.sent_items.remove(item) {
-            self.withdrawn.insert(Withdrawn { viewer: item.0, flavour });
+            self.withdrawn.insert(Withdrawn { viewer, flavour });
         }
     }
 
@@ -381,20 +434,24 @@ impl Feed {
         number
     }
 
-    /// Handles the response with the number that the receiver expects next; `None` after a timeout or a refusal.
+    /// Handles the response to a message. `next` is the number that the receiver expects next, or `None` after a
+    /// timeout or a refusal.
     ///
-    /// Returns whether the receiver accepted the message.
+    /// Returns whether the receiver has accepted the message. If it hasn't, the feed starts again with a snapshot.
     pub(crate) fn answered(&mut self, now: Time, next: Option<u64>, pace: &Pace) -> bool {
         self.pending_request = None;
         if next == Some(self.next) {
+            // The feed has only recovered once a whole snapshot has arrived.
             if self.unsent.is_none() {
                 self.failures = 0;
             }
             return true;
         }
-        // The first gap is repaired at once; the back-off keeps a receiver with permanent gaps from causing endless
-        // snapshots.
-        let wait = if next.is_some() && self.failures == 0 {
+
+        // The first gap is repaired at once. After that, the back-off keeps a receiver that always reports gaps from
+        // causing endless snapshots.
+        let is_first_gap = next.is_some() && self.failures == 0;
+        let wait = if is_first_gap {
             Span::ZERO
         } else {
             Backoff { first: pace.every.max(Span::millis(1)), longest: MAX_WAIT }.wait(self.failures)

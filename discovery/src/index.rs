@@ -1,8 +1,9 @@
 //! The index over own offers and candidates: finds matches without checking every offer.
 //!
-//! Offers are keyed by (party to reserve with, flavour id) and numbered by slots. Own offers, those of the domain's
-//! other nodes and those of other domains each have an offer index of their own. The index accepts every offer that it
-//! is given; the caller decides first which offers to accept.
+//! An offer's key consists of its provider, the node to reserve with, and its flavour id. Internally, each offer also
+//! has a number, its *slot*. The index has three *parts*, each with an `OfferIndex` of its own: this node's offers,
+//! those of the domain's other nodes, and those of other domains. The index stores every offer that it is given, so the
+//! caller must first decide whether to accept the offer.
 
 mod alias_index;
 mod offer_index;
@@ -61,6 +62,7 @@ pub(crate) struct Index {
     providers: BTreeMap<NodeId, BTreeSet<(Time, OfferNumber)>>,
     /// Total size of each provider's candidates, in bytes.
     sizes: BTreeMap<NodeId, usize>,
+    /// The slot for the next offer.
     next: OfferNumber,
 }
 
@@ -99,7 +101,7 @@ kernel::rebase!(Reception: seen, expires);
 pub(crate) enum OfferScope {
     /// This node's own offers.
     Own,
-    /// Candidates.
+    /// All candidates: the parts `Domain` and `Foreign` together.
     Others,
     /// Candidates of this node's own domain.
     Domain,
@@ -135,10 +137,12 @@ impl Offer {
         Stub::of(&self.flavour).is_some()
     }
 
-    /// Returns whether this is its origin, or its id for any viewer.
+    /// Returns whether `name` is the offer's origin, or its id for any viewer.
     pub(crate) fn is_named(&self, name: FlavourId) -> bool {
-        [Some(self.flavour.origin), Some(self.flavour.id), self.aliases.inward, self.aliases.outward]
-            .contains(&Some(name))
+        self.flavour.origin == name
+            || self.flavour.id == name
+            || self.aliases.inward == Some(name)
+            || self.aliases.outward == Some(name)
             || self.aliases.zoned.iter().any(|(_, id)| *id == name)
     }
 }
@@ -163,20 +167,21 @@ impl Index {
         }
     }
 
-    /// Renames all offers if the secret has changed; `resale` also gives foreign offers outward ids.
+    /// Gives all offers new aliases if the secret has changed. With `resale`, foreign offers also get outward ids.
     pub(crate) fn rename(&mut self, secret: DomainSecret, resale: bool) {
         if self.alias_index.set_secret(secret, resale) {
             self.update_aliases();
         }
     }
 
-    /// Renames all offers if the zones have changed.
+    /// Gives all offers new aliases if the zones have changed.
     pub(crate) fn set_zones(&mut self, zones: Vec<(ZoneId, Nodes)>) {
         if self.alias_index.set_zones(zones) {
             self.update_aliases();
         }
     }
 
+    /// Derives the aliases of all offers again, and the sums of free capacity that depend on their zones.
     fn update_aliases(&mut self) {
         self.pools = Pools::default();
         for (slot, offer) in &mut self.offers {
@@ -201,10 +206,12 @@ impl Index {
         self.alias_index.outward(id).filter_map(|slot| self.offers.get(&slot))
     }
 
-    /// Returns the domain of an offer, and its owner if that is a node of the own domain.
+    /// Returns who counts as an offer's seller when a list is shortened: the offer's domain, and its owner if that is a
+    /// node of this node's domain. Any other domain thus counts as a single seller.
     pub(crate) fn seller_of(&self, offer: &Offer) -> (DomainKey, Option<NodeId>) {
         let domain = offer.flavour.domain.key;
-        (domain, (domain == self.own_domain).then_some(offer.flavour.owner))
+        let owner = if domain == self.own_domain { Some(offer.flavour.owner) } else { None };
+        (domain, owner)
     }
 
     /// Returns the part of the index that holds an offer.
@@ -216,8 +223,10 @@ impl Index {
         }
     }
 
-    /// Returns the offers of these parts that may match, with as few others as the filters allow; and how many these are at
-    /// most.
+    /// Returns the offers in these parts that may match a selector, together with an upper bound on their number.
+    ///
+    /// The caller must check each offer, but the result contains as few mismatches as the filters allow.
+    /// Stubs are left out.
     pub(crate) fn possible_matches<'a>(
         &'a self,
         scopes: impl IntoIterator<Item = OfferScope>,
@@ -237,16 +246,20 @@ impl Index {
     /// Adds or updates a candidate. An older epoch changes nothing and returns `false`.
     pub(crate) fn put_candidate(&mut self, flavour: Flavour, reception: Reception) -> bool {
         let key = (flavour.provider.node, flavour.id);
-        self.refresh(&key, &flavour, reception) || self.put(flavour, Some(reception))
+        if self.refresh(&key, &flavour, reception) {
+            return true;
+        }
+        self.put(flavour, Some(reception))
     }
 
-    /// Changes the domain's name of a candidate.
+    /// Changes the name of the domain in a candidate.
     pub(crate) fn rename_domain(&mut self, key: &OfferKey, name: String) {
-        if let Some(Offer { flavour, reception: Some(reception), .. }) = self.offer(key) {
-            let (mut flavour, reception) = ((**flavour).clone(), *reception);
-            flavour.domain.name = name;
-            self.put(flavour, Some(reception));
-        }
+        let Some(offer) = self.offer(key) else { return };
+        let Some(reception) = offer.reception else { return };
+        // Offers are indexed by their domain's name, so the renamed offer must be inserted again.
+        let mut flavour = Flavour::clone(&offer.flavour);
+        flavour.domain.name = name;
+        self.put(flavour, Some(reception));
     }
 
     /// Updates the expiry of an unchanged candidate.
@@ -256,11 +269,15 @@ impl Index {
         }
     }
 
-    /// Updates the expiry of a candidate if its flavour is unchanged, and returns whether it is.
+    /// Updates the expiry of a candidate if its flavour is unchanged. Returns `false` if the flavour is new
+    /// or has changed.
     fn refresh(&mut self, key: &OfferKey, flavour: &Flavour, reception: Reception) -> bool {
         let Some(&slot) = self.slots.get(key) else { return false };
-        let is_as_it_was = self.offers.get(&slot).is_some_and(|known| *known.flavour == *flavour);
-        is_as_it_was && self.update_expiry(key, slot, reception)
+        let is_unchanged = self.offers.get(&slot).is_some_and(|known| *known.flavour == *flavour);
+        if !is_unchanged {
+            return false;
+        }
+        self.update_expiry(key, slot, reception)
     }
 
     /// Updates the expiry of a candidate; returns `false` for own and unknown offers.
@@ -270,7 +287,9 @@ impl Index {
         if old.expires == reception.expires {
             return true;
         }
-        let of_provider = self.providers.entry(key.0).or_default();
+
+        let (provider, _) = *key;
+        let of_provider = self.providers.entry(provider).or_default();
         for set in [&mut self.expiring, of_provider] {
             set.remove(&(old.expires, slot));
             set.insert((reception.expires, slot));
@@ -278,14 +297,18 @@ impl Index {
         true
     }
 
+    /// Adds an offer, or replaces the offer with the same key. Returns `false` if the known offer has a later epoch.
     fn put(&mut self, flavour: Flavour, reception: Option<Reception>) -> bool {
-        let key = (flavour.provider.node, flavour.id);
+        let provider = flavour.provider.node;
+        let id = flavour.id;
+        let key = (provider, id);
         if let Some(known) = self.offer(&key) {
             if known.flavour.epoch > flavour.epoch {
                 return false;
             }
             self.remove(&key);
         }
+
         let slot = self.next;
         self.next += 1;
         let bytes = if reception.is_some() { codec::size(&flavour) } else { 0 };
@@ -293,29 +316,33 @@ impl Index {
         let scope = self.scope_of(&offer);
         offer.aliases = self.alias_index.add(slot, &offer.flavour, scope == OfferScope::Foreign);
         self.pools.add(&offer.flavour, &offer.aliases);
+
         match &offer.reception {
             None => self.own.add(slot, &offer.flavour),
             Some(reception) => {
                 let part = if scope == OfferScope::Foreign { &mut self.foreign } else { &mut self.domain };
                 part.add(slot, &offer.flavour);
                 self.expiring.insert((reception.expires, slot));
-                self.providers.entry(key.0).or_default().insert((reception.expires, slot));
-                *self.sizes.entry(key.0).or_default() += bytes;
+                self.providers.entry(provider).or_default().insert((reception.expires, slot));
+                *self.sizes.entry(provider).or_default() += bytes;
             }
         }
+
         self.slots.insert(key, slot);
-        self.offering.insert((key.1, key.0));
+        self.offering.insert((id, provider));
         self.offers.insert(slot, offer);
         true
     }
 
     /// Removes an offer.
     pub(crate) fn remove(&mut self, key: &OfferKey) -> Option<Offer> {
+        let (provider, id) = *key;
         let slot = self.slots.remove(key)?;
         let offer = self.offers.remove(&slot)?;
-        self.offering.remove(&(key.1, key.0));
+        self.offering.remove(&(id, provider));
         self.alias_index.remove(slot, &offer.aliases);
         self.pools.remove(&offer.flavour, &offer.aliases);
+
         let scope = self.scope_of(&offer);
         match &offer.reception {
             None => self.own.remove(slot, &offer.flavour),
@@ -323,14 +350,14 @@ impl Index {
                 let part = if scope == OfferScope::Foreign { &mut self.foreign } else { &mut self.domain };
                 part.remove(slot, &offer.flavour);
                 self.expiring.remove(&(reception.expires, slot));
-                if let Some(of_provider) = self.providers.get_mut(&key.0) {
+                if let Some(of_provider) = self.providers.get_mut(&provider) {
                     of_provider.remove(&(reception.expires, slot));
                     if of_provider.is_empty() {
-                        self.providers.remove(&key.0);
-                        self.sizes.remove(&key.0);
+                        self.providers.remove(&provider);
+                        self.sizes.remove(&provider);
                     }
                 }
-                if let Some(size) = self.sizes.get_mut(&key.0) {
+                if let Some(size) = self.sizes.get_mut(&provider) {
                     *size = size.saturating_sub(offer.bytes);
                 }
             }
@@ -352,12 +379,15 @@ impl Index {
 
     /// Returns the offers of one part, oldest first.
     pub(crate) fn all(&self, scope: OfferScope) -> impl Iterator<Item = &Offer> {
-        let (all, slots) = match scope {
+        // `Others` spans two parts. To keep their offers in order of age, walk through all offers instead
+        // of through one part after the other. Only one of the two sources is used, and they are chained to
+        // give a single iterator type.
+        let (candidates, parts) = match scope {
             OfferScope::Others => (Some(self.offers.values().filter(|offer| offer.reception.is_some())), Vec::new()),
             OfferScope::Own | OfferScope::Domain | OfferScope::Foreign => (None, self.indexes(scope)),
         };
-        let slots = slots.into_iter().flat_map(OfferIndex::all).filter_map(|slot| self.offers.get(&slot));
-        all.into_iter().flatten().chain(slots)
+        let of_parts = parts.into_iter().flat_map(OfferIndex::all).filter_map(|slot| self.offers.get(&slot));
+        candidates.into_iter().flatten().chain(of_parts)
     }
 
     /// Returns this node's offers and those of its domain.
@@ -392,7 +422,7 @@ impl Index {
 
     /// Returns all candidates with their expiry, earliest first.
     pub(crate) fn expiring(&self) -> impl Iterator<Item = (Time, OfferKey)> {
-        self.expiring.iter().filter_map(|(at, slot)| Some((*at, self.offers.get(slot)?.key())))
+        self.expiring.iter().filter_map(|(at, slot)| self.offers.get(slot).map(|offer| (*at, offer.key())))
     }
 
     fn indexes(&self, scope: OfferScope) -> Vec<&OfferIndex> {
@@ -432,7 +462,8 @@ impl Index {
                 matches.push(Match { offer, price: fit.price });
             }
         }
-        matches.sort_by(|a, b| by_price(&a.price, &b.price));
+
+        matches.sort_by(|one, other| by_price(&one.price, &other.price));
         more |= matches.len() > most;
         (shortlist(matches, most, |found| self.seller_of(found.offer)), more)
     }
@@ -444,7 +475,12 @@ pub(crate) const fn whole_price(price: &Price) -> Rate {
 }
 
 /// Orders rates: within a currency by the exact price per second, and currencies by name.
-pub(crate) fn by_price(a: &Rate, b: &Rate) -> Ordering {
-    let per = |rate: &Rate, other: &Rate| u128::from(rate.amount.0) * u128::from(other.period.seconds());
-    a.currency.cmp(&b.currency).then_with(|| per(a, b).cmp(&per(b, a)))
+pub(crate) fn by_price(one: &Rate, other: &Rate) -> Ordering {
+    if one.currency != other.currency {
+        return one.currency.cmp(&other.currency);
+    }
+    // Multiply each amount by the other rate's period, since dividing by its own would round.
+    let one_scaled = u128::from(one.amount.0) * u128::from(other.period.seconds());
+    let other_scaled = u128::from(other.amount.0) * u128::from(one.period.seconds());
+    one_scaled.cmp(&other_scaled)
 }

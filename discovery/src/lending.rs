@@ -1,26 +1,38 @@
 //! Offers of lent machines: the amounts that other domains see, and whether it is worth waiting for them.
+//!
+//! A *guest* is a workload of another domain. An offer is *closed* while its machine takes no guests. Its *slots* are
+//! the amounts that jobs hold, and could hand over to another user of their own domain, which is called taking *turns*.
 
 use kernel::Resources;
 use rear_proto::{Flavour, Selector, lending::LendingTerms};
 
 /// Returns the free amounts that other domains may have.
 pub(crate) fn lendable(flavour: &Flavour) -> Resources {
-    LendingTerms::read(&flavour.properties).lendable.map_or(flavour.available, |most| flavour.available.min(&most))
+    match LendingTerms::read(&flavour.properties).lendable {
+        Some(limit) => flavour.available.min(&limit),
+        None => flavour.available,
+    }
 }
 
-/// Rewrites an offer for a partner, which can get at most `reach` of it, even if its guests leave.
+/// Rewrites an offer's lending terms for a partner. `reach` is the most that the partner can get of the offer, even if
+/// all guests leave.
 pub(crate) fn show_abroad(flavour: &mut Flavour, reach: &Resources) {
     let mut terms = LendingTerms::read(&flavour.properties);
     if terms == LendingTerms::default() {
         return;
     }
+
     flavour.available = lendable(flavour);
-    // A partner's users take turns within what it already holds, so `reach` doesn't apply.
-    terms.slots = if terms.closed.is_some() { Resources::default() } else { terms.slots.min(&terms.preemptible) };
-    terms.preemptible = match terms.closed {
-        Some(_) => Resources::default(),
-        None => terms.preemptible.min(&reach.saturating_sub(&flavour.available)),
-    };
+    if terms.closed.is_some() {
+        terms.slots = Resources::default();
+        terms.preemptible = Resources::default();
+    } else {
+        // A partner's users take turns within what the partner already holds, so `reach` doesn't limit the slots.
+        terms.slots = terms.slots.min(&terms.preemptible);
+        terms.preemptible = terms.preemptible.min(&reach.saturating_sub(&flavour.available));
+    }
+
+    // Other domains learn neither the lending limit, which is applied above, nor when the newest guest arrived.
     terms.lendable = None;
     terms.youngest = None;
     terms.write(&mut flavour.properties);
@@ -39,9 +51,12 @@ pub(crate) fn has_slots(flavour: &Flavour) -> bool {
 
 /// Returns whether an offer fails to match only because of its guests or jobs, or because it is closed.
 pub(crate) fn matches_later(selector: &Selector, flavour: &Flavour, round_trip: Option<u32>) -> bool {
-    let later = || match LendingTerms::read(&flavour.properties).closed {
+    if selector.fit(flavour, round_trip).is_some() {
+        return false;
+    }
+    let later = match LendingTerms::read(&flavour.properties).closed {
         Some(_) => Flavour { available: flavour.base, ..flavour.clone() },
         None => flavour.after_turns(),
     };
-    selector.fit(flavour, round_trip).is_none() && selector.fit(&later(), round_trip).is_some()
+    selector.fit(&later, round_trip).is_some()
 }

@@ -1,7 +1,7 @@
 //! The manager: passes each input to the parts that it concerns.
 //!
-//! `requests.rs` handles the requests of other nodes, `subscribing.rs` this node's subscriptions to their feeds, and `view.rs` has
-//! the tables for other crates.
+//! `requests.rs` handles the requests of other nodes, `subscribing.rs` subscribes to their feeds, and `view.rs` has the
+//! tables that other crates read.
 
 mod requests;
 mod subscribing;
@@ -43,7 +43,7 @@ pub struct Manager {
     digests: Digests,
     subscriptions: Subscriptions,
     pull_runs: Box<PullRuns>,
-    /// Recent messages about offers from nodes of other domains, per node.
+    /// Limits the rate of feed messages, digests and subscriptions from each node of another domain.
     message_rates: RateLimit<NodeId>,
 }
 
@@ -79,7 +79,9 @@ impl Manager {
         Ok(())
     }
 
-    /// Starts the manager and drops candidates that have expired meanwhile. REAR reports own offers.
+    /// Starts the manager, and drops the restored candidates that expired while the node was stopped.
+    ///
+    /// `starts` counts how often this node has started. The node's own offers aren't restored: REAR reports them.
     pub fn start(&mut self, now: Time, starts: u32, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(now, out);
         self.advertiser.start(starts);
@@ -100,7 +102,9 @@ impl Manager {
         self.digests.close(node);
     }
 
-    /// Starts everything anew for a node that has connected, moved or restarted.
+    /// Handles a node that has connected, moved or restarted.
+    ///
+    /// The node may have lost its state, so the feeds, the subscription and the digests that involve it start again.
     fn endpoint_up(&mut self, cx: &mut Context<'_>, party: &Party, role: Role, realm: Realm) {
         self.peers.endpoints.up(cx.now, party.clone(), role, realm);
         self.peers.reached(&party.node);
@@ -113,13 +117,19 @@ impl Manager {
         self.digests.offer_to(cx.now, &self.peers, &self.offers, &party.node);
     }
 
-    /// Tells the feeds and digests that viewers may see other offers now.
+    /// Tells the feeds and digests that the set of offers that each viewer may see could have changed.
     fn visibility_changed(&mut self, now: Time) {
         self.advertiser.visibility_changed(now, &self.offers);
         self.digests.review_partners(now, &self.peers, &self.offers);
-        // A configured subscription may name a partner by its new name.
-        let connected = self.peers.endpoints.iter().filter(|(_, endpoint)| endpoint.up);
-        let connected: Vec<_> = connected.map(|(node, endpoint)| (endpoint.party(node), endpoint.realm)).collect();
+
+        // Subscriptions are configured by the partner's name, so another one may apply once a partner is renamed.
+        let connected: Vec<_> = self
+            .peers
+            .endpoints
+            .iter()
+            .filter(|(_, endpoint)| endpoint.up)
+            .map(|(node, endpoint)| (endpoint.party(node), endpoint.realm))
+            .collect();
         for (party, realm) in connected {
             self.subscribe(now, &party, realm);
         }
@@ -142,6 +152,8 @@ impl Manager {
         if response.answer.is_ok() {
             self.peers.reached(&response.from);
         }
+
+        // Each part recognises the ids of its own requests, and returns `false` for any other response.
         let is_handled = self.advertiser.handle_response(cx.now, &response)
             || self.digests.handle_response(cx.now, &response)
             || self.handle_subscription_response(cx, &response)
@@ -183,7 +195,8 @@ impl Manager {
                 if self.offers.visibility().is_supernode() {
                     self.pull_runs.end_former_partners(cx, &self.offers);
                 }
-                // A partner's list of supernodes may change often; it affects the acceptance of offers, but no viewer.
+                // A partner's list of supernodes may change often. The list decides which offers are accepted, but not
+                // what a viewer sees, so `viewers` leaves it out.
                 if self.offers.visibility().viewers() != before {
                     self.visibility_changed(now);
                 }
@@ -262,7 +275,9 @@ impl kernel::Manager for Manager {
         self.subscriptions.rebase(set);
         self.message_rates.rebase(set);
         self.digests.rebase(set);
-        out.extend(self.pull_runs.follow_clock(set).into_iter().map(Effect::Keep));
+        for row in self.pull_runs.follow_clock(set) {
+            out.push(Effect::Keep(row));
+        }
     }
 
     fn next_wake(&self) -> Option<Wake> {
@@ -289,6 +304,8 @@ impl kernel::Manager for Manager {
         self.send_subscriptions(cx);
         self.digests.send_due(cx, &mut self.peers, &self.offers);
         self.pull_runs.start_due(cx, &mut self.peers, &self.offers);
-        cx.emit_all(std::iter::from_fn(|| self.peers.addresses.begin_test(now)).map(Effect::TestAddresses));
+        while let Some(member) = self.peers.addresses.begin_test(now) {
+            cx.emit(Effect::TestAddresses(member));
+        }
     }
 }

@@ -25,7 +25,7 @@ pub enum Input {
         /// This node's addresses.
         addresses: Vec<String>,
     },
-    /// The only addresses of this node that other domains get; sent before its other addresses.
+    /// The only addresses of this node that other domains may learn. This input arrives before the other addresses.
     OuterAddresses(Vec<String>),
     /// The operator searches for offers of other nodes.
     Discover {
@@ -56,12 +56,12 @@ pub enum Input {
         request_id: OutgoingRequestId,
         /// The node that was asked.
         from: NodeId,
-        /// The response; a refusal `Timeout` or `Unavailable` if there was none.
+        /// The response, or the refusal `Timeout` or `Unavailable` if the node didn't respond.
         answer: Result<Response, Refusal>,
         /// Time until the response.
         took: Span,
     },
-    /// The operator creates, removes or runs a pull subscription, of which its partner is not informed.
+    /// The operator creates, removes or runs a pull subscription. The partner isn't told about the subscription.
     PullCommand {
         /// Ticket for the response.
         ticket: Ticket,
@@ -120,18 +120,18 @@ pub enum Effect {
     TestAddresses(Party),
     /// Store a row.
     Keep(Row),
-    /// Report a completed step of a story.
+    /// Report that a step of a workflow is complete.
     StepDone(Trace, Action),
 }
 
 /// An operation on a pull subscription.
 #[derive(Debug, Clone)]
 pub enum PullCommand {
-    /// Create one.
+    /// Create a subscription.
     Put(Pull),
-    /// Remove it.
+    /// Remove a subscription.
     Remove(PullId),
-    /// Run it now, and respond when the run is over.
+    /// Run a subscription now, and respond when the run is over.
     Run(PullId),
 }
 
@@ -171,10 +171,10 @@ pub struct Discovered {
 /// The reason why an offer was ruled out.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Why {
-    /// It does not match: the filter, and the offer's value.
+    /// The offer doesn't match the selector. Contains the filter that failed, and the offer's value.
     #[error(transparent)]
     Mismatch(Mismatch),
-    /// It was rejected and is not a candidate; the reason in words.
+    /// The offer was rejected on arrival, and so isn't a candidate. Contains the reason in words.
     #[error("{0}")]
     Rejected(String),
 }

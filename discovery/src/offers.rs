@@ -1,8 +1,9 @@
-//! The offers that this node knows: its own, the candidates of other nodes, and at a catalogue those that it stores for others.
+//! The offers that this node knows: its own, the *candidates* (offers of other nodes), and at a catalogue the signed
+//! offers that it stores for others.
 //!
 //! | file | contents |
 //! |---|---|
-//! | `store.rs`, `persistence.rs` | adds and drops candidates, within their limits, and stores them |
+//! | `store.rs`, `persistence.rs` | adds and drops candidates, within their limits, and writes them to disk |
 //! | `receive.rs`, `inbox.rs`, `checks.rs` | feeds from other nodes, and which offers are acceptable |
 //! | `search.rs`, `paths.rs` | the offers that match for a viewer, and the candidates for REAR |
 //! | `zones.rs` | what each partner may see and have |
@@ -102,8 +103,10 @@ impl Offers {
         std::mem::take(&mut self.changes)
     }
 
+    /// Adds or updates one of this node's own offers.
     pub(crate) fn put_own(&mut self, flavour: Flavour) {
-        if self.visibility.learn(&flavour) {
+        let own_domain_was_renamed = self.visibility.learn(&flavour);
+        if own_domain_was_renamed {
             self.rename_domains();
         }
         self.changes.index.insert((self.me, flavour.id));
@@ -137,21 +140,27 @@ impl Offers {
     pub(crate) fn set_partners(&mut self, cx: &mut Context<'_>, partners: Arc<[Partner]>) {
         self.visibility.set_partners(partners);
         if self.visibility.is_supernode() {
-            let is_partner = |offer: &&Offer| self.visibility.partner(&offer.flavour.domain.key).is_some();
-            let left = self.index.all(OfferScope::Foreign).filter(|offer| !is_partner(offer));
-            let left: Vec<OfferKey> = left.map(Offer::key).collect();
-            self.drop_all(cx, left);
+            let of_former_partners: Vec<OfferKey> = self
+                .index
+                .all(OfferScope::Foreign)
+                .filter(|offer| self.visibility.partner(&offer.flavour.domain.key).is_none())
+                .map(Offer::key)
+                .collect();
+            self.drop_all(cx, of_former_partners);
         }
         self.rename_domains();
     }
 
-    /// Shows the offers of other domains under their present names.
+    /// Updates the domain's name in each offer of another domain, after the name of a partner or of this domain may
+    /// have changed. `VisibilityState::name_of` explains why this domain's name matters.
     fn rename_domains(&mut self) {
-        let renamed = |offer: &Offer| {
+        let mut renamed = Vec::new();
+        for offer in self.index.all(OfferScope::Foreign) {
             let name = self.visibility.name_of(&offer.flavour.domain);
-            (name != offer.flavour.domain.name).then(|| (offer.key(), name))
-        };
-        let renamed: Vec<_> = self.index.all(OfferScope::Foreign).filter_map(renamed).collect();
+            if name != offer.flavour.domain.name {
+                renamed.push((offer.key(), name));
+            }
+        }
         for (key, name) in renamed {
             self.index.rename_domain(&key, name);
             self.changes.index.insert(key);

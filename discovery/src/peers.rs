@@ -1,5 +1,6 @@
-//! What this node knows about other nodes: whether and how it reaches them, and what their digests say. Also chooses the nodes
-//! to query, and numbers the requests to them.
+//! What this node knows about other nodes: whether and how it can reach them, and what their capacity digests say.
+//!
+//! This part also chooses the nodes to query, and numbers the requests to them.
 
 mod addresses;
 mod endpoints;
@@ -21,11 +22,12 @@ pub(crate) use self::{
 use self::{endpoints::Endpoints, unreachable::Unreachable};
 use crate::index::Offer;
 
-/// Maximum age of a digest that rules out a domain, once providers have refused the caller's orders: capacity changes
-/// quickly then, and a useless query costs less than an intent without a place.
+/// Maximum age of a digest that can rule out a domain, once providers have refused the caller's orders.
+///
+/// Refusals mean that capacity is changing quickly, and a useless query costs less than an intent without a place.
 const MAX_AGE_AFTER_REFUSAL: Span = Span::secs(3);
 
-/// The most supernodes to try for one offer: each may cost a deadline.
+/// Maximum number of supernodes through which to try ordering one offer. Each attempt may take a whole timeout.
 const MAX_RELAYS: usize = 2;
 
 #[derive(Debug)]
@@ -80,7 +82,7 @@ impl Peers {
         self.endpoints.best(group, excluded, &mut self.rng)
     }
 
-    /// Returns at most `most` neighbours, `explore` of them at random, and the number of all.
+    /// Chooses at most `most` neighbours, `explore` of them at random. Also returns the number of reachable neighbours.
     pub(crate) fn choose_neighbours(&mut self, most: usize, explore: usize) -> (Vec<Party>, usize) {
         self.endpoints.choose_neighbours(most, explore.min(most), &mut self.rng)
     }
@@ -100,22 +102,41 @@ impl Peers {
         }
     }
 
-    /// Returns the first node of each path to a member's offer.
+    /// Returns the nodes at which the offer of a member of this domain can be ordered, best first: its owner, or a
+    /// supernode that passes the order on. `offers/paths.rs` has a table of the cases.
     pub(crate) fn paths_to(&self, now: Time, offer: &Offer) -> Vec<Party> {
-        let named = offer.flavour.provider.clone();
+        let provider = offer.flavour.provider.clone();
         let owner = offer.flavour.owner;
-        let has_failed = self.unreachable.contains(now, &owner);
-        if named.node != owner {
-            let is_connected = |endpoint: &&Endpoint| endpoint.up && endpoint.realm == Realm::Own && !has_failed;
-            let direct = self.endpoints.get(&owner).filter(is_connected).map(|endpoint| endpoint.party(&owner));
-            return direct.filter(|direct| self.addresses.can_reopen(direct)).into_iter().chain([named]).collect();
+        let owner_has_failed = self.unreachable.contains(now, &owner);
+
+        // A supernode names itself as the provider if it expects that this node can't connect to the owner. A direct
+        // connection that works, and that this node could open again, proves the supernode wrong.
+        if provider.node != owner {
+            if let Some(endpoint) = self.endpoints.get(&owner)
+                && endpoint.up
+                && endpoint.realm == Realm::Own
+                && !owner_has_failed
+            {
+                let direct = endpoint.party(&owner);
+                if self.addresses.can_reopen(&direct) {
+                    return vec![direct, provider];
+                }
+            }
+            return vec![provider];
         }
+
+        // Prefer the supernodes that haven't failed recently, and among those the one that reported the offer.
         let via = offer.reception.map(|reception| reception.via);
         let mut sellers: Vec<_> = self.endpoints.all(Group::Supernode).filter(|party| party.node != owner).collect();
         sellers.sort_by_key(|party| (self.unreachable.contains(now, &party.node), Some(party.node) != via));
         sellers.truncate(MAX_RELAYS);
-        // A node without addresses can only dial out: this one could not open the connection again.
-        sellers.insert(if has_failed || named.addresses.is_empty() { sellers.len() } else { 0 }, named);
+
+        // An owner without addresses can only dial out, so this node couldn't open a lost connection to it again.
+        if owner_has_failed || provider.addresses.is_empty() {
+            sellers.push(provider);
+        } else {
+            sellers.insert(0, provider);
+        }
         sellers
     }
 
@@ -138,21 +159,24 @@ impl Peers {
         self.digests.get(node).filter(|received| now < received.until)
     }
 
-    /// Returns the partner's supernodes whose digests rule out a match; with `doubted`, only recent digests count.
+    /// Returns the partner's reachable supernodes whose digests rule out a match.
+    ///
+    /// `was_refused` says that providers have refused the caller's orders. Only very recent digests count then.
     pub(crate) fn supernodes_without_match(
         &self,
         now: Time,
         domain: DomainKey,
         wanted: &Selector,
-        doubted: bool,
+        was_refused: bool,
     ) -> BTreeSet<NodeId> {
-        let excludes_match = |party: &Party| {
-            let received = self.digest_of(now, &party.node);
-            received.is_some_and(|received| {
-                let is_stale = doubted && now.since(received.at) > MAX_AGE_AFTER_REFUSAL;
-                !is_stale && !received.digest.may_have(wanted)
-            })
-        };
-        self.endpoints.all(Group::Partner(domain)).filter(excludes_match).map(|party| party.node).collect()
+        let mut ruled_out = BTreeSet::new();
+        for supernode in self.endpoints.all(Group::Partner(domain)) {
+            let Some(received) = self.digest_of(now, &supernode.node) else { continue };
+            let is_stale = was_refused && now.since(received.at) > MAX_AGE_AFTER_REFUSAL;
+            if !is_stale && !received.digest.may_have(wanted) {
+                ruled_out.insert(supernode.node);
+            }
+        }
+        ruled_out
     }
 }

@@ -25,8 +25,8 @@ pub(crate) struct Publishing {
 }
 
 impl Rebase for Publishing {
-    /// Offers that were signed with a wrong clock may start in the future, and readers reject them: all are signed
-    /// again.
+    /// Has all offers signed again. An offer that was signed with a wrong clock may seem to come from the future, and
+    /// readers would reject it.
     fn rebase(&mut self, set: &ClockCorrection) {
         for (item, signed_offer) in &mut self.signed {
             signed_offer.ends.rebase(set);
@@ -39,14 +39,18 @@ impl Rebase for Publishing {
 #[derive(Debug)]
 struct SignedOffer {
     offer: Signed<Published>,
+    /// When to sign the offer again.
     renew: Time,
+    /// When the signed offer expires.
     ends: Time,
 }
 
 impl Publishing {
-    /// Returns an offer signed for the item's viewer; reuses the last signature while it is valid.
+    /// Returns an offer signed for the item's viewer, or `None` if the item has no viewer.
+    ///
+    /// Reuses the last signature if the offer hasn't changed, and the signature isn't due for renewal.
     pub(crate) fn signed(&mut self, now: Time, item: Item, flavour: Flavour, signer: &Signer) -> Option<VisibleItem> {
-        let viewer = item.0?;
+        let (Some(viewer), _) = item else { return None };
         let id = flavour.id;
         let by = signer.id();
         if let Some(signed_offer) = self.signed.get(&item)
@@ -55,10 +59,13 @@ impl Publishing {
         {
             return Some(visible_item(&signed_offer.offer, id, now.until(signed_offer.ends)));
         }
-        let (renew, ends) = (now + flavour.expires_in.divided(2), now + flavour.expires_in);
+
+        let renew = now + flavour.expires_in.divided(2);
+        let ends = now + flavour.expires_in;
         let published = Published { by, viewer, at: now, flavour, extensions: Extensions::new() };
         let signed_offer = SignedOffer { offer: Signed::new(published, signer), renew, ends };
         let visible_item = visible_item(&signed_offer.offer, id, now.until(ends));
+
         self.renewals.set(item, renew);
         self.signed.insert(item, signed_offer);
         self.made += 1;
@@ -82,9 +89,13 @@ impl Publishing {
         self.renewals.first().map(|(at, _)| at)
     }
 
-    /// Returns the items whose signatures have to be renewed, once each.
+    /// Returns the items whose signatures have to be renewed. Each item is only returned once.
     pub(crate) fn renewals(&mut self, now: Time) -> Vec<Item> {
-        std::iter::from_fn(|| self.renewals.due(now)).collect()
+        let mut items = Vec::new();
+        while let Some(item) = self.renewals.due(now) {
+            items.push(item);
+        }
+        items
     }
 
     /// Returns the number of signatures made.
@@ -110,10 +121,14 @@ fn is_same(known: &Flavour, flavour: &Flavour) -> bool {
 
 /// Returns the remaining lifetime of an offer that was signed at the given time; `None` if it has expired or was signed
 /// in the future. Tolerates a clock difference of `SKEW`.
-pub(crate) fn left(now: Time, at: Time, lifetime: Span) -> Option<Span> {
-    if at > now + SKEW {
+pub(crate) fn left(now: Time, signed_at: Time, lifetime: Span) -> Option<Span> {
+    if signed_at > now + SKEW {
         return None;
     }
-    let left = lifetime.plus(SKEW).minus(now.since(at)).min(lifetime);
-    (left > Span::ZERO && now.since(at) < lifetime.plus(SKEW)).then_some(left)
+    let age = now.since(signed_at);
+    let tolerated_age = lifetime.plus(SKEW);
+    if age >= tolerated_age || lifetime == Span::ZERO {
+        return None;
+    }
+    Some(tolerated_age.minus(age).min(lifetime))
 }

@@ -1,7 +1,10 @@
-//! Runs pull subscriptions: each run sends an ordinary query to one of the partner's supernodes, and counts the offers
-//! that are missing in a complete response as gone.
+//! Runs pull subscriptions (see `pulls.rs`). Each *run* sends an ordinary query to one of the partner's supernodes.
+//! Offers that are missing from a complete response count as gone.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use kernel::{ClockCorrection, NodeId, OutgoingRequestId, Rebase as _, Ticket, Time};
 use rear_proto::{
@@ -55,7 +58,8 @@ impl PullRuns {
     /// Adjusts all times after a clock change; returns the rows that change.
     pub(crate) fn follow_clock(&mut self, set: &ClockCorrection) -> Vec<Row> {
         self.open.rebase(set);
-        self.pulls.follow_clock(set).map(|(id, known)| record::put_pull(*id, &known.pull, known.answered)).collect()
+        let changed = self.pulls.follow_clock(set);
+        changed.into_iter().map(|(id, known)| record::put_pull(id, &known.pull, known.answered)).collect()
     }
 
     /// Creates, removes or runs a pull subscription for the operator.
@@ -67,36 +71,46 @@ impl PullRuns {
         ticket: Ticket,
         command: PullCommand,
     ) {
-        let missing = |id: PullId| Refusal::new(Code::NotFound, format!("subscription {} does not exist", id.0));
-        let result = match command {
-            PullCommand::Put(_) if !offers.visibility().is_supernode() => {
-                let text = "only supernodes subscribe to partners: run the command on a supernode of this domain";
-                Err(Refusal::new(Code::NotAMember, text))
+        match command {
+            PullCommand::Put(pull) => {
+                let result = self.subscribe_to(cx, offers, pull);
+                cx.emit(Effect::PullCommandDone { ticket, result });
             }
-            PullCommand::Put(pull) => self.subscribe_to(cx, offers, pull),
-            PullCommand::Remove(id) => match self.pulls.remove(id) {
-                Some(_) => {
-                    cx.emit(Effect::Keep(record::drop_pull(id)));
-                    self.respond_to_waiting(cx, id, &Err(missing(id)));
-                    Ok(id)
+            PullCommand::Remove(id) => {
+                let result = self.remove(cx, id);
+                cx.emit(Effect::PullCommandDone { ticket, result });
+            }
+            PullCommand::Run(id) => {
+                let exists = self.pulls.trigger(id);
+                if exists {
+                    // The operator gets the response when the run is over.
+                    self.waiting.push((id, ticket));
+                } else {
+                    cx.emit(Effect::PullCommandDone { ticket, result: Err(no_such_subscription(id)) });
                 }
-                None => Err(missing(id)),
-            },
-            PullCommand::Run(id) if self.pulls.trigger(id) => {
-                self.waiting.push((id, ticket));
-                return self.start_due(cx, peers, offers);
             }
-            PullCommand::Run(id) => Err(missing(id)),
-        };
-        cx.emit(Effect::PullCommandDone { ticket, result });
+        }
         self.start_due(cx, peers, offers);
+    }
+
+    /// Removes a subscription, and tells the operators that wait for its run.
+    fn remove(&mut self, cx: &mut Context<'_>, id: PullId) -> Result<PullId, Refusal> {
+        if self.pulls.remove(id).is_none() {
+            return Err(no_such_subscription(id));
+        }
+        cx.emit(Effect::Keep(record::drop_pull(id)));
+        self.respond_to_waiting(cx, id, &Err(no_such_subscription(id)));
+        Ok(id)
     }
 
     /// Ends the pull subscriptions to former partners, which would refuse the queries.
     pub(crate) fn end_former_partners(&mut self, cx: &mut Context<'_>, offers: &Offers) {
-        let is_stranger = |pull: &Pull| offers.visibility().partner(&pull.partner).is_none();
-        let pulls = self.pulls.iter().filter(|(_, known)| is_stranger(&known.pull));
-        let ended: Vec<PullId> = pulls.map(|(id, _)| *id).collect();
+        let ended: Vec<PullId> = self
+            .pulls
+            .iter()
+            .filter(|(_, known)| offers.visibility().partner(&known.pull.partner).is_none())
+            .map(|(id, _)| *id)
+            .collect();
         for id in ended {
             self.pulls.remove(id);
             cx.emit(Effect::Keep(record::drop_pull(id)));
@@ -105,7 +119,12 @@ impl PullRuns {
         }
     }
 
+    /// Creates and stores a subscription, and returns its id.
     fn subscribe_to(&mut self, cx: &mut Context<'_>, offers: &Offers, pull: Pull) -> Result<PullId, Refusal> {
+        if !offers.visibility().is_supernode() {
+            let text = "only supernodes subscribe to partners: run the command on a supernode of this domain";
+            return Err(Refusal::new(Code::NotAMember, text));
+        }
         pull.selector.validate()?;
         if offers.visibility().partner(&pull.partner).is_none() {
             return Err(Refusal::new(Code::NotFound, "the partner does not exist"));
@@ -113,8 +132,9 @@ impl PullRuns {
         if pull.interval.is_too_short() {
             return Err(Refusal::new(Code::Malformed, format!("the interval must be at least {SHORTEST}")));
         }
-        let last = self.pulls.iter().next_back().map_or(0, |(id, _)| id.0);
-        let id = PullId(last + 1);
+
+        let highest_id = self.pulls.iter().next_back().map_or(0, |(PullId(id), _)| *id);
+        let id = PullId(highest_id + 1);
         if !self.pulls.put(id, pull.clone()) {
             return Err(Refusal::new(
                 Code::TooLarge,
@@ -129,11 +149,12 @@ impl PullRuns {
     pub(crate) fn start_due(&mut self, cx: &mut Context<'_>, peers: &mut Peers, offers: &Offers) {
         while let Some((run, pull)) = self.pulls.begin(cx.now) {
             let group = Group::Partner(pull.partner);
-            let Some(to) = peers.choose(group, &Default::default()) else {
+            let Some(to) = peers.choose(group, &BTreeSet::new()) else {
                 let why = "none of its supernodes can be reached".to_owned();
                 self.run_failed(cx, offers, run, &pull, why);
                 continue;
             };
+
             let selector = query::filters_for_partners(&pull.selector, Viewer::Me, offers.visibility());
             let query = peers.new_query_id();
             let deadline = self.config.list_deadline;
@@ -151,13 +172,14 @@ impl PullRuns {
             if let Some(flavour) = &pull.flavour {
                 list.set(ONLY, flavour);
             }
+
             let request_id = peers.next_request_id();
             self.open.insert(request_id, OpenRun { run, pull, to: to.node, asked_at: cx.now });
             cx.emit(Effect::SendRequest { request_id, to, request: Request::List(list), deadline, trace: Trace::None });
         }
     }
 
-    /// Handles the response to a run's request; returns whether the request belongs to a run.
+    /// Handles the response to a run's request. Returns `false` if the response belongs to another kind of request.
     pub(crate) fn handle_response(
         &mut self,
         cx: &mut Context<'_>,
@@ -179,76 +201,89 @@ impl PullRuns {
         true
     }
 
+    /// Ends a run with the offers that the partner has returned.
     fn accept_response(
         &mut self,
         cx: &mut Context<'_>,
         peers: &mut Peers,
         offers: &mut Offers,
-        OpenRun { run, pull, to: from, asked_at }: OpenRun,
+        open: OpenRun,
         answer: &Flavours,
     ) {
+        let OpenRun { run, pull, to: from, asked_at } = open;
         let source = OfferSource::of(peers.endpoints.get(&from));
         let mut accepted = Vec::<&Flavour>::new();
         let mut rejected = Vec::new();
-        let is_wanted = |flavour: &&Flavour| pull.flavour.is_none_or(|only| only == flavour.id);
-        for flavour in answer.flavours.iter().filter(is_wanted) {
+        for flavour in &answer.flavours {
+            if pull.flavour.is_some_and(|wanted| wanted != flavour.id) {
+                continue;
+            }
             match offers.rejection_reason(flavour, &from, source) {
                 Some(why) => rejected.push((Some(flavour.clone()), why)),
                 None => accepted.push(flavour),
             }
         }
-        let is_whole = !answer.partial && answer.flavours.len() < MAX_LIST as usize;
+        let is_complete = !answer.partial && answer.flavours.len() < MAX_LIST as usize;
         let terms = accepted.iter().map(|flavour| (flavour.id, Terms::of(flavour))).collect();
+
         if pull.detail == Detail::Offers {
-            let named = accepted.iter().map(|flavour| (flavour.provider.node, flavour.id)).collect();
-            let group = Group::Partner(pull.partner);
-            let query = ListQuery {
-                viewer: Viewer::Me,
-                selector: pull.selector.clone(),
-                exclude: Default::default(),
-                with_data: None,
-                with_busy: false,
-                hops_left: 0,
-            };
-            // A response with a single offer says nothing about the others.
-            if is_whole && pull.flavour.is_none() {
-                let response = CompleteResponse { query: offers.query_for(&query, group), own_domain: None, named };
-                offers.prune(cx, &from, &response, asked_at);
+            // The response to a query for a single offer says nothing about the other offers.
+            if is_complete && pull.flavour.is_none() {
+                let query = ListQuery {
+                    viewer: Viewer::Me,
+                    selector: pull.selector.clone(),
+                    exclude: BTreeSet::new(),
+                    with_data: None,
+                    with_busy: false,
+                    hops_left: 0,
+                };
+                let query = offers.query_for(&query, Group::Partner(pull.partner));
+                let named = accepted.iter().map(|flavour| (flavour.provider.node, flavour.id)).collect();
+                offers.prune(cx, &from, &CompleteResponse { query, own_domain: None, named }, asked_at);
             }
             for flavour in accepted {
                 offers.store_candidate(cx, peers, from, flavour.clone());
             }
         }
         offers.reject_offers(cx, peers, from, rejected, false);
-        if self.pulls.found(run, &terms, is_whole).is_none() {
+
+        if self.pulls.found(run, &terms, is_complete).is_none() {
+            // The subscription was removed or replaced during the run.
             return;
         }
-        let known = self.pulls.get(run.id).map(|known| (known.pull.clone(), known.answered));
-        if let Some((pull, answered)) = known.filter(|(pull, _)| pull.interval == Interval::Once) {
-            cx.emit(Effect::Keep(record::put_pull(run.id, &pull, answered)));
+        // Store that a subscription that runs once has had its response, so that it doesn't run again after a restart.
+        if let Some(known) = self.pulls.get(run.id)
+            && known.pull.interval == Interval::Once
+        {
+            cx.emit(Effect::Keep(record::put_pull(run.id, &known.pull, known.answered)));
         }
         self.respond_to_waiting(cx, run.id, &Ok(run.id));
     }
 
+    /// Records why a run has failed, and tells the operators that wait for it.
     fn run_failed(&mut self, cx: &mut Context<'_>, offers: &Offers, run: Run, pull: &Pull, why: String) {
-        let partner = offers.visibility().partner(&pull.partner);
-        let name = partner.map_or_else(|| pull.partner.to_string(), |partner| partner.name.clone());
-        let what = pull.flavour.map_or_else(|| format!("'{}'", pull.selector), |flavour| format!("offer {flavour}"));
+        let name = match offers.visibility().partner(&pull.partner) {
+            Some(partner) => partner.name.clone(),
+            None => pull.partner.to_string(),
+        };
+        let what = match pull.flavour {
+            Some(flavour) => format!("offer {flavour}"),
+            None => format!("'{}'", pull.selector),
+        };
         let failure = Failure(vec![format!("cannot update the subscription to {what} of {name}"), why]);
         let refusal = Refusal::new(Code::Unavailable, failure.to_string());
-        if self.pulls.failed(run, failure) {
+
+        let was_current_run = self.pulls.failed(run, failure);
+        if was_current_run {
             self.respond_to_waiting(cx, run.id, &Err(refusal));
         }
     }
 
     /// Responds to the operators that wait for a run.
     fn respond_to_waiting(&mut self, cx: &mut Context<'_>, id: PullId, result: &Result<PullId, Refusal>) {
-        self.waiting.retain(|(waits_for, ticket)| {
-            if *waits_for == id {
-                cx.emit(Effect::PullCommandDone { ticket: *ticket, result: result.clone() });
-            }
-            *waits_for != id
-        });
+        for (_, ticket) in self.waiting.extract_if(.., |(waits_for, _)| *waits_for == id) {
+            cx.emit(Effect::PullCommandDone { ticket, result: result.clone() });
+        }
     }
 
     pub(crate) fn restore(&mut self, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
@@ -260,4 +295,8 @@ impl PullRuns {
         self.pulls.restored(id, answered);
         Ok(())
     }
+}
+
+fn no_such_subscription(PullId(id): PullId) -> Refusal {
+    Refusal::new(Code::NotFound, format!("subscription {id} does not exist"))
 }

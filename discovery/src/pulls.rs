@@ -16,11 +16,11 @@ use serde::{Deserialize, Serialize};
 
 /// Maximum number of subscriptions of a node.
 pub const MOST: usize = 1024;
-/// Shortest interval; ADVERTISE is for faster updates.
+/// Shortest interval between runs. Faster updates need a subscription with a feed (ADVERTISE).
 pub const SHORTEST: Span = Span::secs(1);
-/// Wait before a subscription that runs once is run again because it got no response.
+/// Delay before a subscription that should run once is tried again, after a run that got no response.
 const RETRY_PAUSE: Span = Span::secs(60);
-/// Maximum number of remembered offers of a subscription that are missing in the last response.
+/// Maximum number of offers that a subscription remembers although they are missing from the latest response.
 const SEEN: usize = 8192;
 
 /// Id of a subscription, assigned at its creation.
@@ -77,7 +77,7 @@ pub struct Pull {
     pub flavour: Option<FlavourId>,
 }
 
-/// The content of an offer, except its free capacity: a sale is no change for subscribers.
+/// A hash of an offer's content. It leaves out the free capacity, so that subscribers don't see each sale as a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Terms(Digest);
 
@@ -86,8 +86,9 @@ impl Terms {
     pub fn of(flavour: &Flavour) -> Self {
         let mut terms = flavour.clone();
         terms.available = terms.base;
-        (terms.epoch, terms.expires_in) = (Epoch::default(), Span::ZERO);
-        // A node that moves offers the same.
+        terms.epoch = Epoch::default();
+        terms.expires_in = Span::ZERO;
+        // A node that moves to another address still makes the same offer.
         terms.provider.addresses.clear();
         Self(Digest::of(&codec::encode(&terms)))
     }
@@ -158,42 +159,57 @@ impl Pulls {
         if pull.interval.is_too_short() {
             return false;
         }
-        let is_full = self.pulls.len() >= MOST;
-        match self.pulls.get_mut(&id) {
-            Some(known) => {
-                let query = |pull: &Pull| (pull.partner, pull.selector.clone(), pull.flavour);
-                if query(&known.pull) != query(&pull) {
-                    (known.processed, known.answered) = (None, None);
-                    (known.last, known.running) = (None, None);
-                    known.seen.clear();
-                }
-                known.pull = pull;
+
+        if let Some(known) = self.pulls.get_mut(&id) {
+            let is_same_query = known.pull.partner == pull.partner
+                && known.pull.selector == pull.selector
+                && known.pull.flavour == pull.flavour;
+            if !is_same_query {
+                known.processed = None;
+                known.answered = None;
+                known.last = None;
+                known.running = None;
+                known.seen.clear();
             }
-            None if is_full => return false,
-            None => {
-                let seen = BTreeMap::new();
-                let (processed, answered) = (None, None);
-                let fresh = PullState { pull, processed, answered, last: None, seen, running: None, triggered: false };
-                self.pulls.insert(id, fresh);
-            }
+            known.pull = pull;
+            return true;
         }
+
+        if self.pulls.len() >= MOST {
+            return false;
+        }
+        let state = PullState {
+            pull,
+            processed: None,
+            answered: None,
+            last: None,
+            seen: BTreeMap::new(),
+            running: None,
+            triggered: false,
+        };
+        self.pulls.insert(id, state);
         true
     }
 
     /// Restores the time of the last run that got a response, after a restart.
     pub fn restored(&mut self, id: PullId, answered: Option<Time>) {
         if let Some(known) = self.pulls.get_mut(&id) {
-            (known.processed, known.answered) = (answered, answered);
+            known.processed = answered;
+            known.answered = answered;
         }
     }
 
     /// Adjusts all times after a clock change; returns the subscriptions whose stored time has changed.
-    pub(crate) fn follow_clock(&mut self, set: &ClockCorrection) -> impl Iterator<Item = (&PullId, &PullState)> {
-        self.pulls.iter_mut().filter_map(|(id, known)| {
-            let before = known.answered;
+    pub(crate) fn follow_clock(&mut self, set: &ClockCorrection) -> Vec<(PullId, &PullState)> {
+        let mut changed = Vec::new();
+        for (id, known) in &mut self.pulls {
+            let answered_before = known.answered;
             known.rebase(set);
-            (known.answered != before).then_some((id, &*known))
-        })
+            if known.answered != answered_before {
+                changed.push((*id, &*known));
+            }
+        }
+        changed
     }
 
     /// Removes a subscription; the result of a current run is ignored.
@@ -213,10 +229,9 @@ impl Pulls {
 
     /// Schedules an immediate run, regardless of the interval; returns `false` if there is no such subscription.
     pub fn trigger(&mut self, id: PullId) -> bool {
-        self.pulls.get_mut(&id).is_some_and(|known| {
-            known.triggered = true;
-            true
-        })
+        let Some(known) = self.pulls.get_mut(&id) else { return false };
+        known.triggered = true;
+        true
     }
 
     /// Returns when the next run is due.
@@ -226,38 +241,52 @@ impl Pulls {
 
     /// Starts a run that is due; returns it with the query.
     pub fn begin(&mut self, now: Time) -> Option<(Run, Pull)> {
-        let due = |known: &PullState| known.due().is_some_and(|at| at <= now);
-        let (id, known) = self.pulls.iter_mut().find(|(_, known)| due(known))?;
+        let (id, known) = self.pulls.iter_mut().find(|(_, known)| known.due().is_some_and(|at| at <= now))?;
         self.runs += 1;
-        (known.running, known.triggered) = (Some((self.runs, now)), false);
+        known.running = Some((self.runs, now));
+        known.triggered = false;
         Some((Run { id: *id, number: self.runs }, known.pull.clone()))
     }
 
-    /// Ends the current run; returns its subscription and when the run started.
+    /// Ends a run, and returns its subscription and when the run started. Returns `None` if the run isn't
+    /// the current one.
     fn end(&mut self, run: Run) -> Option<(&mut PullState, Time)> {
         let known = self.pulls.get_mut(&run.id)?;
         let (_, began) = known.running.take_if(|(number, _)| *number == run.number)?;
         Some((known, began))
     }
 
-    /// Stores the offers that the partner returned and reports the changes; `is_whole` if the response is complete.
-    /// Ignores runs that are over or whose query has been replaced.
+    /// Ends a run with the offers that the partner has returned, and reports the changes. `is_whole` says that the
+    /// response is complete.
+    ///
+    /// Returns `None`, and changes nothing, if the run is over or its query has been replaced.
     pub fn found(&mut self, run: Run, offers: &BTreeMap<FlavourId, Terms>, is_whole: bool) -> Option<Changes> {
         let (known, began) = self.end(run)?;
-        let new = offers.keys().filter(|offer| !known.seen.contains_key(offer)).copied().collect();
-        let is_other = |(offer, terms): &(&FlavourId, &Terms)| known.seen.get(offer).is_some_and(|seen| seen != *terms);
-        let changed = offers.iter().filter(is_other).map(|(offer, _)| *offer).collect();
-        let gone = |offer: &&FlavourId| is_whole && !offers.contains_key(offer);
-        let vanished: BTreeSet<FlavourId> = known.seen.keys().filter(gone).copied().collect();
-        known.seen.retain(|offer, _| !vanished.contains(offer));
-        known.seen.extend(offers);
-        // A partner that never responds completely may return other offers each time: limit the number that is
-        // remembered.
-        if known.seen.len() > offers.len().saturating_add(SEEN) {
-            known.seen.retain(|offer, _| offers.contains_key(offer));
+
+        let mut changes = Changes::default();
+        for (id, terms) in offers {
+            match known.seen.insert(*id, *terms) {
+                None => {
+                    changes.new.insert(*id);
+                }
+                Some(previous) if previous != *terms => {
+                    changes.changed.insert(*id);
+                }
+                Some(_) => {}
+            }
         }
-        let changes = Changes { new, changed, vanished };
-        (known.processed, known.answered) = (Some(began), Some(began));
+        if is_whole {
+            changes.vanished = known.seen.keys().filter(|id| !offers.contains_key(id)).copied().collect();
+        }
+
+        // A partner that never responds completely may return other offers each time, so limit how many are remembered.
+        let remembers_too_many = known.seen.len() > offers.len().saturating_add(SEEN);
+        if is_whole || remembers_too_many {
+            known.seen.retain(|id, _| offers.contains_key(id));
+        }
+
+        known.processed = Some(began);
+        known.answered = Some(began);
         known.last = Some(Ok(changes.clone()));
         Some(changes)
     }
@@ -266,22 +295,29 @@ impl Pulls {
     /// has been replaced.
     pub fn failed(&mut self, run: Run, why: Failure) -> bool {
         let Some((known, began)) = self.end(run) else { return false };
-        (known.processed, known.last) = (Some(began), Some(Err(why)));
+        known.processed = Some(began);
+        known.last = Some(Err(why));
         true
     }
 }
 
 impl PullState {
+    /// Returns when the next run is due, or `None` if none is planned. `Time(0)` means at once.
     fn due(&self) -> Option<Time> {
-        match (self.running, self.triggered, self.pull.interval) {
-            (Some(_), ..) => None,
-            (None, true, _) => Some(Time(0)),
-            (None, false, Interval::Manual) => None,
-            // One response is enough, even if a later run that the operator started has failed.
-            (None, false, Interval::Once) if self.answered.is_some() => None,
-            (None, false, Interval::Once) => Some(self.processed.map_or(Time(0), |began| began + RETRY_PAUSE)),
-            (None, false, Interval::Every(span)) => Some(self.processed.map_or(Time(0), |began| began + span)),
+        if self.running.is_some() {
+            return None;
         }
+        if self.triggered {
+            return Some(Time(0));
+        }
+        let pause = match self.pull.interval {
+            Interval::Manual => return None,
+            // One response is enough, even if a later run that the operator started has failed.
+            Interval::Once if self.answered.is_some() => return None,
+            Interval::Once => RETRY_PAUSE,
+            Interval::Every(span) => span,
+        };
+        Some(self.processed.map_or(Time(0), |began| began + pause))
     }
 }
 
@@ -400,8 +436,8 @@ mod tests {
         pulls.put(ID, pull(Interval::Every(Span::secs(1))));
         for second in 0..100_u64 {
             let run = begin(&mut pulls, second);
-            let id = |n: u64| FlavourId((u128::from(second) << 64 | u128::from(n)).to_be_bytes());
-            let found = (0..256).map(|n| (id(n), Terms(Digest([1; 32])))).collect();
+            let id = |number: u64| FlavourId((u128::from(second) << 64 | u128::from(number)).to_be_bytes());
+            let found = (0..256).map(|number| (id(number), Terms(Digest([1; 32])))).collect();
             assert!(pulls.found(run, &found, false).is_some_and(|changes| changes.vanished.is_empty()));
             let seen = pulls.get(ID).map(|known| &known.seen);
             assert!(seen.is_some_and(|seen| seen.len() <= SEEN + 256 && seen.contains_key(&id(0))));

@@ -1,6 +1,6 @@
 //! Rows that outlive a restart: candidates and pull subscriptions.
 
-use kernel::{FlavourId, NodeId, Time};
+use kernel::{NodeId, Time};
 use rear_proto::{Flavour, Record, RecordError, Row, Table, record, wire::codec};
 use serde::{Deserialize, Serialize};
 
@@ -20,20 +20,21 @@ struct Candidate {
 
 impl Record for Candidate {}
 
-fn bytes(key: &OfferKey) -> Vec<u8> {
-    [key.0.as_bytes(), key.1.as_bytes() as &[u8]].concat()
+/// Returns the key of a candidate's row.
+fn row_key((provider, id): &OfferKey) -> Vec<u8> {
+    [provider.as_bytes(), id.as_bytes() as &[u8]].concat()
 }
 
 /// Returns the row that stores a candidate; `None` for own offers, which REAR stores.
 pub(crate) fn put(key: &OfferKey, offer: &Offer) -> Option<Row> {
     let Reception { seen, via, expires } = offer.reception?;
     let record = Candidate { flavour: (*offer.flavour).clone(), seen, via, expires };
-    Some(Row::put(Table::Candidates, bytes(key), &record))
+    Some(Row::put(Table::Candidates, row_key(key), &record))
 }
 
 /// Returns the row that deletes a candidate.
 pub(crate) fn drop(key: &OfferKey) -> Row {
-    Row::drop(Table::Candidates, bytes(key))
+    Row::drop(Table::Candidates, row_key(key))
 }
 
 /// The stored form of a pull subscription.
@@ -67,21 +68,21 @@ pub(crate) fn drop_pull(id: PullId) -> Row {
     Row::drop(Table::Subscriptions, id.0.to_be_bytes())
 }
 
-/// Decodes a stored subscription.
+/// Decodes a stored subscription: its id, its query, and the start of its last run that got a response.
 pub(crate) fn read_pull(key: &[u8], value: &[u8]) -> Result<(PullId, Pull, Option<Time>), RecordError> {
     let table = Table::Subscriptions;
-    let damaged = |_| RecordError { table: table.name(), why: format!("the key has {} bytes instead of 8", key.len()) };
-    let id = key.try_into().map(u64::from_be_bytes).map_err(damaged)?;
+    let Ok(id) = key.try_into() else {
+        return Err(RecordError { table: table.name(), why: format!("the key has {} bytes instead of 8", key.len()) });
+    };
     let Subscription { pull, answered } = record::decode(table, value)?;
-    Ok((PullId(id), pull, answered))
+    Ok((PullId(u64::from_be_bytes(id)), pull, answered))
 }
 
 /// Decodes a stored candidate.
 pub(crate) fn read(key: &[u8], value: &[u8]) -> Result<(Flavour, Reception), RecordError> {
     let Candidate { flavour, seen, via, expires } = record::decode(Table::Candidates, value)?;
-    let named: OfferKey = (flavour.provider.node, flavour.id);
-    if bytes(&named) != key {
-        let why = format!("offer {} of {} has the wrong database key", FlavourId::to_string(&named.1), named.0);
+    if row_key(&(flavour.provider.node, flavour.id)) != key {
+        let why = format!("offer {} of {} has the wrong database key", flavour.id, flavour.provider.node);
         return Err(RecordError { table: Table::Candidates.name(), why });
     }
     Ok((flavour, Reception { seen, via, expires }))

@@ -1,4 +1,7 @@
-//! Searches: queries that this node sends to others, for a caller here or for another node's query.
+//! Searches: the queries that this node sends to other nodes, for a local caller or on behalf of another node's query.
+//!
+//! A *fan-out* is one query that is sent to several endpoints in parallel. Callers with equal queries share a fan-out.
+//! A partner is *skipped* if its capacity digest rules out a match. It is only queried if nobody else has a match.
 //!
 //! | file | contents |
 //! |---|---|
@@ -37,13 +40,14 @@ pub(crate) struct Searches {
     next_fan_out: u64,
     /// When to check each fan-out again.
     deadlines: Timers<u64>,
-    /// When to query a second supernode.
+    /// When each fan-out queries a second supernode, or the partners that it has skipped.
     second_queries: Timers<u64>,
+    /// The requests that haven't had a response yet.
     requests: BTreeMap<OutgoingRequestId, OpenRequest>,
     /// Retries of queries that a node refused because it did not know this node yet.
     retries: Timers<OpenRequest>,
     partner_queries: PartnerQueryCounts,
-    /// Maximum age of the offers that REAR tries, by its last report.
+    /// Maximum age of the offers that REAR is willing to try, as stated in its latest `Find`.
     max_age: Span,
 }
 
@@ -62,13 +66,13 @@ impl Searches {
         self.max_age = max_age;
     }
 
-    /// Starts to defer queries, until the first connection.
+    /// Starts the period in which queries wait for the node's first connection.
     pub(crate) fn start(&mut self, now: Time) {
         self.deferred.begin(now + self.config.first_contact);
     }
 
-    /// Repeats open queries to a node that has just connected: the first attempt may have gone to its previous process.
-    /// If the node did receive the first attempt, it gives the repeat the same response.
+    /// Repeats the open queries to a node that has just connected, since the first attempt may have gone to the node's
+    /// previous process. If the node did receive the first attempt, it gives the repeat the same response.
     pub(crate) fn node_connected(
         &mut self,
         cx: &mut Context<'_>,
@@ -82,13 +86,15 @@ impl Searches {
                 self.repeat_list(cx, peers, offers, request, party.clone());
             }
         }
-        // A supernode does not query its own domain, so it keeps waiting for partners and catalogues.
-        if !(offers.visibility().is_supernode() && realm == Realm::Own) {
+
+        // A supernode doesn't query its own domain, so its deferred queries keep waiting for a partner or a catalogue.
+        let can_be_queried = !offers.visibility().is_supernode() || realm != Realm::Own;
+        if can_be_queried {
             self.deferred.reached(cx.now + self.config.gather);
         }
     }
 
-    /// Stops waiting for a node's responses; late ones are ignored.
+    /// Stops waiting for the responses of a node that has been removed. Any that still arrive are ignored.
     pub(crate) fn node_removed(
         &mut self,
         cx: &mut Context<'_>,
@@ -121,35 +127,42 @@ impl Searches {
 
     pub(crate) fn wake(&mut self, cx: &mut Context<'_>, peers: &mut Peers, offers: &mut Offers, answers: &mut Answers) {
         let now = cx.now;
-        // These nodes did not know this node yet.
+
+        // Repeat the queries that were refused because their receiver didn't know this node yet.
         while let Some(request) = self.retries.due(now) {
-            if self.group_of(request).is_none() {
+            let is_still_open = self.group_of(request).is_some();
+            if !is_still_open {
                 continue;
             }
-            match peers.endpoints.get(&request.node).filter(|endpoint| endpoint.up) {
-                Some(endpoint) => {
+            match peers.endpoints.get(&request.node) {
+                Some(endpoint) if endpoint.up => {
                     let party = endpoint.party(&request.node);
                     self.repeat_list(cx, peers, offers, request, party);
                 }
-                None => self.replace_silent(cx, peers, offers, request),
+                Some(_) | None => self.replace_silent(cx, peers, offers, request),
             }
             self.return_results(cx, peers, offers, answers, request.fan_out);
         }
+
+        // One timer serves two purposes: only a supernode skips partners, and only other nodes query a supernode of
+        // their own domain.
         while let Some(id) = self.second_queries.due(now) {
-            // The skipped partners get their turn if the others have not returned enough yet.
             if self.fan_outs.get(&id).is_some_and(|fan_out| !fan_out.skipped_partners.is_empty()) {
                 self.query_skipped(cx, peers, offers, answers, id);
             } else {
                 self.send_second_query(cx, peers, offers, id);
             }
         }
+
         while let Some(id) = self.deadlines.due(now) {
             self.return_results(cx, peers, offers, answers, id);
             self.accept_late_responses(now, id);
         }
+
         if self.deferred.due().is_some_and(|at| at <= now) {
             for DeferredQuery { unsent, deadline, .. } in self.deferred.take() {
-                self.fan_out(cx, peers, offers, answers, unsent, now.until(deadline).min(self.config.list_deadline));
+                let timeout = now.until(deadline).min(self.config.list_deadline);
+                self.fan_out(cx, peers, offers, answers, unsent, timeout);
             }
         }
     }

@@ -29,6 +29,7 @@ pub struct Subscribe {
 #[derive(Debug, Default)]
 pub(crate) struct Subscriptions {
     active: BTreeMap<NodeId, Subscription>,
+    /// When to send the next SUBSCRIBE to each node.
     due: Timers<NodeId>,
 }
 
@@ -50,16 +51,20 @@ kernel::rebase!(Subscription: last_request);
 impl Subscriptions {
     /// Subscribes to a node's offers; an unchanged subscription continues.
     pub(crate) fn subscribe(&mut self, now: Time, to: Party, realm: Realm, selector: &Selector) {
-        if let Some(known) = self.active.get_mut(&to.node)
-            && (&known.realm, &known.selector) == (&realm, selector)
+        let node = to.node;
+        if let Some(known) = self.active.get_mut(&node)
+            && known.realm == realm
+            && known.selector == *selector
         {
+            // The node's addresses may have changed.
             known.to = to;
             return;
         }
-        let (node, selector) = (to.node, selector.clone());
+
+        let selector = selector.clone();
+        let subscription = Subscription { to, realm, selector, last_request: None, pending_request: None, failures: 0 };
+        self.active.insert(node, subscription);
         self.due.set(node, now);
-        self.active
-            .insert(node, Subscription { to, realm, selector, last_request: None, pending_request: None, failures: 0 });
     }
 
     /// Ends the subscription at a node.
@@ -89,7 +94,8 @@ impl Subscriptions {
         let subscription = self.active.get_mut(node)?;
         let message =
             message::Subscribe { selector: subscription.selector.clone(), within, extensions: Extensions::new() };
-        (subscription.last_request, subscription.pending_request) = (Some(now), Some(request_id));
+        subscription.last_request = Some(now);
+        subscription.pending_request = Some(request_id);
         self.due.cancel(node);
         Some((subscription.to.clone(), message))
     }
@@ -102,7 +108,8 @@ impl Subscriptions {
             .map(|(node, _)| *node)
     }
 
-    /// Handles a response; `accepted` if it was an accepted snapshot.
+    /// Handles the response to a SUBSCRIBE, and plans the next request: a renewal halfway through the term `within` if
+    /// the response was an `accepted` snapshot, and otherwise a retry.
     pub(crate) fn answered(&mut self, now: Time, node: &NodeId, accepted: bool, within: Span) {
         let Some(subscription) = self.active.get_mut(node) else { return };
         subscription.pending_request = None;
@@ -118,11 +125,14 @@ impl Subscriptions {
     /// Handles a gap in the node's feed: subscribes again, but not more often than `every`.
     pub(crate) fn gap(&mut self, now: Time, node: &NodeId, every: Span) {
         let Some(subscription) = self.active.get(node) else { return };
-        if subscription.pending_request.is_none() {
-            self.due.set_earlier(
-                *node,
-                subscription.last_request.map_or(now, |last_request| now.max(last_request + every)),
-            );
+        // The response to a pending request is a new snapshot anyway.
+        if subscription.pending_request.is_some() {
+            return;
         }
+        let at = match subscription.last_request {
+            Some(last_request) => now.max(last_request + every),
+            None => now,
+        };
+        self.due.set_earlier(*node, at);
     }
 }

@@ -1,9 +1,9 @@
-//! Rows and counts that users see.
+//! The table rows and counts that are shown to users.
 
 use kernel::{NodeId, Span, Time};
 use rear_proto::{Flavour, local::Realm, membership::Role};
 
-/// A candidate; REAR adds its rank, with the reasons.
+/// A candidate: an offer of another node. REAR adds the candidate's rank, and the reasons for it.
 #[derive(Debug, Clone, Copy)]
 pub struct CandidateView<'a> {
     /// The offer.

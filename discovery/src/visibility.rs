@@ -10,8 +10,10 @@
 //! ```
 //! Capacity that is guaranteed to other partners is subtracted from the offers that a partner sees.
 //!
-//! An offer shown across the border names this supernode as its provider, with its id, addresses and price. The epoch
-//! and the origin stay.
+//! An offer that is shown across the border names this supernode as its provider, and gets an id and a price from this
+//! supernode. Its epoch and its origin don't change. The *inward id* is the id under which the domain's nodes see a
+//! partner's offer, and the *outward id* is the id under which partners see an offer (`index/alias_index.rs`). The
+//! *margin* is the supernode's markup on the price.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -53,6 +55,7 @@ pub(crate) enum Viewer {
 /// The data that determines the visible offers for each viewer.
 #[derive(Debug)]
 pub(crate) struct VisibilityState {
+    /// This node and its addresses.
     own_party: Party,
     /// The addresses that partners get instead of those in `own_party`, if there are any.
     pub(crate) outer_addresses: Vec<String>,
@@ -76,7 +79,8 @@ pub(crate) enum ZoneChange {
 /// Property of a partner's offer that names its zone.
 pub(crate) const ZONE: &str = "zone";
 
-/// Long enough to place an order, and soon gone after a new loan.
+/// Lifetime of a stub: long enough to place an order, and short enough that the stub is soon gone if a new loan makes
+/// the real offer visible again.
 const STUB_LIFETIME: Span = Span::secs(15);
 
 impl VisibilityState {
@@ -129,10 +133,10 @@ impl VisibilityState {
 
     /// Updates the domain's name and this node's addresses; returns whether they have changed.
     pub(crate) fn named(&mut self, domain: Domain, addresses: Vec<String>) -> bool {
-        let change = self.own_domain != domain || self.own_party.addresses != addresses;
+        let has_changed = self.own_domain != domain || self.own_party.addresses != addresses;
         self.own_domain = domain;
         self.own_party.addresses = addresses;
-        change
+        has_changed
     }
 
     /// Replaces the list of partners.
@@ -140,18 +144,11 @@ impl VisibilityState {
         self.partners = partners;
     }
 
-    /// Replaces the zones that partners may see; returns the changes for them.
+    /// Replaces the zones that partners may see, and returns how this changes what they see.
     pub(crate) fn set_zones(&mut self, zones: Arc<[OpenZone]>) -> ZoneChange {
-        let viewers_of = |zones: &[OpenZone]| -> Vec<_> {
-            let viewers = |zone: &OpenZone| zone.viewers.keys().copied().collect::<Vec<_>>();
-            zones.iter().map(|zone| (zone.id.clone(), zone.nodes.clone(), viewers(zone))).collect()
-        };
-        let guaranteed_left = |zones: &[OpenZone]| -> Vec<_> {
-            zones.iter().flat_map(|zone| zone.viewers.values().map(|terms| terms.guaranteed_left)).collect()
-        };
-        let change = if viewers_of(&self.zones) != viewers_of(&zones) {
+        let change = if !show_same_offers(&self.zones, &zones) {
             ZoneChange::Offers
-        } else if guaranteed_left(&self.zones) != guaranteed_left(&zones) {
+        } else if !unused_guarantees(&self.zones).eq(unused_guarantees(&zones)) {
             ZoneChange::Amounts
         } else {
             ZoneChange::Nothing
@@ -184,8 +181,10 @@ impl VisibilityState {
         self.partners.iter().find(|partner| partner.domain.key == *domain)
     }
 
-    /// Returns the name under which this node shows a domain, in tables and selectors. It is this domain's name for itself,
-    /// and the local name of a partner. Another domain never gets this domain's name, even if it has the same one.
+    /// Returns the name under which this node shows a domain in tables and selectors.
+    ///
+    /// A partner is shown under the name that this domain has given it, and any other domain under its own name. If
+    /// another domain would get the same name as this domain, it is shown under its key instead.
     pub(crate) fn name_of(&self, domain: &Domain) -> String {
         let name = self.partner(&domain.key).map_or(&domain.name, |partner| &partner.name);
         let is_taken = domain.key != self.own_domain.key && name.eq_ignore_ascii_case(&self.own_domain.name);
@@ -194,11 +193,12 @@ impl VisibilityState {
 
     /// Returns the domain that this node shows under a name, or that has this key.
     pub(crate) fn domain_named(&self, word: &str) -> Option<DomainKey> {
+        let own = (&self.own_domain.name, self.own_domain.key);
         let partners = self.partners.iter().map(|partner| (&partner.name, partner.domain.key));
-        let mut known = std::iter::once((&self.own_domain.name, self.own_domain.key)).chain(partners);
-        let is_meant =
-            |name: &str, key: &DomainKey| name.eq_ignore_ascii_case(word) || key.to_string().eq_ignore_ascii_case(word);
-        known.find(|(name, key)| is_meant(name, key)).map(|(_, key)| key)
+        std::iter::once(own)
+            .chain(partners)
+            .find(|(name, key)| name.eq_ignore_ascii_case(word) || key.to_string().eq_ignore_ascii_case(word))
+            .map(|(_, key)| key)
     }
 
     /// Returns the attributes of partners that determine their visible offers.
@@ -219,27 +219,26 @@ impl VisibilityState {
         spare: UnreservedCapacity,
         config: &'a Config,
     ) -> ViewerFilter<'a> {
-        let partner = match viewer {
-            Viewer::Me | Viewer::Member => None,
-            Viewer::Partner(domain) => self.partner(&domain).filter(|partner| partner.on),
-        };
-        let is_for = |rule: &&Expose| partner.is_some_and(|partner| rule.applies_to(partner));
-        let terms = |zone: &'a OpenZone| Some((&zone.id, zone.viewers.get(&partner?.domain.key)?));
-        let zone_terms = self.zones.iter().filter_map(terms).collect();
-        ViewerFilter {
-            state: self,
-            now,
-            viewer,
-            reader: None,
-            rules: config.expose.iter().filter(is_for).collect(),
-            zone_terms,
-            spare,
-            config,
+        // Only an active partner has rules and zones. Without either, a partner sees no offers.
+        let mut rules = Vec::new();
+        let mut zone_terms = Vec::new();
+        if let Viewer::Partner(domain) = viewer
+            && let Some(partner) = self.partner(&domain)
+            && partner.on
+        {
+            rules = config.expose.iter().filter(|rule| rule.applies_to(partner)).collect();
+            for zone in self.zones.iter() {
+                if let Some(terms) = zone.viewers.get(&domain) {
+                    zone_terms.push((&zone.id, terms));
+                }
+            }
         }
+        ViewerFilter { state: self, now, viewer, reader: None, rules, zone_terms, spare, config }
     }
 }
 
-/// The free amounts that a partner can have, by the offers' zones; empty if no other partner has guarantees.
+/// The free amounts that a partner can have, for each set of zones that an offer can be in. The map is empty if no
+/// other partner has a guarantee.
 pub(crate) type UnreservedCapacity = BTreeMap<BTreeSet<ZoneId>, Resources>;
 
 /// A viewer's filter: decides which offers the viewer sees, and in which form.
@@ -248,8 +247,9 @@ pub(crate) struct ViewerFilter<'a> {
     state: &'a VisibilityState,
     now: Time,
     viewer: Viewer,
-    /// The node that has asked, with the addresses of all members.
+    /// The node that has asked for the offers, and the addresses that tell which providers it can connect to.
     reader: Option<(NodeId, &'a MemberAddresses)>,
+    /// The `expose` rules that apply to the viewer.
     rules: Vec<&'a Expose>,
     /// The zones that the viewer may use, with its limits there.
     zone_terms: Vec<(&'a ZoneId, &'a ZoneTerms)>,
@@ -258,7 +258,7 @@ pub(crate) struct ViewerFilter<'a> {
 }
 
 impl<'a> ViewerFilter<'a> {
-    /// Names the node that gets the offers.
+    /// Names the node that gets the offers, so that a supernode can resell those whose providers that node can't reach.
     pub(crate) fn read_by(self, reader: Option<(NodeId, &'a MemberAddresses)>) -> Self {
         Self { reader, ..self }
     }
@@ -280,30 +280,31 @@ impl ViewerFilter<'_> {
 
     /// Returns the visible form of an offer, or `None` if the viewer may not see it. All visibility is decided here.
     pub(crate) fn visible_offer<'a>(&self, scope: OfferScope, offer: &'a Offer) -> Option<VisibleOffer<'a>> {
-        let left = offer.reception.map_or(offer.flavour.expires_in, |reception| self.now.until(reception.expires));
-        if offer.reception.is_some() && left.0 == 0 {
-            return None;
-        }
+        let left = match offer.reception {
+            Some(reception) if reception.expires <= self.now => return None,
+            Some(reception) => self.now.until(reception.expires),
+            None => offer.flavour.expires_in,
+        };
+
         let own_party = &self.state.own_party;
-        let copy = || Box::new((*offer.flavour).clone());
         let changed = match (self.viewer, scope) {
             (Viewer::Me, _) | (Viewer::Member, OfferScope::Own) => {
                 return Some(VisibleOffer { offer, left: offer.flavour.expires_in, changed: None });
             }
             (Viewer::Member, OfferScope::Domain | OfferScope::Others) => {
-                // A node that the reader can't dial is reached through this supernode.
                 let provider = &offer.flavour.provider;
                 let is_direct = !provider.addresses.is_empty()
                     && self.reader.is_none_or(|(reader, addresses)| addresses.may_connect(&reader, provider));
                 if is_direct || !self.state.is_supernode() {
                     return Some(VisibleOffer { offer, left, changed: None });
                 }
-                let mut changed = copy();
+                // The reader can't dial the provider, so it must order through this supernode.
+                let mut changed = Flavour::clone(&offer.flavour);
                 changed.provider = own_party.clone();
                 changed
             }
             (Viewer::Member, OfferScope::Foreign) => {
-                let mut changed = copy();
+                let mut changed = Flavour::clone(&offer.flavour);
                 changed.id = offer.aliases.inward?;
                 changed.provider = own_party.clone();
                 changed.owner = own_party.node;
@@ -311,49 +312,66 @@ impl ViewerFilter<'_> {
                 changed
             }
             (Viewer::Partner(viewer), scope) => {
+                // A partner isn't shown its own offers. It only gets a stub if it asks for one by name (see `stub`).
                 if offer.flavour.domain.key == viewer || offer.is_stub() {
                     return None;
                 }
-                let mut changed = copy();
+                let mut changed = Flavour::clone(&offer.flavour);
                 changed.provider = self.state.outer_party();
+
+                // `reach` is the most that the partner could get of the offer, even if all guests left.
                 let mut reach = changed.base;
                 if self.is_exposed(scope, &offer.flavour) {
                     changed.id = offer.aliases.outward?;
                 } else {
+                    // Without an `expose` rule, the partner only sees the offer through a zone, and up to its quota.
                     let (zone, id, terms) = self.preferred_zone(scope, offer)?;
                     changed.id = id;
                     changed.available = changed.available.min(&terms.left);
                     reach = terms.left;
                     changed.properties.additional.insert(ZONE.to_owned(), zone.to_string());
-                    changed.provider = terms.supernode.clone().unwrap_or(changed.provider);
+                    // The partner must order at the supernode that counts its quota.
+                    if let Some(supernode) = &terms.supernode {
+                        changed.provider = supernode.clone();
+                    }
                 }
                 if let Some(most) = self.most_of(offer) {
                     changed.available = at_most(&changed.available, &most);
-                    // A turn could take capacity that is guaranteed to another partner.
+                    // Don't offer what guests hold: taking its turn, the partner could get capacity that is guaranteed
+                    // to another partner.
                     reach = Resources::default();
                 }
                 lending::show_abroad(&mut changed, &reach);
+
+                // Hide which node, or which further partner, the offer really belongs to.
                 changed.owner = changed.provider.node;
                 changed.domain = self.state.own_domain.clone();
-                // This node's own offers are sold at their price; the margin is for offers passed on.
+                // This node's own offers are sold at their price. The margin is for offers that it passes on.
                 if scope != OfferScope::Own {
                     changed.price.amount = self.config.margin.on(changed.price.amount)?;
                 }
                 changed
             }
         };
-        Some(VisibleOffer { offer, left, changed: Some(changed) })
+        Some(VisibleOffer { offer, left, changed: Some(Box::new(changed)) })
     }
 
-    /// Returns the stub for a partner that may have data in an offer of this domain, and knows its origin from that time.
+    /// Returns the stub for an offer of this domain: a flavour that sells nothing, and only leads to data that is kept
+    /// at the offer's provider.
+    ///
+    /// Stubs are for partners that may have left data there, and that know the offer's origin from that time.
     pub(crate) fn stub(&self, scope: OfferScope, offer: &Offer) -> Option<Flavour> {
         let may_have_data = matches!(self.viewer, Viewer::Partner(_))
             && scope != OfferScope::Foreign
             && !offer.flavour.properties.is_domain_only();
+        let is_valid = scope == OfferScope::Own || offer.outlasts(self.now);
+        if !may_have_data || !is_valid {
+            return None;
+        }
+
         let reason = Stub::of(&offer.flavour).unwrap_or(Stub::NotShared);
         let domain = self.state.own_domain.clone();
-        (may_have_data && (scope == OfferScope::Own || offer.outlasts(self.now)))
-            .then(|| reason.flavour(offer.flavour.origin, self.state.outer_party(), domain, STUB_LIFETIME))
+        Some(reason.flavour(offer.flavour.origin, self.state.outer_party(), domain, STUB_LIFETIME))
     }
 
     /// Returns the zone through which the viewer sees an offer, with the offer's id there. Of several zones, prefers
@@ -368,16 +386,17 @@ impl ViewerFilter<'_> {
         zone_terms.find(|(.., terms)| !terms.left.is_zero()).or(first)
     }
 
+    /// Returns the viewer's zones that contain an offer, each with the offer's id there and the viewer's terms.
     fn zone_terms_for<'a>(
         &'a self,
         scope: OfferScope,
         offer: &'a Offer,
     ) -> impl Iterator<Item = (&'a ZoneId, FlavourId, &'a ZoneTerms)> {
-        // Offers of other domains are in no zone of this one.
-        let is_zoned = scope != OfferScope::Foreign && !offer.flavour.properties.is_domain_only();
-        let zoned = offer.aliases.zoned.iter().filter(move |_| is_zoned);
-        zoned.filter_map(|(zone, id)| {
-            let (zone, terms) = self.zone_terms.iter().find(|(terms, _)| *terms == zone)?;
+        // Offers of other domains are in no zone of this domain.
+        let can_be_shared = scope != OfferScope::Foreign && !offer.flavour.properties.is_domain_only();
+        let zoned: &[_] = if can_be_shared { &offer.aliases.zoned } else { &[] };
+        zoned.iter().filter_map(|(zone, id)| {
+            let (zone, terms) = self.zone_terms.iter().find(|(viewer_zone, _)| *viewer_zone == zone)?;
             Some((*zone, *id, *terms))
         })
     }
@@ -390,17 +409,24 @@ impl ViewerFilter<'_> {
         Some(self.spare.get(&zones_of(&offer.aliases)).copied().unwrap_or_default())
     }
 
-    /// Returns whether the viewer may order an offer under this id, and through which zone; offers shown by the
-    /// configuration are in none.
+    /// Returns whether the viewer may order an offer under this id, and through which zone.
+    ///
+    /// The result is `None` if the viewer may not order it, and `Some(None)` if an `expose` rule shows the offer, which
+    /// involves no zone.
     pub(crate) fn zone_for_order(&self, scope: OfferScope, offer: &Offer, id: FlavourId) -> Option<Option<ZoneId>> {
         if offer.aliases.outward == Some(id) {
-            return self.is_exposed(scope, &offer.flavour).then_some(None);
+            return if self.is_exposed(scope, &offer.flavour) { Some(None) } else { None };
         }
-        // If a zone is served by another supernode, only that one counts its quota.
-        let mut zone_terms = self.zone_terms_for(scope, offer).filter(|(.., terms)| terms.supernode.is_none());
-        zone_terms.find(|(_, name, _)| *name == id).map(|(zone, ..)| Some(zone.clone()))
+        for (zone, id_in_zone, terms) in self.zone_terms_for(scope, offer) {
+            // If another supernode serves the zone, only that supernode counts the quota, so the order must go there.
+            if id_in_zone == id && terms.supernode.is_none() {
+                return Some(Some(zone.clone()));
+            }
+        }
+        None
     }
 
+    /// Returns whether an `expose` rule of the configuration shows an offer to the viewer.
     fn is_exposed(&self, scope: OfferScope, flavour: &Flavour) -> bool {
         if planted::is(Bug::ShowHidden) {
             return true;
@@ -408,22 +434,37 @@ impl ViewerFilter<'_> {
         if flavour.properties.is_domain_only() {
             return false;
         }
-        let abroad = scope == OfferScope::Foreign;
-        let mut rules = self.rules.iter().filter(|rule| rule.resale || !abroad).peekable();
+
+        let is_foreign = scope == OfferScope::Foreign;
+        let mut rules = self.rules.iter().filter(|rule| rule.resale || !is_foreign).peekable();
         if rules.peek().is_none() {
             return false;
         }
-        let has_no_filters = |rule: &&&Expose| rule.what.filters.is_empty();
-        if rules.clone().any(|rule| has_no_filters(&rule)) {
+        if rules.clone().any(|rule| rule.what.filters.is_empty()) {
             return true;
         }
-        // The rule is matched against the whole offer, not against the part that is free now.
+
+        // A rule is matched against the whole offer, and not against the part that is free at the moment.
         let whole = Flavour { available: flavour.base, ..flavour.clone() };
         rules.any(|rule| rule.what.fit(&whole, None).is_some())
     }
 }
 
-/// Limits amounts and keeps their notation.
+/// Returns whether two lists have the same zones in the same order, each with the same nodes and the same viewers.
+fn show_same_offers(before: &[OpenZone], after: &[OpenZone]) -> bool {
+    before.len() == after.len()
+        && before
+            .iter()
+            .zip(after)
+            .all(|(old, new)| old.id == new.id && old.nodes == new.nodes && old.viewers.keys().eq(new.viewers.keys()))
+}
+
+/// Returns the unused part of each viewer's guarantee in each zone.
+fn unused_guarantees(zones: &[OpenZone]) -> impl Iterator<Item = Resources> {
+    zones.iter().flat_map(|zone| zone.viewers.values()).map(|terms| terms.guaranteed_left)
+}
+
+/// Limits `amounts` to `most`. Subtracting the excess keeps the notation in which the amounts were written.
 fn at_most(amounts: &Resources, most: &Resources) -> Resources {
     amounts.saturating_sub(&amounts.saturating_sub(most))
 }
@@ -439,12 +480,12 @@ pub(crate) struct VisibleOffer<'a> {
 }
 
 impl VisibleOffer<'_> {
-    /// Returns the visible form, without the remaining lifetime.
+    /// Returns the visible form. Its `expires_in` is the offer's full lifetime, and not the remaining one.
     pub(crate) fn flavour(&self) -> &Flavour {
         self.changed.as_deref().unwrap_or(&self.offer.flavour)
     }
 
-    /// Returns the visible form, with the remaining lifetime.
+    /// Returns the visible form, with `expires_in` set to the remaining lifetime.
     pub(crate) fn view(&self) -> Arc<Flavour> {
         if self.changed.is_none() && self.left == self.offer.flavour.expires_in {
             return self.offer.flavour.clone();

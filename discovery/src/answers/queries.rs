@@ -17,15 +17,18 @@ use crate::{query::MAX_RESPONSE_BYTES, visibility::Viewer};
 /// Maximum bytes of offers in all remembered responses: each response to a partner has its own copies.
 const REMEMBERED_BYTES: usize = 64 << 20;
 
-/// Recent queries: those that wait for responses of other nodes, and answered ones with their responses, in case they
-/// are repeated.
+/// The queries that this node has received recently.
+///
+/// A query either waits for the responses of other nodes, or has been answered. Its response is kept in case the
+/// sender repeats the query.
 #[derive(Debug, Default)]
 pub(crate) struct Queries {
     known: BTreeMap<QueryId, Query>,
+    /// The known queries, by the time at which they expire.
     ending: BTreeSet<(Time, QueryId)>,
     /// Number of waiting queries.
     pending: usize,
-    /// Size of the responses, in bytes.
+    /// Total size of the remembered responses, in bytes.
     bytes: usize,
 }
 
@@ -46,13 +49,13 @@ enum State {
     Answered(ListResponse),
 }
 
-/// A query that waits for responses of other nodes.
+/// A received query that hasn't been answered yet.
 #[derive(Debug, Clone)]
 pub(crate) struct Pending {
     pub(crate) from: NodeId,
     pub(crate) viewer: Viewer,
     pub(crate) list: List,
-    /// The trace of its first arrival.
+    /// The trace of the original query, as opposed to its repeats.
     pub(crate) trace: Trace,
     /// Tickets of the query and its repeats.
     pub(crate) tickets: Vec<(Ticket, Trace)>,
@@ -67,20 +70,20 @@ pub(crate) struct ListResponse {
     silent: u32,
 }
 
-/// The state of a received query.
+/// What this node knows about a query that has just arrived.
 pub(crate) enum QueryLookup {
-    /// It is new.
+    /// The query is new.
     New,
-    /// It was answered with this response.
+    /// The query has already been answered, with this response.
     Answered(ListResponse),
-    /// It waits for other nodes; this repeat now waits too.
+    /// The original query is waiting for other nodes, and this repeat waits with it.
     Pending,
-    /// It arrived before from another node.
+    /// The query has already arrived from another node.
     Looped,
 }
 
 impl Queries {
-    /// Looks up a query; a repeat of a waiting query joins it.
+    /// Looks up a query that has just arrived. If it repeats a waiting query, adds its ticket to that query.
     pub(crate) fn known(
         &mut self,
         now: Time,
@@ -89,20 +92,22 @@ impl Queries {
         ticket: Ticket,
         trace: Trace,
     ) -> QueryLookup {
-        // A waiting query is answered at its deadline and dropped only afterwards.
+        // Forget the expired queries. A waiting query is answered at its deadline, and must stay until then.
         while let Some((until, query)) = self.ending.first().copied()
             && until <= now
             && self.waiting_query(&query).is_none()
         {
             self.forget(until, query);
         }
+
         match self.known.get_mut(query) {
             None => QueryLookup::New,
             Some(known) if known.from != *from => QueryLookup::Looped,
             Some(Query { state: State::Answered(answer), .. }) => QueryLookup::Answered(answer.clone()),
             Some(Query { state: State::Pending(pending), .. }) => {
                 // A repeat with the same ticket is the same message.
-                if pending.tickets.iter().all(|(known, _)| *known != ticket) && pending.tickets.len() < MAX_REPEATS {
+                let is_same_message = pending.tickets.iter().any(|(known, _)| *known == ticket);
+                if !is_same_message && pending.tickets.len() < MAX_REPEATS {
                     pending.tickets.push((ticket, trace));
                 }
                 QueryLookup::Pending
@@ -110,7 +115,8 @@ impl Queries {
         }
     }
 
-    /// Stores a waiting query; returns `false` if `most` are waiting, since none of those may be dropped.
+    /// Stores a waiting query. Returns `false` if `most` queries are waiting already: a waiting query can't be dropped
+    /// to make room.
     pub(crate) fn wait(&mut self, query: QueryId, until: Time, pending: Pending, most: usize) -> bool {
         if self.pending >= most {
             return false;
@@ -143,20 +149,23 @@ impl Queries {
         }
     }
 
-    /// Remembers a response until its query expires; over `most`, the oldest are dropped.
+    /// Remembers a response until its query expires.
+    ///
+    /// If there are more than `most` responses, or they take too many bytes, drops those that expire first.
     pub(crate) fn remember(&mut self, query: QueryId, from: NodeId, until: Time, answer: ListResponse, most: usize) {
         self.insert(query, Query { from, until, state: State::Answered(answer) });
-        let mut over = self.known.len().saturating_sub(self.pending).saturating_sub(most);
-        let mut bytes = self.bytes.saturating_sub(REMEMBERED_BYTES);
+
+        let mut excess_responses = self.known.len().saturating_sub(self.pending).saturating_sub(most);
+        let mut excess_bytes = self.bytes.saturating_sub(REMEMBERED_BYTES);
         let mut oldest: Vec<(Time, QueryId)> = Vec::new();
         for (until, query) in &self.ending {
-            if over == 0 && bytes == 0 {
+            if excess_responses == 0 && excess_bytes == 0 {
                 break;
             }
             if let Some(Query { state: State::Answered(answer), .. }) = self.known.get(query) {
                 oldest.push((*until, *query));
-                over = over.saturating_sub(1);
-                bytes = bytes.saturating_sub(answer.bytes);
+                excess_responses = excess_responses.saturating_sub(1);
+                excess_bytes = excess_bytes.saturating_sub(answer.bytes);
             }
         }
         for (until, query) in oldest {
@@ -165,12 +174,14 @@ impl Queries {
     }
 
     fn insert(&mut self, query: QueryId, known: Query) {
-        self.ending.insert((known.until, query));
+        let until = known.until;
+        self.ending.insert((until, query));
         self.bytes += known.bytes();
-        if let Some(before) = self.known.insert(query, known) {
-            self.bytes = self.bytes.saturating_sub(before.bytes());
-            if self.known.get(&query).is_some_and(|known| known.until != before.until) {
-                self.ending.remove(&(before.until, query));
+
+        if let Some(replaced) = self.known.insert(query, known) {
+            self.bytes = self.bytes.saturating_sub(replaced.bytes());
+            if replaced.until != until {
+                self.ending.remove(&(replaced.until, query));
             }
         }
     }

@@ -15,7 +15,8 @@ use rear_proto::{
 
 use super::OfferNumber;
 
-/// The zone of offers that the configuration exposes; no operator can create a zone with so short a name.
+/// The name of the zone for the offers that the configuration exposes. It can't clash with a real zone, because no
+/// operator can create a zone with such a short name.
 const ZONE: &[u8] = b"default";
 
 /// The aliases of one offer.
@@ -27,6 +28,13 @@ pub(crate) struct Aliases {
     pub(crate) outward: Option<FlavourId>,
     /// The id in each zone that contains the offer.
     pub(crate) zoned: Box<[(ZoneId, FlavourId)]>,
+}
+
+impl Aliases {
+    /// Returns all ids under which partners may see the offer.
+    fn for_partners(&self) -> impl Iterator<Item = FlavourId> {
+        self.outward.into_iter().chain(self.zoned.iter().map(|(_, id)| *id))
+    }
 }
 
 /// Offers by alias.
@@ -41,7 +49,7 @@ pub(super) struct AliasIndex {
 }
 
 impl AliasIndex {
-    /// Sets the secret for aliases; returns whether it has changed.
+    /// Sets the secret for aliases. If this returns `true`, all aliases are gone, and each offer must be added again.
     pub(super) fn set_secret(&mut self, secret: DomainSecret, resale: bool) -> bool {
         if self.secret.as_ref() == Some(&secret) && self.resale == resale {
             return false;
@@ -51,39 +59,52 @@ impl AliasIndex {
         true
     }
 
-    /// Sets the zones; returns whether they have changed.
+    /// Sets the zones. If this returns `true`, all aliases are gone, and each offer must be added again.
     pub(super) fn set_zones(&mut self, zones: Vec<(ZoneId, Nodes)>) -> bool {
         if self.zones == zones {
             return false;
         }
-        let (secret, resale) = (self.secret.take(), self.resale);
-        *self = Self { secret, resale, zones, ..Self::default() };
+        *self = Self { secret: self.secret.take(), resale: self.resale, zones, ..Self::default() };
         true
     }
 
-    pub(super) fn add(&mut self, slot: OfferNumber, flavour: &Flavour, foreign: bool) -> Aliases {
+    /// Derives an offer's aliases, and indexes the offer under them.
+    pub(super) fn add(&mut self, slot: OfferNumber, flavour: &Flavour, is_foreign: bool) -> Aliases {
         let Some(secret) = &self.secret else { return Aliases::default() };
-        let inward = foreign.then(|| secret.rename("in", &[flavour.domain.key.as_bytes(), flavour.id.as_bytes()]));
-        // Owners choose their ids, so the alias includes the owner: otherwise two nodes of the domain with the same id
-        // could stand in for each other. A partner's offer has one owner here, whichever of its supernodes shows it.
-        let name = |zone: &[u8]| secret.rename("out", &[zone, flavour.owner.as_bytes(), flavour.id.as_bytes()]);
-        let outward = match inward {
-            Some(inner) => self.resale.then(|| secret.rename("out", &[ZONE, inner.as_bytes()])),
-            None => Some(name(ZONE)),
-        };
-        let zones = self.zones.iter().filter(|(_, nodes)| !foreign && nodes.contain(flavour));
-        let zoned: Box<[_]> = zones.map(|(zone, _)| (zone.clone(), name(zone.as_str().as_bytes()))).collect();
-        self.inward.extend(inward.map(|id| (id, slot)));
-        self.outward.extend(outward.iter().chain(zoned.iter().map(|(_, id)| id)).map(|id| (*id, slot)));
-        Aliases { inward, outward, zoned }
+
+        let mut aliases = Aliases::default();
+        if is_foreign {
+            // A partner's offer has one alias here, whichever of the partner's supernodes shows it.
+            let inward = secret.rename("in", &[flavour.domain.key.as_bytes(), flavour.id.as_bytes()]);
+            aliases.inward = Some(inward);
+            if self.resale {
+                aliases.outward = Some(secret.rename("out", &[ZONE, inward.as_bytes()]));
+            }
+        } else {
+            aliases.outward = Some(alias_in_zone(secret, ZONE, flavour));
+            aliases.zoned = self
+                .zones
+                .iter()
+                .filter(|(_, nodes)| nodes.contain(flavour))
+                .map(|(zone, _)| (zone.clone(), alias_in_zone(secret, zone.as_str().as_bytes(), flavour)))
+                .collect();
+        }
+
+        if let Some(id) = aliases.inward {
+            self.inward.insert((id, slot));
+        }
+        for id in aliases.for_partners() {
+            self.outward.insert((id, slot));
+        }
+        aliases
     }
 
     pub(super) fn remove(&mut self, slot: OfferNumber, aliases: &Aliases) {
         if let Some(id) = aliases.inward {
             self.inward.remove(&(id, slot));
         }
-        for id in aliases.outward.iter().chain(aliases.zoned.iter().map(|(_, id)| id)) {
-            self.outward.remove(&(*id, slot));
+        for id in aliases.for_partners() {
+            self.outward.remove(&(id, slot));
         }
     }
 
@@ -94,6 +115,13 @@ impl AliasIndex {
     pub(super) fn outward(&self, id: FlavourId) -> impl Iterator<Item = OfferNumber> {
         slots(&self.outward, id)
     }
+}
+
+/// Returns the id that an offer of this domain has for the partners that see it in a zone.
+fn alias_in_zone(secret: &DomainSecret, zone: &[u8], flavour: &Flavour) -> FlavourId {
+    // Owners choose their ids, so the alias includes the owner. Otherwise two nodes of the domain that use the same id
+    // could stand in for each other.
+    secret.rename("out", &[zone, flavour.owner.as_bytes(), flavour.id.as_bytes()])
 }
 
 fn slots(aliases: &BTreeSet<(FlavourId, OfferNumber)>, id: FlavourId) -> impl Iterator<Item = OfferNumber> {

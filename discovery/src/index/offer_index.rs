@@ -1,7 +1,8 @@
-//! An offer index: finds the offers of one part by their words and by available cpu and memory.
+//! Finds the offers in one part of the index by their words, such as tags and locations, and by their available CPU and
+//! memory.
 //!
-//! A query uses the filter that leaves the fewest offers and checks each of those, so its cost depends on the number of
-//! offers that nearly match, not on the number of all offers.
+//! A query uses the filter that leaves the fewest offers, and checks each of those. Its cost thus depends on the number
+//! of offers that nearly match, and not on the number of all offers.
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_set},
@@ -24,18 +25,19 @@ use crate::lending;
 #[derive(Debug, Default)]
 pub(super) struct OfferIndex {
     all: BTreeSet<OfferNumber>,
-    /// Those that have guests, or are closed to them.
+    /// The offers that have guests, or are closed to guests.
     busy: BTreeSet<OfferNumber>,
-    /// By each word of each field, in lower case.
+    /// The offers by each word of each field, in lower case.
     words: BTreeMap<(Field, String), BTreeSet<OfferNumber>>,
-    /// By the available amount.
+    /// The offers by their available CPU.
     cpu: BTreeSet<(Quantity, OfferNumber)>,
+    /// The offers by their available memory.
     memory: BTreeSet<(Quantity, OfferNumber)>,
 }
 
 /// A set of offers that may match.
 enum AccessPath<'a> {
-    /// All of them.
+    /// All offers.
     All,
     /// Offers with one of these words.
     Words(Vec<&'a BTreeSet<OfferNumber>>),
@@ -90,8 +92,8 @@ impl OfferIndex {
         self.all.len()
     }
 
-    /// Returns every offer that may match, once, and as few others as the most selective filter allows; and how many these
-    /// are at most.
+    /// Returns every offer that may match, once each, together with an upper bound on their number. The result contains
+    /// as few other offers as the most selective filter allows.
     pub(super) fn narrowed<'a>(&'a self, selector: &Selector) -> (usize, Box<dyn Iterator<Item = OfferNumber> + 'a>) {
         let (path, width) = self.best_access_path(selector);
         let slots: Box<dyn Iterator<Item = OfferNumber> + 'a> = match path {
@@ -106,12 +108,14 @@ impl OfferIndex {
         (width, slots)
     }
 
+    /// Returns the smallest set of offers that contains all matches, and its *width*: an upper bound on its size.
     fn best_access_path(&self, selector: &Selector) -> (AccessPath<'_>, usize) {
-        let (mut best, mut width) = (AccessPath::All, self.all.len());
+        let mut best = AccessPath::All;
+        let mut width = self.all.len();
         for filter in &selector.filters {
             let Filter::Word(field, test) = filter else { continue };
             let wanted: BTreeSet<String> = match test {
-                WordTest::Is(word) => iter::once(word.to_ascii_lowercase()).collect(),
+                WordTest::Is(word) => BTreeSet::from([word.to_ascii_lowercase()]),
                 WordTest::In(list) => list.iter().map(|word| word.to_ascii_lowercase()).collect(),
                 WordTest::NotIn(_) => continue,
             };
@@ -119,26 +123,26 @@ impl OfferIndex {
             let sets: Vec<_> = wanted.into_iter().filter_map(|word| self.words.get(&(field.clone(), word))).collect();
             let size = sets.iter().map(|set| set.len()).sum();
             if size < width {
-                (best, width) = (AccessPath::Words(sets), size);
+                best = AccessPath::Words(sets);
+                width = size;
             }
         }
         self.shorter_range(selector, width).unwrap_or((best, width))
     }
 
-    /// Walks both ranges in parallel and returns the one that ends first, if it ends before `width` steps; so finding
-    /// the narrower range costs at most twice its length. If all sets are larger than the limit for checks, still
-    /// prefers a range, since more of its offers match.
+    /// Returns the selector's range of CPU or of memory, with its width, if that is a better path than one of `width`
+    /// offers.
     fn shorter_range(&self, selector: &Selector, width: usize) -> Option<(AccessPath<'_>, usize)> {
-        let mut ranges: Vec<_> = [(Resource::Cpu, &self.cpu), (Resource::Memory, &self.memory)]
-            .into_iter()
-            .filter_map(|(resource, set)| {
-                let bound = Bound::asked(selector, resource)?;
-                Some((bound.of(set), set, bound))
-            })
-            .collect();
-        if ranges.is_empty() {
-            return None;
+        let mut ranges = Vec::new();
+        for (resource, set) in [(Resource::Cpu, &self.cpu), (Resource::Memory, &self.memory)] {
+            if let Some(bound) = Bound::asked(selector, resource) {
+                ranges.push((bound.of(set), set, bound));
+            }
         }
+        let &(_, first_set, first_bound) = ranges.first()?;
+
+        // A range doesn't know its length. Walk both ranges in step until one ends, so that finding the shorter range
+        // costs at most twice its length.
         for length in 0..width.min(2 * EXACT_LIMIT) {
             for (range, set, bound) in &mut ranges {
                 if range.next().is_none() {
@@ -146,7 +150,13 @@ impl OfferIndex {
                 }
             }
         }
-        ranges.first().filter(|_| width > SCAN_LIMIT).map(|(_, set, bound)| (AccessPath::Range(set, *bound), width))
+
+        // If the other path has more offers than a query may check, still prefer a range, since more of its
+        // offers match.
+        if width > SCAN_LIMIT {
+            return Some((AccessPath::Range(first_set, first_bound), width));
+        }
+        None
     }
 }
 
@@ -170,17 +180,21 @@ impl Bound {
             .filters
             .iter()
             .filter_map(|filter| match filter {
-                Filter::Amount(of, Bounds::Match(most) | Bounds::AtMost(most) | Bounds::Between(_, most))
-                    if *of == resource =>
+                Filter::Amount(limited, Bounds::Match(most) | Bounds::AtMost(most) | Bounds::Between(_, most))
+                    if *limited == resource =>
                 {
                     Some(*most)
                 }
                 Filter::Amount(..) | Filter::Price(_) | Filter::Latency(_) | Filter::Word(..) | Filter::Gpu(_) => None,
             })
             .min();
-        (!low.is_zero() || high.is_some()).then_some(Self { low, high })
+        if low.is_zero() && high.is_none() {
+            return None;
+        }
+        Some(Self { low, high })
     }
 
+    /// Returns the entries of `set` that are within this range.
     fn of(self, set: &BTreeSet<(Quantity, OfferNumber)>) -> btree_set::Range<'_, (Quantity, OfferNumber)> {
         match self.high {
             // An inverted range is empty; `BTreeSet::range` would panic.
@@ -191,7 +205,8 @@ impl Bound {
     }
 }
 
-/// Returns the field's name in the index; the name of the security standards is not case-sensitive.
+/// Returns the form of a field that the index uses. The property `security`, which lists the security standards, may be
+/// written in any case.
 fn indexed(field: &Field) -> Field {
     match field {
         Field::Property(name) if name.eq_ignore_ascii_case("security") => Field::Property("security".to_owned()),

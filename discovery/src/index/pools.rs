@@ -11,13 +11,15 @@ use rear_proto::{
 use super::Aliases;
 use crate::lending;
 
-/// The sums, in billionths, by the offers' zones.
+/// The free capacity for each set of zones that offers are in. This has nothing to do with the pools that domains form.
 #[derive(Debug, Default)]
 pub(crate) struct Pools(BTreeMap<BTreeSet<ZoneId>, Sum>);
 
 #[derive(Debug, Default)]
 struct Sum {
+    /// Number of offers in the sum.
     offers: usize,
+    /// The free amount of each resource, in billionths, in the order of `Resource::ALL`.
     free: [u128; Resource::ALL.len()],
 }
 
@@ -26,20 +28,21 @@ pub(crate) fn zones(aliases: &Aliases) -> BTreeSet<ZoneId> {
     aliases.zoned.iter().map(|(zone, _)| zone.clone()).collect()
 }
 
-/// Returns whether to count an offer. Passed-on offers do not count, since their owners' originals do.
+/// Returns whether an offer adds to the sums. A copy that a supernode resells doesn't, since the original is counted.
 fn counts(flavour: &Flavour, aliases: &Aliases) -> bool {
     !aliases.zoned.is_empty() && flavour.provider.node == flavour.owner
 }
 
 impl Pools {
     pub(super) fn add(&mut self, flavour: &Flavour, aliases: &Aliases) {
-        if counts(flavour, aliases) {
-            let sum = self.0.entry(zones(aliases)).or_default();
-            sum.offers += 1;
-            let lendable = lending::lendable(flavour);
-            for (free, resource) in sum.free.iter_mut().zip(Resource::ALL) {
-                *free += lendable.of(resource).nanos();
-            }
+        if !counts(flavour, aliases) {
+            return;
+        }
+        let sum = self.0.entry(zones(aliases)).or_default();
+        sum.offers += 1;
+        let lendable = lending::lendable(flavour);
+        for (free, resource) in sum.free.iter_mut().zip(Resource::ALL) {
+            *free += lendable.of(resource).nanos();
         }
     }
 

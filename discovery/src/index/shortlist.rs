@@ -2,24 +2,34 @@
 
 use std::collections::BTreeSet;
 
-/// Keeps `most` of the sorted offers, in their order. The last quarter is for sellers that have no offer before it.
-pub(crate) fn shortlist<T, S: Ord>(mut offers: Vec<T>, most: usize, seller: impl Fn(&T) -> S) -> Vec<T> {
+/// Keeps `most` of the sorted offers, in their order.
+///
+/// The first three quarters of the places go to the first offers. The last quarter is for sellers that have no offer
+/// among those, as far as there are such sellers.
+pub(crate) fn shortlist<T, S: Ord>(offers: Vec<T>, most: usize, seller: impl Fn(&T) -> S) -> Vec<T> {
     if offers.len() <= most {
         return offers;
     }
-    let (cheapest, mut sellers) = (most - most / 4, BTreeSet::new());
-    let (mut kept, mut repeated) = (Vec::new(), Vec::new());
+
+    let open_places = most - most / 4;
+    let mut sellers = BTreeSet::new();
+    let mut kept = Vec::new();
+    let mut passed_over = Vec::new();
     for (position, offer) in offers.iter().enumerate() {
         if kept.len() == most {
             break;
         }
-        let is_kept = sellers.insert(seller(offer)) || position < cheapest;
-        if is_kept { kept.push(position) } else { repeated.push(position) }
+        let is_new_seller = sellers.insert(seller(offer));
+        if is_new_seller || position < open_places {
+            kept.push(position);
+        } else {
+            passed_over.push(position);
+        }
     }
-    let kept: BTreeSet<_> = kept.into_iter().chain(repeated).take(most).collect();
-    let mut positions = 0..;
-    offers.retain(|_| positions.next().is_some_and(|position| kept.contains(&position)));
-    offers
+
+    // If there are too few sellers, the offers that were passed over fill the remaining places.
+    let kept: BTreeSet<_> = kept.into_iter().chain(passed_over).take(most).collect();
+    offers.into_iter().enumerate().filter(|(position, _)| kept.contains(position)).map(|(_, offer)| offer).collect()
 }
 
 #[cfg(test)]

@@ -19,15 +19,20 @@ use crate::{
     visibility::{Viewer, domain_of},
 };
 
-/// A buyer that excludes this many offers has tried them in vain. The other known offers may be of the same seller, so they don't
-/// replace a query to the partners.
+/// The number of excluded offers from which a supernode stops counting on the offers that it knows.
+///
+/// A buyer that excludes this many offers has tried them in vain. The other known offers may belong to the same seller,
+/// so they don't replace a query to the partners.
 const MANY_EXCLUDED: usize = 8;
 
-/// The number of messages that a SUBSCRIBE counts as: building the snapshot takes about as long.
-const SUBSCRIBES: u32 = 8;
+/// The number of messages that a SUBSCRIBE counts as in the rate limit: building its snapshot takes about as long as
+/// handling that many.
+const SUBSCRIBE_WEIGHT: u32 = 8;
 
 impl Manager {
-    /// Answers a LIST_FLAVOURS, or lets it wait for responses of other nodes.
+    /// Answers a LIST_FLAVOURS, at once or after this node has queried other nodes.
+    ///
+    /// If this returns a refusal, nothing has been sent, and the caller must reply with the refusal.
     pub(super) fn handle_list(
         &mut self,
         cx: &mut Context<'_>,
@@ -41,13 +46,17 @@ impl Manager {
         if self.offers.visibility().role() == Role::Catalogue {
             return self.answer_from_catalogue(cx, ticket, &caller, &list, trace);
         }
+
+        // Only a supernode shows offers to other domains, and only to active partners.
         let viewer = match caller {
             Caller::Member(_) => Viewer::Member,
             Caller::Partner { domain, on: true } if self.offers.visibility().is_supernode() => Viewer::Partner(domain),
             Caller::Partner { .. } | Caller::Visitor { .. } | Caller::Stranger => return Err(Code::NotAMember.into()),
         };
+
         let pending = Pending { from, viewer, list, trace, tickets: vec![(ticket, trace)] };
-        if self.answers.admit(cx, &self.offers, ticket, &pending)? {
+        let is_new = self.answers.admit(cx, &self.offers, ticket, &pending)?;
+        if is_new {
             self.answer_or_forward(cx, pending);
         }
         Ok(())
@@ -70,34 +79,44 @@ impl Manager {
         Ok(())
     }
 
+    /// Answers a new query from the nearest source that has enough offers: this node's own offers, then the candidates
+    /// in the index, and finally partners and catalogues. Only a supernode goes beyond its own offers.
     fn answer_or_forward(&mut self, cx: &mut Context<'_>, pending: Pending) {
         let Pending { ref list, trace, .. } = pending;
-        cx.emit(Effect::StepDone(trace, Action::OffersLookedUp));
         let most = self.answers.max_offers(list);
+        // No number of other offers can replace the offer that holds the buyer's data.
+        let seeks_data = list.has(WITH_DATA);
+
+        cx.emit(Effect::StepDone(trace, Action::OffersLookedUp));
         let own = self.answers.visible_matches(cx.now, &self.peers, &self.offers, &pending, &[OfferScope::Own]);
-        let needs_more = self.offers.visibility().is_supernode()
-            && list.scope != Scope::Own
-            && (own.0.len() < most || list.has(WITH_DATA));
-        if !needs_more {
-            return self.answers.respond(cx, &self.peers, &self.offers, pending, own, None);
-        }
-        cx.emit(Effect::StepDone(trace, Action::AdvertisedLookedUp));
-        let matches = self.answers.all_matches(cx.now, &self.peers, &self.offers, &pending);
-        let foreign = self.offers.index().count(OfferScope::Foreign);
-        let any_will_do = pending.list.exclude.len() < MANY_EXCLUDED && !pending.list.has(WITH_DATA);
-        let found = if any_will_do { matches.0.len() } else { 0 };
-        if found < most
-            && self.searches.forward(cx, &mut self.peers, &mut self.offers, &mut self.answers, found, &pending)
-        {
+        let may_look_further = self.offers.visibility().is_supernode() && list.scope != Scope::Own;
+        let has_enough = own.flavours.len() >= most && !seeks_data;
+        if has_enough || !may_look_further {
+            self.answers.respond(cx, &self.peers, &self.offers, pending, own, None);
             return;
         }
-        // Candidates that the partners' digests rule out may have been dropped from the result.
-        let is_stale = self.offers.index().count(OfferScope::Foreign) < foreign;
-        let matches =
-            if is_stale { self.answers.all_matches(cx.now, &self.peers, &self.offers, &pending) } else { matches };
+
+        cx.emit(Effect::StepDone(trace, Action::AdvertisedLookedUp));
+        let mut matches = self.answers.all_matches(cx.now, &self.peers, &self.offers, &pending);
+        let foreign_before = self.offers.index().count(OfferScope::Foreign);
+        let any_offer_will_do = list.exclude.len() < MANY_EXCLUDED && !seeks_data;
+        let found = if any_offer_will_do { matches.flavours.len() } else { 0 };
+        if found < most {
+            let is_forwarded =
+                self.searches.forward(cx, &mut self.peers, &mut self.offers, &mut self.answers, found, &pending);
+            if is_forwarded {
+                return;
+            }
+        }
+
+        // Even without sending a query, `forward` may have dropped candidates that the partners' digests rule out.
+        if self.offers.index().count(OfferScope::Foreign) < foreign_before {
+            matches = self.answers.all_matches(cx.now, &self.peers, &self.offers, &pending);
+        }
         self.answers.respond(cx, &self.peers, &self.offers, pending, matches, None);
     }
 
+    /// Handles a CAPACITY_DIGEST, a SUBSCRIBE or a message of a feed, and returns the response.
     pub(super) fn handle_offer_message(
         &mut self,
         cx: &mut Context<'_>,
@@ -106,11 +125,13 @@ impl Manager {
         request: Request,
     ) -> Result<Response, Refusal> {
         if !matches!(caller, Caller::Member(_)) {
-            let weight = if matches!(request, Request::Subscribe(_)) { SUBSCRIBES } else { 1 };
+            let weight = if matches!(request, Request::Subscribe(_)) { SUBSCRIBE_WEIGHT } else { 1 };
             let most = self.config.told_per_minute;
-            let taken = self.message_rates.check(cx.now, &from, weight, most);
-            taken.map_err(|after| Config::too_many_messages(most, after))?;
+            if let Err(retry_after) = self.message_rates.check(cx.now, &from, weight, most) {
+                return Err(Config::too_many_messages(most, retry_after));
+            }
         }
+
         let message = match request {
             Request::CapacityDigest(digest) => return self.receive_digest(cx.now, from, &caller, digest),
             Request::Subscribe(subscription) => {
@@ -123,15 +144,16 @@ impl Manager {
                 return Err(Refusal::new(Code::Malformed, format!("{} is not a request about offers", other.name())));
             }
         };
-        let role = self
-            .sender_role(&from, &caller)
-            .ok_or_else(|| Refusal::new(Code::NotShared, "this node has not subscribed to your offers"))?;
+
+        let Some(role) = self.sender_role(&from, &caller) else {
+            return Err(Refusal::new(Code::NotShared, "this node has not subscribed to your offers"));
+        };
         self.offers.admit_sender(&from)?;
         let next = self.offers.receive(cx, &mut self.peers, &mut self.subscriptions, from, role, message);
         Ok(Response::Taken(FeedAck { next }))
     }
 
-    /// Returns the role in which a sender may send offers; `None` if it may not.
+    /// Returns the role in which a node may send a feed to this node, or `None` if it may not send one.
     pub(super) fn sender_role(&self, from: &NodeId, caller: &Caller) -> Option<SenderRole> {
         if let Some(subscription) = self.subscriptions.at(from) {
             return Some(match subscription.realm {
@@ -140,6 +162,9 @@ impl Manager {
                 Realm::Catalogue => SenderRole::Catalogue,
             });
         }
+
+        // Without a subscription, a supernode only accepts the feeds of its members, and a catalogue those of any node
+        // whose domain is known.
         match (self.offers.visibility().role(), caller) {
             (Role::Supernode, Caller::Member(_)) => Some(SenderRole::Owner(OfferSource::Neighbour)),
             (Role::Catalogue, Caller::Member(_) | Caller::Partner { .. } | Caller::Visitor { .. }) => {
@@ -167,11 +192,13 @@ impl Manager {
             let text = "a digest (a summary of offers) must describe the sender's own domain";
             return Err(Refusal::new(Code::Malformed, text));
         }
-        // The sender retries soon. Until this node can reach it, this node does not query it anyway.
+
+        // Refusing the digest does no harm: the sender retries soon, and isn't queried until this node can reach it.
         let endpoint = self.peers.endpoints.get(&from);
         if endpoint.is_none_or(|endpoint| !endpoint.up || endpoint.realm != Realm::Partner(*domain)) {
             return Err(Refusal::new(Code::Unavailable, "this node is not connected to the sender yet"));
         }
+
         let next = digest.number.changes.saturating_add(1);
         if self.digests.are_used(&self.offers) {
             self.peers.store_digest(now, from, digest, self.config.longest_life);

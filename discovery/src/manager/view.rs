@@ -19,7 +19,10 @@ impl Manager {
     pub fn candidates(&self, now: Time) -> impl Iterator<Item = CandidateView<'_>> {
         self.offers.index().all(OfferScope::Others).filter_map(move |offer| {
             let Reception { seen, via, expires } = offer.reception?;
-            (expires > now && !offer.is_stub()).then(|| CandidateView {
+            if expires <= now || offer.is_stub() {
+                return None;
+            }
+            Some(CandidateView {
                 flavour: &offer.flavour,
                 seen_via: via,
                 age: now.since(seen),
@@ -70,22 +73,32 @@ impl Manager {
         partners.iter().map(|partner| partner.domain.key).collect()
     }
 
-    /// Returns the partner's zone that contains its offer, if the offer is known and names one.
+    /// Returns the partner's zone that contains one of the partner's offers, if the offer is known and names a zone.
     pub fn zone_of(&self, provider: &NodeId, flavour: FlavourId) -> Option<&str> {
         let offer = self.offers.index().offer(&(*provider, flavour))?;
         offer.flavour.properties.additional.get(ZONE).map(String::as_str)
     }
 
-    /// Returns the known offers of the domain's nodes, each once.
+    /// Returns the known offers of the domain's nodes. Copies that a supernode resells are left out, so that each offer
+    /// appears once.
     pub fn offers_of_domain(&self) -> impl Iterator<Item = &Arc<Flavour>> {
-        let offers = self.offers.index().of_domain().filter(|offer| !offer.is_stub());
-        offers.map(|offer| &offer.flavour).filter(|flavour| flavour.provider.node == flavour.owner)
+        self.offers
+            .index()
+            .of_domain()
+            .filter(|offer| !offer.is_stub())
+            .map(|offer| &offer.flavour)
+            .filter(|flavour| flavour.provider.node == flavour.owner)
     }
 
-    /// Returns the number of the domain's nodes with offers in a zone, as far as known.
+    /// Returns how many of the domain's nodes are known to have offers in the zone that `nodes` describes.
     pub fn nodes_in(&self, nodes: &Nodes) -> usize {
-        let offers = self.offers.index().of_domain();
-        let inside = offers.filter(|offer| !offer.is_stub() && nodes.contain(&offer.flavour));
-        inside.map(|offer| offer.flavour.owner).collect::<BTreeSet<_>>().len()
+        let owners: BTreeSet<_> = self
+            .offers
+            .index()
+            .of_domain()
+            .filter(|offer| !offer.is_stub() && nodes.contain(&offer.flavour))
+            .map(|offer| offer.flavour.owner)
+            .collect();
+        owners.len()
     }
 }

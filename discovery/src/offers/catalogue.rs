@@ -1,14 +1,15 @@
-//! The offers that a catalogue stores for other domains: each is signed, and visible to one domain only.
+//! The offers that a catalogue stores for others. Each is signed by its *publisher*, and visible to one domain only,
+//! its *viewer*.
 //!
-//! The catalogue accepts only the sender's own offers, checks the signature, and returns them only to the domain that
-//! the signature names. It does not judge the offers; their readers do. All of it is in memory: after a restart every
-//! publisher soon sends its offers again.
+//! The catalogue only accepts the sender's own offers, checks the signature, and only returns an offer to the domain
+//! that the signature names. It doesn't judge the offers; their readers do. Everything is kept in memory, because every
+//! publisher soon sends its offers again after the catalogue has restarted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{DomainKey, FlavourId, NodeId, Span, Time};
 use rear_proto::{
-    Extensions, Flavour, Signed,
+    Extensions, Flavour, Selector, Signed,
     limits::MAX_LIST,
     message::{List, PublishedFlavours},
     published::Published,
@@ -31,7 +32,9 @@ pub(crate) struct Catalogue {
     by_viewer: BTreeMap<DomainKey, Index>,
     stored: BTreeMap<StoredOfferKey, StoredOffer>,
     expiring: BTreeSet<(Time, StoredOfferKey)>,
+    /// Number of stored offers of each publisher.
     publishers: BTreeMap<NodeId, usize>,
+    /// Number of stored offers of each publishing domain.
     domains: BTreeMap<DomainKey, usize>,
 }
 
@@ -40,8 +43,11 @@ kernel::rebase!(Catalogue: by_viewer, stored, expiring);
 #[derive(Debug)]
 struct StoredOffer {
     offer: Signed<Published>,
+    /// When the offer was signed, by the publisher's clock.
     at: Time,
+    /// How long the offer is kept without a confirmation.
     lifetime: Span,
+    /// The publisher's domain.
     domain: DomainKey,
     expires: Time,
 }
@@ -51,16 +57,16 @@ kernel::rebase!(StoredOffer: expires);
 /// The reason why an offer was not stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StoreRefusal {
-    /// The sender may not publish it.
+    /// The sender may not publish the offer.
     NotAllowed,
-    /// It has expired, or a newer one is stored.
+    /// The offer has expired, or a newer version of it is stored.
     Old,
     /// A limit is reached.
     Full,
 }
 
 impl Catalogue {
-    /// Stores a publisher's own offer, and returns its key.
+    /// Stores an offer that the node `from` of `domain` publishes, and returns the offer's key.
     pub(crate) fn put(
         &mut self,
         now: Time,
@@ -72,30 +78,29 @@ impl Catalogue {
         if offer.bytes().len() > config.offer_bytes {
             return Err(StoreRefusal::Full);
         }
-        // A wrong claim is rejected before the signature check.
+        // Save the signature check if the offer doesn't even claim to be signed by its sender.
         if offer.claimed().is_none_or(|claimed| claimed.by != *from) {
             return Err(StoreRefusal::NotAllowed);
         }
-        let Ok(Published { viewer, at, flavour, .. }) = offer.open(from) else { return Err(StoreRefusal::NotAllowed) };
+        let Ok(&Published { viewer, at, ref flavour, .. }) = offer.open(from) else {
+            return Err(StoreRefusal::NotAllowed);
+        };
         if flavour.owner != *from || flavour.domain.key != *domain {
             return Err(StoreRefusal::NotAllowed);
         }
-        let (viewer, at, lifetime) = (*viewer, *at, flavour.expires_in.min(config.longest_life));
+
         let key = (viewer, (*from, flavour.id));
+        let lifetime = flavour.expires_in.min(config.longest_life);
         let Some(expires) = expiry(now, at, flavour.expires_in, lifetime) else { return Err(StoreRefusal::Old) };
-        match self.stored.get(&key) {
-            Some(known) if known.at > at || (known.at == at && known.offer != offer) => return Err(StoreRefusal::Old),
-            Some(_) => {}
-            None => {
-                let count = |counts: Option<&usize>| counts.copied().unwrap_or(0);
-                if self.stored.len() >= config.catalogue_offers
-                    || count(self.publishers.get(from)) >= config.catalogue_offers_per_publisher
-                    || count(self.domains.get(domain)) >= config.catalogue_offers_per_domain
-                {
-                    return Err(StoreRefusal::Full);
-                }
+        if let Some(known) = self.stored.get(&key) {
+            // Of two versions that were signed at the same time, the one that arrived first stays.
+            if known.at > at || (known.at == at && known.offer != offer) {
+                return Err(StoreRefusal::Old);
             }
+        } else if self.is_full(from, domain, config) {
+            return Err(StoreRefusal::Full);
         }
+
         let flavour = flavour.clone();
         self.remove(&key);
         let offers = self.by_viewer.entry(viewer).or_insert_with(|| Index::new(viewer));
@@ -107,16 +112,28 @@ impl Catalogue {
         Ok(key)
     }
 
+    /// Returns whether another offer would exceed the limit of the catalogue, of the publisher or of its domain.
+    fn is_full(&self, publisher: &NodeId, domain: &DomainKey, config: &Config) -> bool {
+        let of_publisher = self.publishers.get(publisher).copied().unwrap_or(0);
+        let of_domain = self.domains.get(domain).copied().unwrap_or(0);
+        self.stored.len() >= config.catalogue_offers
+            || of_publisher >= config.catalogue_offers_per_publisher
+            || of_domain >= config.catalogue_offers_per_domain
+    }
+
     /// Removes an offer; returns whether it was stored.
     pub(crate) fn remove(&mut self, key: &StoredOfferKey) -> bool {
         let Some(stored) = self.stored.remove(key) else { return false };
+        let (viewer, offer_key) = key;
+        let (publisher, _) = offer_key;
+
         self.expiring.remove(&(stored.expires, *key));
-        decrement(&mut self.publishers, &key.1.0);
+        decrement(&mut self.publishers, publisher);
         decrement(&mut self.domains, &stored.domain);
-        if let Some(offers) = self.by_viewer.get_mut(&key.0) {
-            offers.remove(&key.1);
+        if let Some(offers) = self.by_viewer.get_mut(viewer) {
+            offers.remove(offer_key);
             if offers.count(OfferScope::Others) == 0 {
-                self.by_viewer.remove(&key.0);
+                self.by_viewer.remove(viewer);
             }
         }
         true
@@ -125,7 +142,8 @@ impl Catalogue {
     /// Extends an offer's expiry after its publisher has confirmed it, up to the lifetime that its signature states.
     pub(crate) fn prolong(&mut self, now: Time, key: &StoredOfferKey) {
         let Some(stored) = self.stored.get_mut(key) else { return };
-        let Ok(Published { flavour, .. }) = stored.offer.open(&key.1.0) else { return };
+        let (_, (publisher, _)) = key;
+        let Ok(Published { flavour, .. }) = stored.offer.open(publisher) else { return };
         let Some(expires) = expiry(now, stored.at, flavour.expires_in, stored.lifetime) else { return };
         self.expiring.remove(&(stored.expires, *key));
         self.expiring.insert((expires, *key));
@@ -149,7 +167,8 @@ impl Catalogue {
 
     /// Returns the keys of the offers for a viewer domain.
     pub(crate) fn offers_for(&self, viewer: DomainKey) -> impl Iterator<Item = OfferKey> {
-        let (first, last) = ((NodeId([0; 32]), FlavourId([0; 16])), (NodeId([0xff; 32]), FlavourId([0xff; 16])));
+        let first = (NodeId([0; 32]), FlavourId([0; 16]));
+        let last = (NodeId([0xff; 32]), FlavourId([0xff; 16]));
         self.stored.range((viewer, first)..=(viewer, last)).map(|((_, key), _)| *key)
     }
 
@@ -161,34 +180,28 @@ impl Catalogue {
         matches: impl FnOnce(&Flavour) -> bool,
     ) -> Option<VisibleItem> {
         let stored = self.stored.get(key).filter(|stored| stored.expires > now)?;
-        let flavour = &stored.offer.open(&key.1.0).ok()?.flavour;
-        matches(flavour).then(|| publishing::visible_item(&stored.offer, flavour.id, now.until(stored.expires)))
+        let (_, (publisher, _)) = key;
+        let flavour = &stored.offer.open(publisher).ok()?.flavour;
+        if !matches(flavour) {
+            return None;
+        }
+        Some(publishing::visible_item(&stored.offer, flavour.id, now.until(stored.expires)))
     }
 
-    /// Answers a viewer domain's LIST with the offers for it, cheapest first, as many as fit.
-    ///
-    /// The empty selector matches all offers, even without free capacity.
+    /// Answers a LIST_FLAVOURS with the offers for the sender's domain, cheapest first, and as many as fit
+    /// into a response.
     pub(crate) fn list(&self, now: Time, viewer: DomainKey, list: &List, config: &Config) -> PublishedFlavours {
         let mut listed = PublishedFlavours { offers: Vec::new(), partial: false, extensions: Extensions::new() };
         let Some(offers) = self.by_viewer.get(&viewer) else { return listed };
+
         let most = list.limit.min(config.answer_limit).min(MAX_LIST) as usize;
-        let selector = query::for_provider(&list.selector);
         let excluded: BTreeSet<&FlavourId> = list.exclude.iter().collect();
-        let usable = |offer: &Offer| {
+        let (found, more) = cheapest(offers, &query::for_provider(&list.selector), most, |offer| {
             !excluded.contains(&offer.flavour.id)
                 && self.stored.get(&(viewer, offer.key())).is_some_and(|stored| stored.expires > now)
-        };
-        let found: Vec<OfferKey> = if selector.filters.is_empty() {
-            let checked = offers.all(OfferScope::Others).take(SCAN_LIMIT);
-            let mut all: Vec<&Offer> = checked.filter(|offer| usable(offer)).collect();
-            all.sort_by(|a, b| by_price(&whole_price(&a.flavour.price), &whole_price(&b.flavour.price)));
-            listed.partial = all.len() > most || offers.count(OfferScope::Others) > SCAN_LIMIT;
-            all.iter().take(most).map(|offer| offer.key()).collect()
-        } else {
-            let (found, more) = offers.matching(OfferScope::Others, &selector, most, usable, |_| None);
-            listed.partial = more;
-            found.iter().map(|found| found.offer.key()).collect()
-        };
+        });
+        listed.partial = more;
+
         let mut bytes = 0;
         for key in found {
             let Some(stored) = self.stored.get(&(viewer, key)) else { continue };
@@ -208,10 +221,32 @@ impl Catalogue {
     }
 }
 
-/// Returns the expiry of an offer reported at this time: after its lifetime `life`, but not beyond the lifetime that
-/// its signature states.
-fn expiry(now: Time, at: Time, signed: Span, lifetime: Span) -> Option<Time> {
-    publishing::left(now, at, signed).map(|left| now + left.min(lifetime))
+/// Returns the keys of up to `most` usable offers that match a selector, cheapest first, and whether there may be more.
+fn cheapest(
+    offers: &Index,
+    selector: &Selector,
+    most: usize,
+    is_usable: impl Fn(&Offer) -> bool,
+) -> (Vec<OfferKey>, bool) {
+    if !selector.filters.is_empty() {
+        let (matches, more) = offers.matching(OfferScope::Others, selector, most, is_usable, |_| None);
+        return (matches.iter().map(|found| found.offer.key()).collect(), more);
+    }
+
+    // The empty selector matches all offers, even those without free capacity.
+    let mut usable: Vec<&Offer> =
+        offers.all(OfferScope::Others).take(SCAN_LIMIT).filter(|offer| is_usable(offer)).collect();
+    usable.sort_by(|one, other| by_price(&whole_price(&one.flavour.price), &whole_price(&other.flavour.price)));
+    let more = usable.len() > most || offers.count(OfferScope::Others) > SCAN_LIMIT;
+    (usable.iter().take(most).map(|offer| offer.key()).collect(), more)
+}
+
+/// Returns when an offer that is reported now expires: after `lifetime`, but no later than its signature allows.
+///
+/// Returns `None` if the signature has expired, or was made in the future.
+fn expiry(now: Time, signed_at: Time, signed_lifetime: Span, lifetime: Span) -> Option<Time> {
+    let left = publishing::left(now, signed_at, signed_lifetime)?;
+    Some(now + left.min(lifetime))
 }
 
 fn decrement<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) {

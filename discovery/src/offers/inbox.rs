@@ -1,8 +1,8 @@
 //! Incoming feeds: the next expected message of each sender, and the offers that it has sent.
 //!
-//! Feed ids of a sender grow while a connection lasts, so that late messages of an old feed can be recognised. A
-//! message that is not the next one of its feed changes nothing: the response contains the expected number, and the
-//! sender restarts the feed. This module does not check the offers.
+//! While a connection lasts, each new feed of a sender has a higher id, so that late messages of an old feed can be
+//! recognised. A message that isn't the next one of its feed changes nothing: the response contains the expected
+//! number, and the sender restarts the feed. This module doesn't check the offers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use kernel::{DomainKey, NodeId, Span, Time};
 
 use crate::index::OfferKey;
 
-/// A received offer: the viewer domain if it was published, and the key.
+/// A received offer: the domain that it was published for, if this node stores it as a catalogue, and its key.
 pub(crate) type ReceivedOffer = (Option<DomainKey>, OfferKey);
 
 /// The state of each sender's feed.
@@ -24,59 +24,73 @@ kernel::rebase!(Inbox: 0);
 struct Sender {
     /// Id of the feed; `None` if the sender has to begin a new one.
     feed: Option<u64>,
+    /// Number of the next expected message.
     next: u64,
     /// Offers received so far in an unfinished snapshot.
     snapshot: Option<BTreeSet<ReceivedOffer>>,
     /// Offers received that may still be valid.
     offers: BTreeSet<ReceivedOffer>,
-    /// When the sender last confirmed all of them.
+    /// When this node last applied the sender's confirmation of all its offers.
     last_confirmed: Option<Time>,
 }
 
 kernel::rebase!(Sender: last_confirmed);
 
-/// Maximum pause before another confirmation of all offers is applied: half of the shortest lifetime that a sender with
-/// very many offers may use.
+/// Longest pause between two applied confirmations of all of a sender's offers. This is half of the shortest lifetime
+/// that a sender with very many offers may use.
 const LONGEST_PAUSE: Span = Span::secs(5);
 
 /// How a message fits into its feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MessageOrder {
-    /// It is the expected one.
+    /// The message is the one that is expected next.
     Due,
-    /// It was processed before.
+    /// The message has been processed before.
     Repeated,
-    /// It is not the expected one.
+    /// The message doesn't continue the feed: an earlier message is missing, or it belongs to another feed.
     Gap,
 }
 
 impl Inbox {
-    /// Classifies a message of a sender's feed; `advertises` if it belongs to a snapshot.
-    pub(crate) fn classify(&mut self, from: NodeId, feed: u64, number: u64, advertises: bool) -> MessageOrder {
-        let known = self.0.get(&from);
-        if known.is_none_or(|sender| sender.feed < Some(feed)) {
-            if number != 0 || !advertises {
+    /// Classifies a message of a sender's feed. `is_snapshot` says that the message is a part of a snapshot.
+    ///
+    /// The first message of a newer feed makes that feed the sender's current one.
+    pub(crate) fn classify(&mut self, from: NodeId, feed: u64, number: u64, is_snapshot: bool) -> MessageOrder {
+        if let Some(sender) = self.0.get(&from)
+            && let Some(current_feed) = sender.feed
+            && feed <= current_feed
+        {
+            if feed < current_feed {
                 return MessageOrder::Gap;
             }
-            let sender = self.0.entry(from).or_default();
-            (sender.feed, sender.next, sender.snapshot) = (Some(feed), 0, Some(BTreeSet::new()));
-            return MessageOrder::Due;
-        }
-        match known {
-            Some(sender) if sender.feed == Some(feed) && number < sender.next => MessageOrder::Repeated,
-            // A snapshot must be complete before any other message.
-            Some(sender)
-                if sender.feed == Some(feed) && number == sender.next && sender.snapshot.is_some() == advertises =>
-            {
-                MessageOrder::Due
+            if number < sender.next {
+                return MessageOrder::Repeated;
             }
-            _ => MessageOrder::Gap,
+            // A snapshot must be complete before any other message.
+            let expects_snapshot = sender.snapshot.is_some();
+            if number == sender.next && is_snapshot == expects_snapshot {
+                return MessageOrder::Due;
+            }
+            return MessageOrder::Gap;
         }
+
+        // The message belongs to a new feed, which must begin with the first part of a snapshot.
+        if number != 0 || !is_snapshot {
+            return MessageOrder::Gap;
+        }
+        let sender = self.0.entry(from).or_default();
+        sender.feed = Some(feed);
+        sender.next = 0;
+        sender.snapshot = Some(BTreeSet::new());
+        MessageOrder::Due
     }
 
-    /// Returns the number of the next expected message in a feed.
+    /// Returns the number of the next expected message in a feed; 0 if the feed isn't the sender's current one.
     pub(crate) fn next(&self, from: &NodeId, feed: u64) -> u64 {
-        self.0.get(from).filter(|sender| sender.feed == Some(feed)).map_or(0, |sender| sender.next)
+        match self.0.get(from) {
+            Some(sender) if sender.feed == Some(feed) => sender.next,
+            Some(_) | None => 0,
+        }
     }
 
     /// Records that the expected message was processed.
@@ -106,17 +120,23 @@ impl Inbox {
         }
     }
 
-    /// Removes an expired offer. Its sender would only confirm it, and never send it again, so the feed has to begin anew.
+    /// Removes an expired offer, and makes its sender's feed begin again.
     ///
-    /// A sender whose offers have all expired was silent: a late message can do no harm any more, so its next feed may have any id.
-    /// The sender may have been restored from a copy and continue the ids from there.
+    /// The sender believes that this node still has the offer, so it would only confirm the offer, and
+    /// never send it again.
     pub(crate) fn expire_offer(&mut self, from: &NodeId, offer: &ReceivedOffer) {
         let Some(sender) = self.0.get_mut(from) else { return };
+        let was_known = sender.offers.remove(offer);
         // An unfinished snapshot may still bring the offer.
-        if !sender.offers.remove(offer) || sender.snapshot.as_ref().is_some_and(|snapshot| !snapshot.contains(offer)) {
+        let may_still_arrive = sender.snapshot.as_ref().is_some_and(|snapshot| !snapshot.contains(offer));
+        if !was_known || may_still_arrive {
             return;
         }
-        (sender.next, sender.snapshot) = (0, None);
+
+        sender.next = 0;
+        sender.snapshot = None;
+        // If all its offers have expired, the sender has been silent, and a late message can't do any harm. Accept any
+        // id for its next feed: the sender may have been restored from a copy, and continue the ids from there.
         if sender.offers.is_empty() {
             sender.feed = None;
         }
@@ -147,7 +167,7 @@ impl Inbox {
         self.0.get(from).into_iter().flat_map(|sender| &sender.offers)
     }
 
-    /// Returns whether an offer is already known, or the sender has fewer than `most`.
+    /// Returns whether there is room for an offer: either it is known already, or its sender has fewer than `most`.
     pub(crate) fn has_capacity(&self, from: &NodeId, offer: &ReceivedOffer, most: usize) -> bool {
         self.0.get(from).is_some_and(|sender| {
             let offers = sender.snapshot.as_ref().unwrap_or(&sender.offers);
@@ -158,7 +178,9 @@ impl Inbox {
     /// Handles a lost connection: the next one starts a new feed, with any id. The offers stay valid.
     pub(crate) fn restarted(&mut self, from: &NodeId) {
         if let Some(sender) = self.0.get_mut(from) {
-            (sender.feed, sender.next, sender.snapshot) = (None, 0, None);
+            sender.feed = None;
+            sender.next = 0;
+            sender.snapshot = None;
         }
     }
 
@@ -167,7 +189,8 @@ impl Inbox {
         self.0.remove(from).map(|sender| sender.offers).unwrap_or_default()
     }
 
-    /// Returns whether there is room for this sender; over `most`, first removes senders without valid offers.
+    /// Returns whether there is room for this sender. If there are `most` senders already, first removes those that
+    /// have no valid offers.
     pub(crate) fn accepts_sender(&mut self, from: &NodeId, most: usize) -> bool {
         if self.0.len() >= most && !self.0.contains_key(from) {
             self.0.retain(|_, sender| !sender.offers.is_empty() || sender.snapshot.is_some());
@@ -184,7 +207,8 @@ mod tests {
 
     #[test]
     fn confirmations_are_applied_less_often_for_many_offers() {
-        let (mut inbox, from) = (Inbox::default(), NodeId([1; 32]));
+        let mut inbox = Inbox::default();
+        let from = NodeId([1; 32]);
         assert!(!inbox.should_confirm(Time(0), &from), "an unknown sender must have nothing to confirm");
         inbox.classify(from, 1, 0, true);
         assert!(inbox.should_confirm(Time(0), &from) && inbox.should_confirm(Time(0), &from));

@@ -1,7 +1,7 @@
-//! Decides which candidates to store, and when: changes wait a little and are then stored in one batch.
+//! Decides which candidates to write to disk, and when. Changes wait a little, and are then written in one batch.
 //!
-//! A candidate that is only reported again is not stored again before half of its stored lifetime is over, since under
-//! load the same offers are reported all the time.
+//! Under load, the same offers are reported all the time. A candidate that is reported without a change is therefore
+//! only written again once half of its stored lifetime is over.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,8 @@ use crate::{
     record,
 };
 
-/// Maximum number of rows in one batch: some hundred kilobytes, so that no promise waits long for the disk.
+/// Maximum number of rows in one batch. These take some hundred kilobytes, so that an output that must wait for the
+/// disk, such as a signed contract, isn't held up for long.
 const ROWS: usize = 512;
 
 /// The candidates that are stored, and those that wait to be.
@@ -21,13 +22,17 @@ const ROWS: usize = 512;
 pub(crate) struct StoredCandidates {
     /// Stored epoch and expiry of each candidate.
     stored: BTreeMap<OfferKey, (Epoch, Time)>,
+    /// The candidates that wait to be written.
     waiting: BTreeSet<OfferKey>,
+    /// When to write the next batch.
     due: Option<Time>,
 }
 
 impl Rebase for StoredCandidates {
     fn rebase(&mut self, set: &ClockCorrection) {
-        self.stored.values_mut().for_each(|(_, expires)| expires.rebase(set));
+        for (_, expires) in self.stored.values_mut() {
+            expires.rebase(set);
+        }
         self.due.rebase(set);
     }
 }
@@ -53,7 +58,8 @@ impl StoredCandidates {
     /// Removes a candidate, and returns the row that deletes it if it was stored.
     pub(crate) fn removed(&mut self, key: &OfferKey) -> Option<Row> {
         self.waiting.remove(key);
-        self.stored.remove(key).map(|_| record::drop(key))
+        let was_stored = self.stored.remove(key).is_some();
+        if was_stored { Some(record::drop(key)) } else { None }
     }
 
     /// Returns when to store the next batch.
@@ -61,7 +67,7 @@ impl StoredCandidates {
         self.due
     }
 
-    /// Returns the rows that are due; further ones follow after `every`.
+    /// Returns the next batch of rows, if it is due. Candidates that don't fit into the batch follow after `every`.
     pub(crate) fn rows(&mut self, now: Time, index: &Index, every: Span) -> Vec<Row> {
         if self.due.is_none_or(|due| due > now) {
             return Vec::new();
@@ -73,9 +79,12 @@ impl StoredCandidates {
             let Some(offer) = index.offer(&key) else { continue };
             let Some(reception) = offer.reception else { continue };
             self.stored.insert(key, (offer.flavour.epoch, reception.expires));
-            rows.extend(record::put(&key, offer));
+            if let Some(row) = record::put(&key, offer) {
+                rows.push(row);
+            }
         }
-        self.due = (!self.waiting.is_empty()).then(|| now + every);
+
+        self.due = if self.waiting.is_empty() { None } else { Some(now + every) };
         rows
     }
 }

@@ -1,4 +1,8 @@
-//! Receives offers from other nodes: checks each one, and applies the messages of their feeds.
+//! Receives offers from other nodes: checks each offer, and applies the messages of their feeds.
+//!
+//! A feed begins with a *snapshot* of all the sender's offers, in one or more ADVERTISE messages. After that, REFRESH
+//! brings changed offers and confirms all the others, and WITHDRAW removes offers. `inbox.rs` tracks the order of the
+//! messages.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +16,7 @@ use rear_proto::{
 
 use super::{
     Offers,
-    catalogue::{StoreRefusal, StoredOfferKey},
+    catalogue::StoreRefusal,
     checks::{self, OfferSource},
     inbox::{MessageOrder, ReceivedOffer},
 };
@@ -23,7 +27,7 @@ use crate::{
     subscriptions::Subscriptions,
 };
 
-/// Maximum number of senders with feeds.
+/// Maximum number of nodes from which this node receives feeds.
 const SENDERS: usize = 16_384;
 
 /// The role in which a sender sends offers.
@@ -48,7 +52,10 @@ pub(crate) struct Message {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum MessageKind {
-    Advertise { more: bool },
+    /// A part of a snapshot. `more` says that further parts follow.
+    Advertise {
+        more: bool,
+    },
     Refresh,
     Withdraw,
 }
@@ -56,20 +63,31 @@ enum MessageKind {
 impl Offers {
     /// Returns the reason to reject an offer from this sender; `None` if it is acceptable.
     pub(crate) fn rejection_reason(&self, flavour: &Flavour, from: &NodeId, source: OfferSource) -> Option<String> {
-        let is_supernode = |domain: &DomainKey, node: &NodeId| {
-            self.visibility.partner(domain).is_some_and(|partner| partner.supernodes.contains(node))
-        };
-        let own_domain = self.visibility.own_domain();
-        checks::rejection_reason(flavour, from, source, &own_domain, is_supernode, self.config.offer_bytes)
+        checks::rejection_reason(
+            flavour,
+            from,
+            source,
+            &self.visibility.own_domain(),
+            |domain, node| self.visibility.partner(domain).is_some_and(|partner| partner.supernodes.contains(node)),
+            self.config.offer_bytes,
+        )
     }
 
-    /// Returns whether this node may use a catalogue's offer: a plain node those of its own domain, a supernode those of
-    /// partners. The others are no fault of the catalogue. This node's own offers may come back, too.
+    /// Returns whether this node has a use for an offer from a catalogue. A plain node uses the offers of its own
+    /// domain, and a supernode those of partners. Neither uses its own offers, which a catalogue may send back.
+    ///
+    /// The catalogue isn't at fault for sending other offers, so they are ignored rather than rejected.
     pub(crate) fn is_usable(&self, signed: &Signed<Published>) -> bool {
-        let is_node = self.visibility.role() == Role::Node;
-        signed.claimed().is_none_or(|Published { by, flavour, .. }| {
-            *by != self.me && (flavour.domain.key == self.visibility.own_domain()) == is_node
-        })
+        // Let an offer that can't be decoded through, so that `open_signed` rejects it.
+        let Some(Published { by, flavour, .. }) = signed.claimed() else { return true };
+        if *by == self.me {
+            return false;
+        }
+        let is_of_own_domain = flavour.domain.key == self.visibility.own_domain();
+        match self.visibility.role() {
+            Role::Node => is_of_own_domain,
+            Role::Supernode | Role::Catalogue => !is_of_own_domain,
+        }
     }
 
     /// Opens a signed offer that came through a third party.
@@ -95,14 +113,17 @@ impl Offers {
         self.inbox.restarted(from);
     }
 
-    /// Drops the offers that a removed node has sent, and its own.
+    /// Drops the offers that a removed node has sent, and the offers that name it as their provider.
     pub(crate) fn remove_sender(&mut self, cx: &mut Context<'_>, node: &NodeId) {
         let received = self.inbox.forget(node);
         self.drop_received(cx, node, received);
         self.drop_provider(cx, node);
     }
 
-    /// Processes a message if it is the expected one, and returns the number of the next expected one.
+    /// Applies a feed's message if it is the one that is expected next.
+    ///
+    /// Returns the number of the message that is expected afterwards. If the sender has counted differently, it starts
+    /// the feed again.
     pub(crate) fn receive(
         &mut self,
         cx: &mut Context<'_>,
@@ -113,8 +134,8 @@ impl Offers {
         message: Message,
     ) -> u64 {
         let Message { feed, number, offers, withdrawn, kind } = message;
-        let order = self.inbox.classify(from, feed, number, matches!(kind, MessageKind::Advertise { .. }));
-        match order {
+        let is_snapshot = matches!(kind, MessageKind::Advertise { .. });
+        match self.inbox.classify(from, feed, number, is_snapshot) {
             MessageOrder::Due => {
                 self.take_offers(cx, peers, from, role, offers);
                 match kind {
@@ -131,6 +152,7 @@ impl Offers {
         self.inbox.next(&from, feed)
     }
 
+    /// Stores the acceptable offers in a message, and records the others as rejected.
     fn take_offers(
         &mut self,
         cx: &mut Context<'_>,
@@ -155,9 +177,9 @@ impl Offers {
                 },
                 (SenderRole::Publisher(domain), FeedOffer::Signed(signed)) => {
                     match self.catalogue.put(cx.now, &from, &domain, *signed, &self.config) {
-                        Ok(stored_key) => {
-                            self.inbox.add_offer(&from, (Some(stored_key.0), stored_key.1));
-                            self.changes.catalogue.push(stored_key);
+                        Ok((viewer, key)) => {
+                            self.inbox.add_offer(&from, (Some(viewer), key));
+                            self.changes.catalogue.push((viewer, key));
                         }
                         Err(StoreRefusal::NotAllowed) => {
                             rejected.push((None, "the offer must be owned and signed by its sender".to_owned()))
@@ -177,15 +199,21 @@ impl Offers {
         self.reject_offers(cx, peers, from, rejected, false);
     }
 
+    /// Stores an accepted offer as a candidate, unless its sender already has `most` other offers here.
     fn take_candidate(&mut self, cx: &mut Context<'_>, peers: &mut Peers, from: NodeId, flavour: Flavour, most: usize) {
         let key = (flavour.provider.node, flavour.id);
         if !self.inbox.has_capacity(&from, &(None, key), most) {
             return;
         }
-        if self.visibility.is_supernode() && key.0 == from && flavour.domain.key == self.visibility.own_domain() {
+
+        // A supernode tests its members' addresses, to know whether other members can connect to them.
+        let is_members_own_offer = flavour.provider.node == from && flavour.domain.key == self.visibility.own_domain();
+        if self.visibility.is_supernode() && is_members_own_offer {
             peers.addresses.advertised(cx.now, &flavour.provider);
         }
+
         self.store_candidate(cx, peers, from, flavour);
+        // The index may have kept a better report from another node, or dropped the offer because of a limit.
         if self.is_via(&key, &from) {
             self.inbox.add_offer(&from, (None, key));
         }
@@ -210,7 +238,7 @@ impl Offers {
         self.drop_received(cx, &from, gone);
     }
 
-    /// Extends all offers that a sender has confirmed: each expires after its full lifetime from now.
+    /// Extends all offers of a sender after it has confirmed them with a REFRESH: each gets its full lifetime again.
     fn prolong(&mut self, now: Time, from: NodeId, role: SenderRole) {
         if !self.inbox.should_confirm(now, &from) {
             return;
@@ -222,53 +250,62 @@ impl Offers {
                     self.extend_expiry(now, from, key);
                 }
             }
-            // The signature states the lifetime.
+            // A catalogue can't extend an offer: the lifetime is part of what the owner has signed.
             SenderRole::Catalogue => {}
             SenderRole::Publisher(_) => {
-                let received: Vec<StoredOfferKey> =
-                    self.inbox.all(&from).filter_map(|(viewer, key)| Some(((*viewer)?, *key))).collect();
-                for stored_key in &received {
-                    self.catalogue.prolong(now, stored_key);
+                for &(viewer, key) in self.inbox.all(&from) {
+                    if let Some(viewer) = viewer {
+                        self.catalogue.prolong(now, &(viewer, key));
+                    }
                 }
             }
         }
     }
 
+    /// Gives a candidate its full lifetime again, unless another node than `from` has reported it since.
     fn extend_expiry(&mut self, now: Time, from: NodeId, key: OfferKey) {
         let Some(offer) = self.index.offer(&key) else { return };
-        if offer.reception.is_none_or(|reception| reception.via != from) {
+        let Some(previous) = offer.reception else { return };
+        if previous.via != from {
             return;
         }
-        let (epoch, lifetime) = (offer.flavour.epoch, offer.flavour.expires_in.min(self.config.longest_life));
-        // After its expiry the offer was hidden; now it is visible again.
-        if offer.reception.is_some_and(|reception| reception.expires <= now) {
+
+        // An expired offer was hidden from viewers, so the feeds and digests must learn that it is back.
+        if previous.expires <= now {
             self.changes.index.insert(key);
         }
+
+        let epoch = offer.flavour.epoch;
+        let lifetime = offer.flavour.expires_in.min(self.config.longest_life);
         let reception = Reception { seen: now, via: from, expires: now + lifetime };
         self.index.prolong(&key, reception);
         self.stored.received(now, key, epoch, &reception, self.config.save_every);
     }
 
+    /// Drops the offers that a WITHDRAW names.
     fn withdraw(&mut self, cx: &mut Context<'_>, from: NodeId, role: SenderRole, withdrawn: &[Withdrawn]) {
         let gone: Vec<ReceivedOffer> = match role {
-            SenderRole::Owner(_) => {
-                let received =
-                    |id: FlavourId| self.inbox.all(&from).find(|(_, (_, received))| *received == id).copied();
-                // A partner's supernode may send offers with another supernode as their provider.
-                let of = |id: FlavourId| match self.index.offer(&(from, id)) {
-                    Some(_) => (None, (from, id)),
-                    None => received(id).unwrap_or((None, (from, id))),
-                };
-                withdrawn.iter().map(|name| of(name.flavour)).collect()
-            }
+            SenderRole::Owner(_) => withdrawn.iter().map(|name| self.received_from_owner(from, name.flavour)).collect(),
             SenderRole::Publisher(_) => withdrawn.iter().map(|name| (name.viewer, (from, name.flavour))).collect(),
-            // The id does not identify the provider; a catalogue may withdraw only the offers that it has sent.
+            // An id doesn't identify the provider, and a catalogue may only withdraw the offers that it has
+            // sent itself.
             SenderRole::Catalogue => {
-                let names: BTreeSet<FlavourId> = withdrawn.iter().map(|name| name.flavour).collect();
-                self.inbox.all(&from).filter(|(_, (_, id))| names.contains(id)).copied().collect()
+                let ids: BTreeSet<FlavourId> = withdrawn.iter().map(|name| name.flavour).collect();
+                self.inbox.all(&from).filter(|(_, (_, id))| ids.contains(id)).copied().collect()
             }
         };
         self.drop_received(cx, &from, gone);
+    }
+
+    /// Returns the offer that a sender in the role `Owner` means by this id.
+    fn received_from_owner(&self, from: NodeId, id: FlavourId) -> ReceivedOffer {
+        // Usually the sender is the provider, but a partner's supernode may send offers that name another supernode.
+        if self.index.offer(&(from, id)).is_none()
+            && let Some(received) = self.inbox.all(&from).find(|(_, (_, received_id))| *received_id == id)
+        {
+            return *received;
+        }
+        (None, (from, id))
     }
 
     /// Drops a sender's offers, unless another node has reported them since.
@@ -281,15 +318,19 @@ impl Offers {
         let mut candidates = Vec::new();
         for (viewer, key) in received {
             self.inbox.remove_offer(from, &(viewer, key));
-            match viewer {
-                Some(viewer) if self.catalogue.remove(&(viewer, key)) => self.changes.catalogue.push((viewer, key)),
-                None if self.is_via(&key, from) => candidates.push(key),
-                Some(_) | None => {}
+            if let Some(viewer) = viewer {
+                let was_stored = self.catalogue.remove(&(viewer, key));
+                if was_stored {
+                    self.changes.catalogue.push((viewer, key));
+                }
+            } else if self.is_via(&key, from) {
+                candidates.push(key);
             }
         }
         self.drop_all(cx, candidates);
     }
 
+    /// Returns whether the index has this candidate, and its latest report came from `from`.
     fn is_via(&self, key: &OfferKey, from: &NodeId) -> bool {
         self.index.offer(key).is_some_and(|offer| offer.reception.is_some_and(|reception| reception.via == *from))
     }

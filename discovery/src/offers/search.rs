@@ -1,8 +1,11 @@
-//! Searches the index for a viewer.
+//! Searches the index for the offers that match a selector, in the form in which a viewer sees them.
+//!
+//! The same capacity can be on offer along several paths, for example through two supernodes. All these offers have the
+//! same *origin*: the id that the owner gave the offer.
 
 use std::{
     cmp::{Ordering, Reverse},
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
@@ -15,7 +18,7 @@ use crate::{
     lending,
     peers::{Group, Peers},
     query::{self, ListQuery},
-    visibility::{Viewer, VisibleOffer},
+    visibility::{Viewer, ViewerFilter, VisibleOffer},
 };
 
 /// A search for a viewer.
@@ -34,13 +37,14 @@ pub(crate) struct Search<'a> {
 pub(crate) struct SearchHit<'a> {
     visible: VisibleOffer<'a>,
     price: Rate,
-    /// The number of nodes to the owner, then the latency; less is better.
+    /// The number of hops to the owner, and then the latency in milliseconds. Less is better.
     distance: (u8, u32),
-    /// Position in the order of the search.
+    /// How many offers the search had examined when it found this one. Breaks ties between equal prices.
     position: usize,
 }
 
 impl SearchHit<'_> {
+    /// Returns whether this path to an offer is cheaper than `other`, or costs the same and is shorter.
     fn is_better(&self, other: &Self) -> bool {
         by_price(&self.price, &other.price).then(self.distance.cmp(&other.distance)) == Ordering::Less
     }
@@ -55,11 +59,12 @@ impl SearchHit<'_> {
 }
 
 impl Offers {
-    /// Returns matching offers, cheapest first, and whether there may be more. Of several paths to the same capacity,
-    /// returns only the best. Leaves out offers of unreachable nodes.
+    /// Returns the matching offers, cheapest first, and whether there may be more.
     ///
-    /// If the query excludes the best path, the next one is returned. So if an attacker copies an offer's origin to
-    /// hide it, the attacker refuses one order, is excluded, and no longer hides the offer.
+    /// Of several paths to the same capacity, only the best is returned. Offers of unreachable nodes are left out.
+    ///
+    /// If the query excludes the best path, the next best is returned. So an attacker can't hide an offer for long by
+    /// copying its origin: once the attacker has refused one order, it is excluded, and the real offer appears.
     pub(crate) fn search_for(
         &self,
         now: Time,
@@ -68,68 +73,83 @@ impl Offers {
         is_excluded: impl Fn(&FlavourId) -> bool,
     ) -> (Vec<SearchHit<'_>>, bool) {
         let Search { viewer, scopes, selector, sender, most } = *search;
-        let filter = self.viewer_filter(now, viewer).read_by(sender.map(|node| (node, &peers.addresses)));
+        let filter = self.filter_for_search(now, peers, search);
         let is_for_this_node = viewer == Viewer::Me;
-        // A query without filters returns all offers, even those without free capacity.
-        let has_no_filters = !is_for_this_node && selector.filters.is_empty();
-        let (early_selector, full_selector) = if is_for_this_node {
-            (selector.clone(), selector.clone())
-        } else {
-            (query::filters_before_changes(selector, viewer), query::for_provider(selector))
-        };
-        let mut budget = ScanBudget::of(selector);
-        let (mut best, mut more, mut position) = (BTreeMap::<FlavourId, SearchHit<'_>>::new(), false, 0);
-        let is_visible = |scope: &OfferScope| *scope != OfferScope::Foreign || filter.sees_foreign_offers();
-        let scopes = scopes.iter().copied().filter(is_visible);
+        // Another node's query without filters gets all offers, even those without free capacity.
+        let wants_all_offers = !is_for_this_node && selector.filters.is_empty();
+
+        // The early selector applies to offers as they are stored, and the full selector to offers as the
+        // viewer sees them.
+        let early_selector =
+            if is_for_this_node { selector.clone() } else { query::filters_before_changes(selector, viewer) };
+        let full_selector = if is_for_this_node { selector.clone() } else { query::for_provider(selector) };
+        let has_early_check = !is_for_this_node && !early_selector.filters.is_empty();
+
+        let scopes =
+            scopes.iter().copied().filter(|scope| *scope != OfferScope::Foreign || filter.sees_foreign_offers());
         let (count, possible) = self.index.possible_matches(scopes, &early_selector);
-        for offer in possible {
-            if budget.is_enough(best.len(), most, count) {
+        let mut budget = ScanBudget::of(selector);
+        let mut best_by_origin = BTreeMap::<FlavourId, SearchHit<'_>>::new();
+        let mut more = false;
+        for (position, offer) in possible.enumerate() {
+            if budget.is_enough(best_by_origin.len(), most, count) {
                 more = true;
                 break;
             }
             budget.charge(&offer.flavour);
-            position += 1;
+
             let provider = &offer.flavour.provider.node;
             if sender == Some(*provider) || peers.endpoints.is_down(provider) {
                 continue;
             }
-            let round_trip = if is_for_this_node { peers.endpoints.round_trip_ms(provider) } else { None };
-            if !is_for_this_node
-                && !early_selector.filters.is_empty()
-                && early_selector.fit(&offer.flavour, None).is_none()
-            {
+            // Rule the offer out before it is copied and rewritten for the viewer, if possible.
+            if has_early_check && early_selector.fit(&offer.flavour, None).is_none() {
                 continue;
             }
+
             let scope = self.index.scope_of(offer);
             let Some(visible) = filter.visible_offer(scope, offer) else { continue };
             let view = visible.flavour();
-            let price = if has_no_filters {
+            let price = if wants_all_offers {
                 whole_price(&view.price)
             } else {
+                // The latency that this node has measured says nothing about the latency from another node.
+                let round_trip = if is_for_this_node { peers.endpoints.round_trip_ms(provider) } else { None };
                 let Some(fit) = full_selector.fit(view, round_trip) else { continue };
                 fit.price
             };
             if is_excluded(&view.id) {
                 continue;
             }
+
             let origin = view.origin;
             let hit = SearchHit { visible, price, distance: distance(peers, scope, offer), position };
-            if best.get(&origin).is_none_or(|known| hit.is_better(known)) {
-                best.insert(origin, hit);
+            if best_by_origin.get(&origin).is_none_or(|known| hit.is_better(known)) {
+                best_by_origin.insert(origin, hit);
             }
         }
-        let mut hits: Vec<_> = best.into_values().collect();
-        hits.sort_by(|a, b| by_price(&a.price, &b.price).then(a.position.cmp(&b.position)));
+
+        let mut hits: Vec<_> = best_by_origin.into_values().collect();
+        hits.sort_by(|one, other| by_price(&one.price, &other.price).then(one.position.cmp(&other.position)));
         if !is_for_this_node {
-            let mut ids = std::collections::BTreeSet::new();
+            // Of several offers with the same id, keep only the cheapest.
+            let mut ids = BTreeSet::new();
             hits.retain(|hit| ids.insert(hit.visible.flavour().id));
         }
         more |= hits.len() > most;
         (shortlist(hits, most, |hit| self.index.seller_of(hit.visible.offer)), more)
     }
 
-    /// Returns the offers that would match without their guests, or if they weren't closed. Those of the own domain come first,
-    /// youngest guests first, and closed ones last.
+    /// Returns the filter for a search's viewer, which also knows whether the sender can connect to each provider.
+    fn filter_for_search<'a>(&'a self, now: Time, peers: &'a Peers, search: &Search<'_>) -> ViewerFilter<'a> {
+        let reader = search.sender.map(|node| (node, &peers.addresses));
+        self.viewer_filter(now, search.viewer).read_by(reader)
+    }
+
+    /// Returns the offers that would match without their guests, or if they weren't closed to guests.
+    ///
+    /// The offers of this node's own domain come first, starting with the one whose guest arrived last.
+    /// Closed offers come last.
     pub(crate) fn busy_offers(
         &self,
         now: Time,
@@ -141,7 +161,8 @@ impl Offers {
         if search.most == 0 || busy.peek().is_none() {
             return Vec::new();
         }
-        let filter = self.viewer_filter(now, search.viewer).read_by(search.sender.map(|node| (node, &peers.addresses)));
+
+        let filter = self.filter_for_search(now, peers, search);
         let mut budget = ScanBudget::of(search.selector);
         let mut found = Vec::new();
         for offer in busy {
@@ -150,18 +171,26 @@ impl Offers {
             }
             budget.charge(&offer.flavour);
             let round_trip = peers.endpoints.round_trip_ms(&offer.flavour.provider.node);
-            let visible = filter.visible_offer(self.index.scope_of(offer), offer).filter(&is_usable);
-            found.extend(visible.filter(|busy| lending::matches_later(search.selector, busy.flavour(), round_trip)));
+            if let Some(visible) = filter.visible_offer(self.index.scope_of(offer), offer)
+                && is_usable(&visible)
+                && lending::matches_later(search.selector, visible.flavour(), round_trip)
+            {
+                found.push(visible);
+            }
         }
+
         found.sort_by_cached_key(|busy| {
             let terms = LendingTerms::read(&busy.flavour().properties);
-            let youngest = terms.youngest.filter(|_| self.index.scope_of(busy.offer) != OfferScope::Foreign);
+            let is_foreign = self.index.scope_of(busy.offer) == OfferScope::Foreign;
+            let youngest = if is_foreign { None } else { terms.youngest };
             (Reverse(youngest), terms.closed.is_some())
         });
         shortlist(found, search.most, |busy| self.index.seller_of(busy.offer))
     }
 
-    /// Returns the offers that the viewer knows by this origin or id, whether they match the selector or not, or else their stubs.
+    /// Returns the offers that the viewer knows by this origin or id, whether or not they match the selector.
+    ///
+    /// In place of an offer that the viewer may no longer see, returns its stub, which only leads to the viewer's data.
     pub(crate) fn named_offers(
         &self,
         now: Time,
@@ -169,20 +198,34 @@ impl Offers {
         search: &Search<'_>,
         name: FlavourId,
     ) -> Vec<Arc<Flavour>> {
-        let filter = self.viewer_filter(now, search.viewer).read_by(search.sender.map(|node| (node, &peers.addresses)));
-        let is_usable = |provider: &NodeId| search.sender != Some(*provider) && !peers.endpoints.is_down(provider);
-        let offers = search.scopes.iter().flat_map(|scope| self.index.all(*scope));
-        offers
-            .filter(|offer| offer.is_named(name) && is_usable(&offer.flavour.provider.node))
-            .filter_map(|offer| {
-                let scope = self.index.scope_of(offer);
-                filter.visible_flavour(scope, offer).or_else(|| filter.stub(scope, offer).map(Arc::new))
-            })
-            .filter(|visible| visible.origin == name || visible.id == name)
-            .take(search.most)
-            .collect()
+        let filter = self.filter_for_search(now, peers, search);
+        let mut found = Vec::new();
+        for offer in search.scopes.iter().flat_map(|scope| self.index.all(*scope)) {
+            if found.len() >= search.most {
+                break;
+            }
+            let provider = &offer.flavour.provider.node;
+            if !offer.is_named(name) || search.sender == Some(*provider) || peers.endpoints.is_down(provider) {
+                continue;
+            }
+
+            let scope = self.index.scope_of(offer);
+            let visible = if let Some(visible) = filter.visible_flavour(scope, offer) {
+                visible
+            } else if let Some(stub) = filter.stub(scope, offer) {
+                Arc::new(stub)
+            } else {
+                continue;
+            };
+            // `is_named` accepts the offer's id for any viewer, but only the id for this viewer counts.
+            if visible.origin == name || visible.id == name {
+                found.push(visible);
+            }
+        }
+        found
     }
 
+    /// Returns up to `k` usable candidates that match a selector, cheapest first.
     pub(crate) fn matching(
         &self,
         peers: &Peers,
@@ -190,30 +233,30 @@ impl Offers {
         k: usize,
         usable: impl Fn(&Offer) -> bool,
     ) -> Vec<&Offer> {
-        let round_trip = |node: &NodeId| peers.endpoints.round_trip_ms(node);
-        let (matches, _) = self.index.matching(OfferScope::Others, selector, k, usable, round_trip);
+        let (matches, _) =
+            self.index.matching(OfferScope::Others, selector, k, usable, |node| peers.endpoints.round_trip_ms(node));
         matches.into_iter().map(|found| found.offer).collect()
     }
 
-    /// Returns a query in the form for a group: selector and excluded ids are translated across the border, and ids
-    /// without a translation are left out.
+    /// Returns a query in the form in which it is sent to a group of endpoints.
+    ///
+    /// Across the domain border, the selector and the excluded ids are translated. Ids without a
+    /// translation are left out.
     pub(crate) fn query_for(&self, query: &ListQuery, group: Group) -> ListQuery {
-        let to = match group {
+        // A partner only knows the ids of its own offers, while a catalogue knows those of every domain.
+        let only_domain = match group {
             Group::Neighbour | Group::Supernode => return query.clone(),
-            // Plain nodes know only the catalogues of their own domain, where the ids are the same.
+            // Plain nodes only know the catalogues of their own domain, where the ids are the same.
             Group::Catalogue if !self.visibility.is_supernode() => return query.clone(),
             Group::Partner(domain) => Some(domain),
             Group::Catalogue => None,
-        };
-        let is_theirs = |offer: &&Offer| {
-            self.index.scope_of(offer) == OfferScope::Foreign
-                && to.is_none_or(|domain| offer.flavour.domain.key == domain)
         };
         let exclude = query
             .exclude
             .iter()
             .flat_map(|id| self.offers_by_id(query.viewer, *id))
-            .filter(is_theirs)
+            .filter(|offer| self.index.scope_of(offer) == OfferScope::Foreign)
+            .filter(|offer| only_domain.is_none_or(|domain| offer.flavour.domain.key == domain))
             .map(|offer| offer.flavour.id)
             .collect();
         let selector = query::filters_for_partners(&query.selector, query.viewer, &self.visibility);
@@ -230,7 +273,7 @@ impl Offers {
     }
 }
 
-/// Returns the number of nodes to the owner and the latency.
+/// Returns the number of hops to an offer's owner, and the latency to its provider in milliseconds.
 fn distance(peers: &Peers, scope: OfferScope, offer: &Offer) -> (u8, u32) {
     let hops = match scope {
         OfferScope::Own => 0,

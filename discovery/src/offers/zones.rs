@@ -1,11 +1,11 @@
-//! Zones: determines the offers in each, and the amounts that each partner can have.
+//! Zones: determines the offers in each zone, and the amounts that each partner can have.
+//!
+//! A *zone* is a set of the domain's nodes that is shared with partners. A partner's *guarantee* is capacity in a zone
+//! that is kept free for that partner, so other partners can't have it.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
-use kernel::{DomainKey, Quantity, Resource, Resources, Time};
+use kernel::{DomainKey, Resource, Resources, Time};
 use manager_messages::OpenZone;
 use rear_proto::operator::{Guarantees, ZoneId};
 
@@ -16,7 +16,8 @@ use crate::{
 };
 
 impl Offers {
-    /// Updates the zones that partners may see; returns whether they see other offers now.
+    /// Updates the zones that partners may see. Returns `true` if partners see other offers as a result, and not just
+    /// other amounts of the same offers.
     pub(crate) fn set_zones(&mut self, zones: Arc<[OpenZone]>) -> bool {
         self.index.set_zones(zones.iter().map(|zone| (zone.id.clone(), zone.nodes.clone())).collect());
         let change = self.visibility.set_zones(zones);
@@ -36,36 +37,49 @@ impl Offers {
         self.visibility.viewer_filter(now, viewer, spare, &self.config)
     }
 
-    /// Returns the free capacity in the domain's zones that a partner can have: all that the guarantees of other
-    /// partners don't need. If there is too little for all guarantees, each partner can have its guaranteed amount
-    /// while it is available.
+    /// Returns the free capacity in the domain's zones that a partner can have: all that isn't needed for the
+    /// guarantees of other partners.
     fn spare_for(&self, partner: &DomainKey) -> UnreservedCapacity {
-        if self.visibility.guaranteed().all(|(_, to, _)| to == partner) {
+        if self.visibility.guaranteed().all(|(_, holder, _)| holder == partner) {
             return UnreservedCapacity::new();
         }
-        let (mut others, mut own_guarantees) = (Guarantees::default(), BTreeMap::<&ZoneId, Resources>::new());
-        for (zone, to, guaranteed) in self.visibility.guaranteed() {
-            if to == partner {
-                own_guarantees.insert(zone, *guaranteed);
+
+        let mut of_others = Guarantees::default();
+        let mut of_partner = BTreeMap::<&ZoneId, Resources>::new();
+        for (zone, holder, guaranteed) in self.visibility.guaranteed() {
+            if holder == partner {
+                of_partner.insert(zone, *guaranteed);
             } else {
-                others.add_guarantee(zone, guaranteed);
+                of_others.add_guarantee(zone, guaranteed);
             }
         }
-        self.index.pools().iter().for_each(|(zones, free)| others.add_node(zones.clone(), &free));
-        let mut all = others.clone();
-        own_guarantees.iter().for_each(|(zone, guaranteed)| all.add_guarantee(zone, guaranteed));
-        let missing = all.missing();
-        let most = |zones: &BTreeSet<ZoneId>| {
-            let mut most = others.spare(zones);
-            for resource in Resource::ALL.into_iter().filter(|resource| !missing.of(*resource).is_zero()) {
-                let guaranteed = own_guarantees
-                    .iter()
-                    .filter(|(zone, _)| zones.contains(**zone))
-                    .map(|(_, guaranteed)| guaranteed.of(resource));
-                *most.of_mut(resource) = guaranteed.fold(most.of(resource), Quantity::max);
+        for (zones, free) in self.index.pools().iter() {
+            of_others.add_node(zones.clone(), &free);
+        }
+
+        let mut of_all = of_others.clone();
+        for (zone, guaranteed) in &of_partner {
+            of_all.add_guarantee(zone, guaranteed);
+        }
+        let missing = of_all.missing();
+
+        let mut spare = UnreservedCapacity::new();
+        for (zones, _) in self.index.pools().iter() {
+            let mut most = of_others.spare(zones);
+            for resource in Resource::ALL {
+                if missing.of(resource).is_zero() {
+                    continue;
+                }
+                // There is too little of this resource for all guarantees. Each partner can then have its guaranteed
+                // amount for as long as that is available.
+                for (zone, guaranteed) in &of_partner {
+                    if zones.contains(*zone) {
+                        *most.of_mut(resource) = most.of(resource).max(guaranteed.of(resource));
+                    }
+                }
             }
-            most
-        };
-        self.index.pools().iter().map(|(zones, _)| (zones.clone(), most(zones))).collect()
+            spare.insert(zones.clone(), most);
+        }
+        spare
     }
 }

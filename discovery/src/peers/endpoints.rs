@@ -6,9 +6,10 @@ use kernel::{DomainKey, NodeId, Rng, Span, Time};
 use rear_proto::{flavour::Party, local::Realm, membership::Role};
 
 /// Number of recent response times kept for a node.
-const TIMES: usize = 32;
+const RESPONSE_TIMES_KEPT: usize = 32;
 
-/// The known endpoints; boxed, since a map allocates room for eleven entries at once, and most nodes know only a few.
+/// The known endpoints. They are boxed because a map allocates room for eleven entries at once, and most nodes only
+/// know a few endpoints.
 #[derive(Debug, Default)]
 pub(crate) struct Endpoints(BTreeMap<NodeId, Box<Endpoint>>);
 
@@ -20,10 +21,11 @@ pub(crate) struct Endpoint {
     pub(crate) addresses: Vec<String>,
     pub(crate) role: Role,
     pub(crate) realm: Realm,
+    /// Whether the node is reachable.
     pub(crate) up: bool,
     /// Time of the last change between reachable and unreachable.
     pub(crate) since: Time,
-    /// Response time: the fastest seen, with slow decay.
+    /// The estimated round trip: the fastest response so far, which slower responses raise gradually.
     pub(crate) round_trip: Option<Span>,
     /// Recent response times.
     times: VecDeque<Span>,
@@ -70,33 +72,41 @@ impl Group {
 }
 
 impl Endpoints {
+    /// Records that a node is reachable. A known node keeps its response times.
     pub(crate) fn up(&mut self, now: Time, party: Party, role: Role, realm: Realm) {
         let Party { node, addresses } = party;
-        let fresh = || Endpoint {
-            addresses: Vec::new(),
-            role,
-            realm,
-            up: false,
-            since: now,
-            round_trip: None,
-            times: VecDeque::new(),
-            last_response: None,
-            failed: false,
-            rejected_offers: 0,
-        };
-        let endpoint = self.0.entry(node).or_insert_with(|| Box::new(fresh()));
+        let endpoint = self.0.entry(node).or_insert_with(|| {
+            Box::new(Endpoint {
+                addresses: Vec::new(),
+                role,
+                realm,
+                up: false,
+                since: now,
+                round_trip: None,
+                times: VecDeque::new(),
+                last_response: None,
+                failed: false,
+                rejected_offers: 0,
+            })
+        });
+
         endpoint.addresses = addresses;
         endpoint.role = role;
         endpoint.realm = realm;
-        if !std::mem::replace(&mut endpoint.up, true) {
+        endpoint.failed = false;
+        if !endpoint.up {
+            endpoint.up = true;
             endpoint.since = now;
         }
-        endpoint.failed = false;
     }
 
+    /// Records that a node is unreachable.
     pub(crate) fn down(&mut self, now: Time, node: &NodeId) {
-        if let Some(endpoint) = self.0.get_mut(node).filter(|endpoint| endpoint.up) {
-            (endpoint.up, endpoint.since) = (false, now);
+        if let Some(endpoint) = self.0.get_mut(node)
+            && endpoint.up
+        {
+            endpoint.up = false;
+            endpoint.since = now;
         }
     }
 
@@ -119,8 +129,8 @@ impl Endpoints {
 
     /// Returns the latency to a node in milliseconds, if measured.
     pub(crate) fn round_trip_ms(&self, node: &NodeId) -> Option<u32> {
-        let span = self.0.get(node)?.round_trip?;
-        Some(u32::try_from(span.0).unwrap_or(u32::MAX))
+        let Span(millis) = self.0.get(node)?.round_trip?;
+        Some(u32::try_from(millis).unwrap_or(u32::MAX))
     }
 
     /// Records a response time.
@@ -128,15 +138,18 @@ impl Endpoints {
     /// A response takes a round trip and some processing, so the fastest one is the best estimate. A slower one moves
     /// the estimate by an eighth, like TCP's smoothing (RFC 6298), so that a path that became slow is noticed.
     pub(crate) fn answered(&mut self, now: Time, node: &NodeId, took: Span) {
-        if let Some(endpoint) = self.0.get_mut(node) {
-            let smoothed = endpoint.round_trip.map_or(took, |known| Span(known.times(7).plus(took).0.div_ceil(8)));
-            endpoint.round_trip = Some(smoothed.min(took));
-            endpoint.last_response = Some(now);
-            endpoint.failed = false;
-            endpoint.times.push_back(took);
-            if endpoint.times.len() > TIMES {
-                endpoint.times.pop_front();
-            }
+        let Some(endpoint) = self.0.get_mut(node) else { return };
+        let smoothed = match endpoint.round_trip {
+            Some(known) => Span(known.times(7).plus(took).0.div_ceil(8)),
+            None => took,
+        };
+        endpoint.round_trip = Some(smoothed.min(took));
+        endpoint.last_response = Some(now);
+        endpoint.failed = false;
+
+        endpoint.times.push_back(took);
+        if endpoint.times.len() > RESPONSE_TIMES_KEPT {
+            endpoint.times.pop_front();
         }
     }
 
@@ -158,20 +171,22 @@ impl Endpoints {
     pub(crate) fn p95_response_time(&self, node: &NodeId) -> Option<Span> {
         let mut times: Vec<Span> = self.0.get(node)?.times.iter().copied().collect();
         times.sort_unstable();
-        times.get((times.len() * 95).div_ceil(100).checked_sub(1)?).copied()
+        let rank = (times.len() * 95).div_ceil(100);
+        times.get(rank.checked_sub(1)?).copied()
     }
 
-    /// Returns the best reachable node of a group: first those whose last query succeeded, then the fastest, ties at
-    /// random.
+    /// Returns the best reachable node of a group. Nodes whose last query succeeded come first, and among them the
+    /// fastest. Ties are broken at random.
     pub(crate) fn best(&self, group: Group, excluded: &BTreeSet<NodeId>, rng: &mut Rng) -> Option<Party> {
-        let matching =
-            self.0.iter().filter(|(node, endpoint)| endpoint.up && group.has(endpoint) && !excluded.contains(node));
-        matching
-            .map(|(node, endpoint)| {
-                ((endpoint.failed, endpoint.round_trip.unwrap_or(Span(u64::MAX)), rng.number()), node, endpoint)
-            })
-            .min_by_key(|(order, ..)| *order)
-            .map(|(_, node, endpoint)| endpoint.party(node))
+        let mut ranked = Vec::new();
+        for (node, endpoint) in &self.0 {
+            if endpoint.up && group.has(endpoint) && !excluded.contains(node) {
+                let rank = (endpoint.failed, endpoint.round_trip.unwrap_or(Span(u64::MAX)), rng.number());
+                ranked.push((rank, node, endpoint));
+            }
+        }
+        let (_, node, endpoint) = ranked.into_iter().min_by_key(|(rank, ..)| *rank)?;
+        Some(endpoint.party(node))
     }
 
     /// Returns all reachable nodes of a group.
@@ -182,23 +197,29 @@ impl Endpoints {
             .map(|(node, endpoint)| endpoint.party(node))
     }
 
-    /// Chooses the nodes of the domain to query, and returns how many there were to choose from.
+    /// Chooses the plain nodes of the domain to query. Also returns how many there were to choose from.
     ///
-    /// Returns all nodes, or if there are more than `most`, the nearest and `explore` random others.
+    /// If more than `most` are reachable, chooses `explore` of them at random, and the nearest for the
+    /// remaining places.
     pub(crate) fn choose_neighbours(&self, most: usize, explore: usize, rng: &mut Rng) -> (Vec<Party>, usize) {
-        let is_one = |(_, endpoint): &(&NodeId, &Endpoint)| endpoint.up && Group::Neighbour.has(endpoint);
-        let mut up: Vec<_> = self.iter().filter(is_one).collect();
-        let matching = up.len();
-        if matching > most {
+        let mut neighbours: Vec<_> =
+            self.iter().filter(|(_, endpoint)| endpoint.up && Group::Neighbour.has(endpoint)).collect();
+        let reachable = neighbours.len();
+
+        if reachable > most {
             // Nodes of unknown latency come last, in random order.
-            up.sort_by_cached_key(|(_, endpoint)| (endpoint.round_trip.unwrap_or(Span(u64::MAX)), rng.number()));
+            neighbours
+                .sort_by_cached_key(|(_, endpoint)| (endpoint.round_trip.unwrap_or(Span(u64::MAX)), rng.number()));
+            // Fill each of the last `explore` places with a random node that hasn't been chosen yet.
             for place in most.saturating_sub(explore)..most {
-                let rest = (up.len() - place) as u64;
-                let drawn = place + usize::try_from(rng.below(rest)).unwrap_or(0);
-                up.swap(place, drawn);
+                let not_chosen = (reachable - place) as u64;
+                let drawn = place + usize::try_from(rng.below(not_chosen)).unwrap_or(0);
+                neighbours.swap(place, drawn);
             }
-            up.truncate(most);
+            neighbours.truncate(most);
         }
-        (up.into_iter().map(|(node, endpoint)| endpoint.party(node)).collect(), matching)
+
+        let chosen = neighbours.into_iter().map(|(node, endpoint)| endpoint.party(node)).collect();
+        (chosen, reachable)
     }
 }

@@ -1,10 +1,12 @@
-//! The nodes that this node has recently failed to reach. It orders their offers through a supernode.
+//! The nodes that this node has recently failed to reach. Their offers are ordered through a supernode.
 
 use kernel::{NodeId, Span, Time, Timers};
 
-/// How long a failure counts, unless the node connects or responds. After it, one order tries the direct path again.
+/// How long a node counts as unreachable, unless it connects or responds. Afterwards, one order tries the direct path
+/// again.
 const MEMORY: Span = Span::secs(600);
-/// The most nodes; the oldest failure makes room. A domain has about as many known members.
+/// Maximum number of nodes to remember, which is about the number of known members that a domain can have. At the
+/// limit, the oldest failure is forgotten.
 const MAX_NODES: usize = 4096;
 
 /// The time until which each node counts as unreachable.
@@ -18,15 +20,24 @@ kernel::rebase!(Unreachable: until);
 
 impl Unreachable {
     pub(crate) fn add(&mut self, now: Time, node: NodeId) {
-        self.count += usize::from(!self.until.has(&node));
+        if !self.until.has(&node) {
+            self.count += 1;
+        }
         self.until.set(node, now + MEMORY);
-        while self.until.due(if self.count > MAX_NODES { Time::MAX } else { now }).is_some() {
+
+        // Forget the oldest failures that exceed the limit, and then all that have expired.
+        while self.count > MAX_NODES && self.until.due(Time::MAX).is_some() {
+            self.count -= 1;
+        }
+        while self.until.due(now).is_some() {
             self.count -= 1;
         }
     }
 
     pub(crate) fn remove(&mut self, node: &NodeId) {
-        self.count -= usize::from(self.until.has(node));
+        if self.until.has(node) {
+            self.count -= 1;
+        }
         self.until.cancel(node);
     }
 

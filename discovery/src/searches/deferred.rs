@@ -1,11 +1,12 @@
-//! Deferred queries: just after a start, queries without a reachable endpoint wait a moment instead of failing at once.
+//! Deferred queries: just after this node has started, a query that has no reachable endpoint waits for the first
+//! connections instead of failing at once.
 
 use kernel::{Span, Time};
 
 use super::fan_out::UnsentQuery;
 
-/// Maximum number of deferred queries; further ones fail at once.
-const MOST: usize = 4096;
+/// Maximum number of deferred queries. Further queries fail at once.
+const MAX_DEFERRED: usize = 4096;
 
 /// A deferred query.
 #[derive(Debug)]
@@ -13,7 +14,7 @@ pub(crate) struct DeferredQuery {
     pub(crate) unsent: UnsentQuery,
     /// Time after which a response is useless.
     pub(crate) deadline: Time,
-    /// The part of that time that is reserved for the query itself.
+    /// How long before `deadline` the query must be sent, so that endpoints have time to respond.
     pub(crate) reserve: Span,
 }
 
@@ -24,7 +25,7 @@ kernel::rebase!(DeferredQuery: deadline);
 pub(crate) struct DeferredQueries {
     /// Time until which queries are deferred.
     until: Time,
-    /// After the first connection: time until which to wait for further ones.
+    /// Time until which to wait for further connections; `None` before the first connection.
     gathering: Option<Time>,
     queries: Vec<DeferredQuery>,
 }
@@ -39,7 +40,7 @@ impl DeferredQueries {
 
     /// Returns whether a new query may be deferred.
     pub(crate) fn is_open(&self, now: Time) -> bool {
-        now < self.until && self.queries.len() < MOST
+        now < self.until && self.queries.len() < MAX_DEFERRED
     }
 
     /// Defers a query.
@@ -47,24 +48,27 @@ impl DeferredQueries {
         self.queries.push(query);
     }
 
-    /// Records the first connection; further ones may follow until the given time.
+    /// Records that an endpoint has connected. After the first connection, queries wait for more until the given time.
     pub(crate) const fn reached(&mut self, until: Time) {
         if self.gathering.is_none() {
             self.gathering = Some(until);
         }
     }
 
-    /// Returns when to send the deferred queries, with or without endpoints.
+    /// Returns when to send the deferred queries, with or without endpoints; `None` if no query is deferred.
     pub(crate) fn due(&self) -> Option<Time> {
-        // The latest query may have the earliest deadline.
-        let latest = |query: &DeferredQuery| query.deadline - query.reserve;
-        let first = self.queries.iter().map(latest).min()?.min(self.until);
-        Some(self.gathering.map_or(first, |gathered| gathered.min(first)))
+        // Look at all queries, since the one that was deferred last may have the earliest deadline.
+        let most_urgent = self.queries.iter().map(|query| query.deadline - query.reserve).min()?;
+        let at_the_latest = most_urgent.min(self.until);
+        match self.gathering {
+            Some(gathered) => Some(gathered.min(at_the_latest)),
+            None => Some(at_the_latest),
+        }
     }
 
     /// Stops deferring and returns the deferred queries.
     pub(crate) fn take(&mut self) -> Vec<DeferredQuery> {
-        // From now on, queries are sent at once.
+        // Close the deferral period, so that these queries and all later ones are sent at once.
         self.until = Time::default();
         std::mem::take(&mut self.queries)
     }

@@ -13,7 +13,7 @@ use rear_proto::{Selector, Trace, price::Rate};
 
 use crate::{answers::Outcome, messages::LocalCaller, peers::Group, query::ListQuery};
 
-/// A caller's request for offers.
+/// A local caller's request for offers. [`manager_messages::ToDiscovery::Discover`] describes the fields.
 #[derive(Debug)]
 pub(crate) struct DiscoveryRequest {
     pub(crate) selector: Selector,
@@ -29,7 +29,7 @@ pub(crate) struct DiscoveryRequest {
 #[derive(Debug, Clone)]
 pub(crate) struct QueryRoute {
     pub(crate) query: QueryId,
-    /// The nodes that the query passed before this one.
+    /// The marks of the nodes that the query passed before it reached this node (see `query::trail_mark`).
     pub(crate) trail: Vec<[u8; 16]>,
     /// The trace that steps in responses belong to.
     pub(crate) trace: Trace,
@@ -70,22 +70,25 @@ pub(crate) struct FanOut {
     pub(crate) asked_at: Time,
     /// Deadline of the callers.
     pub(crate) deadline: Time,
-    /// When to check it again: at its deadline, and later when late responses are no longer accepted.
+    /// When to check the fan-out again: first at its deadline, and then when late responses stop being accepted.
     pub(crate) until: Time,
     /// All endpoints queried.
     pub(crate) asked: BTreeSet<NodeId>,
     /// Partners to query only if no other endpoint has a match.
     pub(crate) skipped_partners: BTreeSet<DomainKey>,
-    /// Whether capacity digests still rule out partners.
+    /// Whether capacity digests can rule out partners. This ends when the skipped partners are queried after all.
     pub(crate) trusts_digests: bool,
     /// Requests without a response.
     pub(crate) open: BTreeMap<OutgoingRequestId, Group>,
-    /// Whether a catalogue's signatures were checked; that step is reported once.
+    /// Whether the step `SignaturesChecked` has been reported. It is reported once, however many catalogues respond.
     pub(crate) checked: bool,
+    /// Number of responses, including refusals.
     answers: u32,
+    /// Number of nodes that didn't respond, either to this node or to an endpoint that passed the query on.
     silent: u32,
+    /// Whether there may be more offers than the responses contain.
     partial: bool,
-    /// Whether one of the domain's supernodes has responded; the others are then not waited for.
+    /// Whether one of the domain's supernodes has responded. Callers then don't wait for the other supernodes.
     supernode_answered: bool,
     pub(crate) waiters: Vec<Waiter>,
 }
@@ -108,6 +111,7 @@ pub(crate) struct Waiter {
     pub(crate) selector: Selector,
     /// Maximum price that the caller can use.
     pub(crate) ceiling: Option<Rate>,
+    /// Number of offers that the caller wants.
     pub(crate) k: usize,
     pub(crate) trace: Trace,
     /// Number of matching offers received since the caller joined, or known before.
@@ -115,7 +119,7 @@ pub(crate) struct Waiter {
 }
 
 impl Waiter {
-    /// Returns whether the caller has enough offers; one that requested an explanation never has.
+    /// Returns whether the caller has enough offers. A caller that wants an explanation always waits for all responses.
     fn has_enough(&self) -> bool {
         match self.receiver {
             ResultReceiver::Here(LocalCaller::Operator { explain: true, .. }) => false,
@@ -126,7 +130,7 @@ impl Waiter {
 }
 
 impl FanOut {
-    /// Creates a fan-out; `partial` if not every endpoint is queried.
+    /// Creates a fan-out. `partial` says that some endpoints, which may have offers too, won't be queried.
     pub(crate) fn new(
         query: ListQuery,
         route: QueryRoute,
@@ -165,8 +169,8 @@ impl FanOut {
         !self.supernode_answered && self.open.values().any(|group| *group == Group::Supernode)
     }
 
-    /// Records a response; `partial` if that endpoint may have more offers, `silent` is the number of nodes that did
-    /// not respond to it.
+    /// Records an endpoint's response. `partial` says that the endpoint may have more offers, and `silent` is the
+    /// number of nodes that didn't respond when the endpoint passed the query on.
     pub(crate) fn answered(&mut self, request_id: OutgoingRequestId, partial: bool, silent: u32) {
         if let Some(group) = self.open.remove(&request_id) {
             self.answers += 1;
@@ -193,15 +197,22 @@ impl FanOut {
 
     /// Removes the callers that need not wait any longer, and returns them with their results.
     pub(crate) fn done(&mut self, now: Time) -> Vec<(Waiter, Outcome)> {
-        let needed = |group: &&Group| !(self.supernode_answered && **group == Group::Supernode);
-        let open = u32::try_from(self.open.values().filter(needed).count()).unwrap_or(u32::MAX);
-        let over = open == 0 || self.deadline <= now;
+        let awaited =
+            self.open.values().filter(|group| !self.supernode_answered || **group != Group::Supernode).count();
+        let awaited = u32::try_from(awaited).unwrap_or(u32::MAX);
+        let has_timed_out = self.deadline <= now;
+        let is_over = awaited == 0 || has_timed_out;
+
+        let outcome = Outcome {
+            asked: u32::try_from(self.asked.len()).unwrap_or(u32::MAX),
+            silent: if has_timed_out { self.silent.saturating_add(awaited) } else { self.silent },
+            // A caller that leaves early misses the offers in the remaining responses.
+            partial: self.partial || !is_over,
+        };
+
+        // A search for the buyer's data can't end early: the offer with the data may be in the last response.
         let may_end_early = self.answers > 0 && self.query.with_data.is_none();
-        let silent = if self.deadline <= now { self.silent.saturating_add(open) } else { self.silent };
-        let early = open > 0 && self.deadline > now;
-        let asked = u32::try_from(self.asked.len()).unwrap_or(u32::MAX);
-        let outcome = Outcome { asked, silent, partial: self.partial || early };
-        let done = self.waiters.extract_if(.., |waiter| over || (may_end_early && waiter.has_enough()));
+        let done = self.waiters.extract_if(.., |waiter| is_over || (may_end_early && waiter.has_enough()));
         done.map(|waiter| (waiter, outcome)).collect()
     }
 }

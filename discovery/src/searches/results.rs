@@ -1,4 +1,5 @@
-//! Returns the results of fan-outs to their callers, after a last try at the skipped partners.
+//! Returns the results of fan-outs to their callers. If a fan-out has found nothing, it first queries the partners that
+//! it skipped because of their digests.
 
 use std::collections::BTreeSet;
 
@@ -33,27 +34,24 @@ impl Searches {
         if self.fan_outs.get(&id).is_some_and(|fan_out| fan_out.open.is_empty()) {
             self.query_skipped(cx, peers, offers, answers, id);
         }
+
         let Some(fan_out) = self.fan_outs.get_mut(&id) else { return };
-        let done = fan_out.done(cx.now);
-        let is_over = fan_out.open.is_empty();
-        if !done.is_empty() {
-            let exclude = fan_out.query.exclude.clone();
-            for (waiter, outcome) in &done {
-                return_result(cx, peers, offers, answers, waiter, &exclude, *outcome);
-            }
+        for (waiter, outcome) in fan_out.done(cx.now) {
+            return_result(cx, peers, offers, answers, &waiter, &fan_out.query.exclude, outcome);
         }
-        if is_over {
+        if fan_out.open.is_empty() {
             self.remove_fan_out(id);
         }
     }
 
-    /// Keeps accepting late responses after the deadline: nobody waits for them, but they fill the index.
+    /// Keeps a fan-out for one more timeout after its deadline, and then removes it. Nobody waits for late responses,
+    /// but their offers fill the index.
     pub(super) fn accept_late_responses(&mut self, now: Time, id: u64) {
         let Some(fan_out) = self.fan_outs.get_mut(&id) else { return };
-        let late = fan_out.deadline + self.config.list_deadline;
-        if fan_out.until < late && late > now {
-            fan_out.until = late;
-            self.deadlines.set(id, late);
+        let keep_until = fan_out.deadline + self.config.list_deadline;
+        if fan_out.until < keep_until && now < keep_until {
+            fan_out.until = keep_until;
+            self.deadlines.set(id, keep_until);
         } else {
             self.remove_fan_out(id);
         }
@@ -69,9 +67,10 @@ impl Searches {
         }
     }
 
-    /// Queries the skipped partners after all, if the fan-out has found nothing for one of its callers. Digests are at
-    /// least some milliseconds old, and minutes old if one was lost: they determine the order of queries, never the
-    /// final result.
+    /// Queries the skipped partners after all, if the fan-out has found nothing for one of its callers.
+    ///
+    /// A digest is at least some milliseconds old, and minutes old if its successor was lost. Digests therefore only
+    /// determine the order of queries, and never the final result.
     pub(super) fn query_skipped(
         &mut self,
         cx: &mut Context<'_>,
@@ -81,23 +80,29 @@ impl Searches {
         id: u64,
     ) {
         let now = cx.now;
-        let finds_nothing = |fan_out: &FanOut| {
-            !fan_out.skipped_partners.is_empty()
-                && now < fan_out.deadline
-                && self.lacks_candidates(now, peers, offers, answers, fan_out)
-        };
-        if !self.fan_outs.get(&id).is_some_and(finds_nothing) {
+        let Some(fan_out) = self.fan_outs.get(&id) else { return };
+        if fan_out.skipped_partners.is_empty() || fan_out.deadline <= now {
             return;
         }
+        if !self.lacks_candidates(now, peers, offers, answers, fan_out) {
+            return;
+        }
+
         let Some(fan_out) = self.fan_outs.get_mut(&id) else { return };
         let skipped = std::mem::take(&mut fan_out.skipped_partners);
         let route = fan_out.route.clone();
         let asked = fan_out.asked.clone();
         fan_out.trusts_digests = false;
+
+        // If all endpoints were skipped, the fan-out didn't report this step when it started.
         if asked.is_empty() {
-            let here = fan_out.waiters.iter().filter(|waiter| matches!(waiter.receiver, ResultReceiver::Here(_)));
-            cx.emit_all(here.map(|waiter| Effect::StepDone(waiter.trace, Action::ListSent)));
+            for waiter in &fan_out.waiters {
+                if matches!(waiter.receiver, ResultReceiver::Here(_)) {
+                    cx.emit(Effect::StepDone(waiter.trace, Action::ListSent));
+                }
+            }
         }
+
         for domain in skipped {
             let group = Group::Partner(domain);
             let Some(party) = peers.choose(group, &asked) else { continue };
@@ -110,25 +115,13 @@ impl Searches {
     /// Returns whether one of the callers has no usable candidate.
     fn lacks_candidates(&self, now: Time, peers: &Peers, offers: &Offers, answers: &Answers, fan_out: &FanOut) -> bool {
         let exclude = &fan_out.query.exclude;
-        let usable = |offer: &Offer, max_age: Span| {
-            offer.reception.is_some_and(|received| received.expires > now && now.since(received.seen) <= max_age)
-                && offers.has_path(peers, offer)
-                && !exclude.contains(&offer.flavour.id)
-        };
-        let is_cheap = |waiter: &Waiter, offer: &Offer| {
-            waiter.ceiling.is_none_or(|ceiling| {
-                let round_trip = peers.endpoints.round_trip_ms(&offer.flavour.provider.node);
-                let fit = waiter.selector.fit(&offer.flavour, round_trip);
-                fit.is_some_and(|fit| fit.price.within(&ceiling) == Some(true))
-            })
-        };
-        let matches = |waiter: &Waiter, max_age| {
-            let is_of_use = |offer: &Offer| usable(offer, max_age) && is_cheap(waiter, offer);
-            !offers.matching(peers, &waiter.selector, 1, is_of_use).is_empty()
-        };
         fan_out.waiters.iter().any(|waiter| match waiter.receiver {
-            ResultReceiver::Here(LocalCaller::Rear(_)) => !matches(waiter, self.max_age),
-            ResultReceiver::Here(LocalCaller::Operator { .. }) => !matches(waiter, Span(u64::MAX)),
+            ResultReceiver::Here(LocalCaller::Rear(_)) => {
+                !has_candidate(now, peers, offers, waiter, exclude, self.max_age)
+            }
+            ResultReceiver::Here(LocalCaller::Operator { .. }) => {
+                !has_candidate(now, peers, offers, waiter, exclude, Span(u64::MAX))
+            }
             ResultReceiver::Query(query) => {
                 answers.waiting(&query).is_some_and(|pending| answers.has_no_match(now, peers, offers, pending))
             }
@@ -136,6 +129,35 @@ impl Searches {
     }
 }
 
+/// Returns whether the index has a candidate that a local caller can use, and that was reported within `max_age`.
+fn has_candidate(
+    now: Time,
+    peers: &Peers,
+    offers: &Offers,
+    waiter: &Waiter,
+    exclude: &BTreeSet<FlavourId>,
+    max_age: Span,
+) -> bool {
+    let usable = offers.matching(peers, &waiter.selector, 1, |offer| {
+        let is_fresh =
+            offer.reception.is_some_and(|reception| reception.expires > now && now.since(reception.seen) <= max_age);
+        is_fresh
+            && offers.has_path(peers, offer)
+            && !exclude.contains(&offer.flavour.id)
+            && is_affordable(peers, waiter, offer)
+    });
+    !usable.is_empty()
+}
+
+/// Returns whether the price of an offer is within the caller's ceiling, if the caller has one.
+fn is_affordable(peers: &Peers, waiter: &Waiter, offer: &Offer) -> bool {
+    let Some(ceiling) = waiter.ceiling else { return true };
+    let round_trip = peers.endpoints.round_trip_ms(&offer.flavour.provider.node);
+    let Some(fit) = waiter.selector.fit(&offer.flavour, round_trip) else { return false };
+    fit.price.within(&ceiling) == Some(true)
+}
+
+/// Gives one caller the result of its search.
 pub(super) fn return_result(
     cx: &mut Context<'_>,
     peers: &Peers,
@@ -150,25 +172,34 @@ pub(super) fn return_result(
     let Outcome { asked, silent, partial } = outcome;
     let caller = match receiver {
         ResultReceiver::Here(caller) => *caller,
-        ResultReceiver::Query(query) => return answers.answer_query(cx, peers, offers, query, outcome),
+        ResultReceiver::Query(query) => {
+            answers.answer_query(cx, peers, offers, query, outcome);
+            return;
+        }
     };
+
     if asked > 0 {
         cx.emit(Effect::StepDone(*trace, Action::CandidatesPopulated));
     }
     cx.emit(Effect::StepDone(*trace, Action::DiscoveryOver));
+
     match caller {
+        // REAR only learns that the search is over. It gets the offers from the index, with `Find`.
         LocalCaller::Rear(request) => cx.emit(Effect::Rear(ToRear::Discovered { request, partial, silent })),
         LocalCaller::Operator { ticket, explain } => {
-            let is_live = |offer: &Offer| {
-                offer.reception.is_none_or(|reception| reception.expires > now) && !exclude.contains(&offer.flavour.id)
-            };
             let search = Search { viewer: Viewer::Me, scopes: &[OfferScope::Others], selector, sender: None, most: *k };
             let (hits, _) = offers.search_for(now, peers, &search, |id| exclude.contains(id));
             let candidates = hits.iter().filter_map(|hit| hit.candidate()).collect();
-            let ruled_out = if explain { offers.ruled_out(now, peers, selector, is_live) } else { Vec::new() };
-            let remarks =
-                if explain { no_match_remarks(now, peers, offers.visibility(), selector) } else { Vec::new() };
-            let found = Discovered { candidates, ruled_out, partial, silent, asked, remarks };
+
+            let mut found =
+                Discovered { candidates, ruled_out: Vec::new(), partial, silent, asked, remarks: Vec::new() };
+            if explain {
+                found.ruled_out = offers.ruled_out(now, peers, selector, |offer| {
+                    offer.reception.is_none_or(|reception| reception.expires > now)
+                        && !exclude.contains(&offer.flavour.id)
+                });
+                found.remarks = no_match_remarks(now, peers, offers.visibility(), selector);
+            }
             cx.emit(Effect::Respond { ticket, found });
         }
     }
@@ -188,9 +219,13 @@ pub(crate) fn partners_without_match<'a>(
     wanted: &Selector,
 ) -> Vec<&'a Partner> {
     let wanted = query::filters_for_partners(wanted, Viewer::Me, visibility);
-    let excludes_match = |partner: &&Partner| {
-        let up = peers.endpoints.all(Group::Partner(partner.domain.key)).count();
-        up > 0 && peers.supernodes_without_match(now, partner.domain.key, &wanted, false).len() == up
-    };
-    visibility.partners_on().filter(excludes_match).collect()
+    let mut partners = Vec::new();
+    for partner in visibility.partners_on() {
+        let domain = partner.domain.key;
+        let reachable = peers.endpoints.all(Group::Partner(domain)).count();
+        if reachable > 0 && peers.supernodes_without_match(now, domain, &wanted, false).len() == reachable {
+            partners.push(partner);
+        }
+    }
+    partners
 }

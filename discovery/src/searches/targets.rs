@@ -1,5 +1,7 @@
-//! Chooses the endpoints for a query, and sends it to them: the domain's supernode, or else its catalogues, and some neighbours;
-//! at a supernode, partners and catalogues.
+//! Chooses the endpoints for a query, and sends the query to them.
+//!
+//! A plain node queries one supernode of its domain, or the catalogues if no supernode is reachable. It also queries
+//! some *neighbours*, the other plain nodes of its domain. A supernode queries partners and catalogues.
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
@@ -32,7 +34,7 @@ use crate::{
 #[derive(Debug)]
 pub(super) struct Targets {
     pub(super) to: Vec<(Party, Group)>,
-    /// Whether further endpoints could be queried.
+    /// Whether endpoints were left out whose offers the chosen endpoints may not know.
     pub(super) partial: bool,
     /// Partners that are skipped at first because their digests rule out a match.
     pub(super) skipped: SkippedPartners,
@@ -42,6 +44,7 @@ pub(super) struct Targets {
 #[derive(Debug, Default)]
 pub(super) struct SkippedPartners {
     pub(super) domains: BTreeSet<DomainKey>,
+    /// The supernodes of these partners that sent the digests.
     supernodes: BTreeSet<NodeId>,
 }
 
@@ -60,27 +63,30 @@ impl Searches {
             let (mut to, skipped) = if self.config.ask_partners {
                 partners_to_ask(now, peers, offers.visibility(), query)
             } else {
-                Default::default()
+                (Vec::new(), SkippedPartners::default())
             };
             to.extend(peers.endpoints.all(Group::Catalogue).map(|party| (party, Group::Catalogue)));
             return Targets { to, partial: false, skipped };
         }
+
         let supernode = peers.choose(Group::Supernode, &BTreeSet::new());
         let most = if supernode.is_some() { self.config.neighbours } else { self.config.endpoints };
-        let (neighbours, count) = peers.choose_neighbours(most, self.config.explore);
-        let catalogues: Vec<Party> = match supernode {
-            Some(_) => Vec::new(),
-            None => peers.endpoints.all(Group::Catalogue).collect(),
+        let (neighbours, reachable) = peers.choose_neighbours(most, self.config.explore);
+        // A supernode also knows the offers of the neighbours that aren't queried. A catalogue may lack some of them.
+        let partial = supernode.is_none() && neighbours.len() < reachable;
+
+        let mut to = match supernode {
+            Some(supernode) => vec![(supernode, Group::Supernode)],
+            None => peers.endpoints.all(Group::Catalogue).map(|party| (party, Group::Catalogue)).collect(),
         };
-        // The supernode also knows the offers of the neighbours that are not queried. A catalogue may lack some.
-        let partial = supernode.is_none() && neighbours.len() < count;
-        let hubs = supernode.into_iter().map(|party| (party, Group::Supernode));
-        let hubs = hubs.chain(catalogues.into_iter().map(|party| (party, Group::Catalogue)));
-        let neighbours = neighbours.into_iter().map(|party| (party, Group::Neighbour));
-        Targets { to: hubs.chain(neighbours).collect(), partial, skipped: SkippedPartners::default() }
+        to.extend(neighbours.into_iter().map(|party| (party, Group::Neighbour)));
+        Targets { to, partial, skipped: SkippedPartners::default() }
     }
 
-    /// Skips partners for a query. Drops their candidates that would match, as after a complete response without them.
+    /// Counts the partners that a query skips, and drops those of their candidates that would match the query.
+    ///
+    /// A digest that rules out a match says as much as a complete response without any offer, so such
+    /// candidates are stale.
     pub(super) fn skip_partners(
         &mut self,
         cx: &mut Context<'_>,
@@ -91,17 +97,17 @@ impl Searches {
     ) {
         self.partner_queries.saved += skipped.domains.len() as u64;
         for node in &skipped.supernodes {
-            let Some(at) = peers.digest_of(cx.now, node).map(|received| received.at) else { continue };
-            let Some(Realm::Partner(domain)) = peers.endpoints.get(node).map(|endpoint| endpoint.realm) else {
-                continue;
-            };
-            // The digest counts as a complete response without any offer.
+            let Some(digest) = peers.digest_of(cx.now, node) else { continue };
+            let Some(endpoint) = peers.endpoints.get(node) else { continue };
+            let Realm::Partner(domain) = endpoint.realm else { continue };
+
             let query = offers.query_for(query, Group::Partner(domain));
-            offers.prune(cx, node, &CompleteResponse { query, own_domain: None, named: BTreeSet::new() }, at);
+            let empty_response = CompleteResponse { query, own_domain: None, named: BTreeSet::new() };
+            offers.prune(cx, node, &empty_response, digest.at);
         }
     }
 
-    /// Queries all endpoints in parallel.
+    /// Sends a fan-out's query to all its endpoints in parallel.
     pub(super) fn ask_targets(
         &mut self,
         cx: &mut Context<'_>,
@@ -110,13 +116,17 @@ impl Searches {
         id: u64,
         targets: Vec<(Party, Group)>,
     ) {
-        let Some(route) = self.fan_outs.get(&id).map(|fan_out| fan_out.route.clone()) else { return };
+        let Some(fan_out) = self.fan_outs.get(&id) else { return };
+        let route = fan_out.route.clone();
         let supernode = targets.iter().find(|(_, group)| *group == Group::Supernode).map(|(party, _)| party.node);
+
         for (to, group) in targets {
-            // If a supernode is queried, only its steps are added to the trace.
+            // If a supernode is queried, the trace only gets the supernode's steps, and not those of the neighbours.
             let trace = if supernode.is_some() && group == Group::Neighbour { Trace::None } else { route.trace };
             self.send_list(cx, peers, offers, id, (to, group), QueryRoute { trace, ..route.clone() });
         }
+
+        // Plan a query to a second supernode, in case the first takes longer than it usually does.
         if let Some(supernode) = supernode {
             let usual = peers.endpoints.p95_response_time(&supernode);
             let wait = usual.unwrap_or_else(|| self.config.list_deadline.divided(4)).max(self.config.hedge_least);
@@ -127,18 +137,20 @@ impl Searches {
     /// Queries a second supernode if the first is slower than usual.
     pub(super) fn send_second_query(&mut self, cx: &mut Context<'_>, peers: &mut Peers, offers: &Offers, id: u64) {
         let Some(fan_out) = self.fan_outs.get(&id) else { return };
-
         if !fan_out.waits_for_supernode() || fan_out.deadline <= cx.now {
             return;
         }
-        let second = peers.choose(Group::Supernode, &fan_out.asked);
-        if let Some(second) = second {
+
+        if let Some(second) = peers.choose(Group::Supernode, &fan_out.asked) {
+            // The query needs a new id: a partner that got one id from both supernodes would refuse the
+            // second as a loop.
             let route = QueryRoute::new(peers.new_query_id(), Trace::None);
             self.send_list(cx, peers, offers, id, (second, Group::Supernode), route);
         }
     }
 
-    /// Queries another endpoint of the same group after a failure, if there is one and enough time.
+    /// Records that a request has failed, and queries another endpoint of the same group, if there is one
+    /// and enough time.
     pub(super) fn query_replacement(
         &mut self,
         cx: &mut Context<'_>,
@@ -149,13 +161,16 @@ impl Searches {
     ) {
         let id = request.fan_out;
         peers.endpoints.failed(&request.node);
+
+        // Only the supernodes of a domain can replace each other. A neighbour only knows its own offers, and all
+        // catalogues are queried from the start.
         let Some(group @ (Group::Supernode | Group::Partner(_))) = group else { return };
         let Some(fan_out) = self.fan_outs.get(&id) else { return };
-        let is_asked = fan_out.open.values().any(|open| *open == group);
-        if is_asked || cx.now.until(fan_out.deadline) <= self.config.relay_margin {
+        let another_may_respond = fan_out.open.values().any(|open| *open == group);
+        if another_may_respond || cx.now.until(fan_out.deadline) <= self.config.relay_margin {
             return;
         }
-        let trace = fan_out.route.trace;
+
         let mut excluded = fan_out.asked.clone();
         if let Group::Partner(domain) = group
             && fan_out.trusts_digests
@@ -163,15 +178,16 @@ impl Searches {
         {
             let wanted =
                 query::filters_for_partners(&fan_out.query.selector, fan_out.query.viewer, offers.visibility());
-            excluded.extend(peers.supernodes_without_match(cx.now, domain, &wanted, !fan_out.query.exclude.is_empty()));
+            let was_refused = !fan_out.query.exclude.is_empty();
+            excluded.extend(peers.supernodes_without_match(cx.now, domain, &wanted, was_refused));
         }
-        if let Some(other) = peers.choose(group, &excluded) {
-            let route = QueryRoute::new(peers.new_query_id(), trace);
-            self.send_list(cx, peers, offers, id, (other, group), route);
+        if let Some(replacement) = peers.choose(group, &excluded) {
+            let route = QueryRoute::new(peers.new_query_id(), fan_out.route.trace);
+            self.send_list(cx, peers, offers, id, (replacement, group), route);
         }
     }
 
-    /// Sends a fan-out's query to one endpoint, on the fan-out's route or a new one.
+    /// Sends a fan-out's query to one endpoint as a LIST_FLAVOURS. `route` is the fan-out's own route, or a new one.
     pub(super) fn send_list(
         &mut self,
         cx: &mut Context<'_>,
@@ -181,9 +197,11 @@ impl Searches {
         (to, group): (Party, Group),
         route: QueryRoute,
     ) {
-        let Some(fan_out) = self.fan_outs.get(&id) else { return };
+        let Some(fan_out) = self.fan_outs.get_mut(&id) else { return };
         let QueryRoute { query, mut trail, trace } = route;
         trail.push(query::trail_mark(&query, &offers.me()));
+
+        // Only supernodes pass a query on.
         let (scope, hops_left) = match group {
             Group::Neighbour | Group::Catalogue => (Scope::Own, 0),
             Group::Supernode | Group::Partner(_) => (Scope::Partners, fan_out.query.hops_left),
@@ -207,19 +225,20 @@ impl Searches {
         if with_busy {
             list.mark(BUSY);
         }
+
         let request_id = peers.next_request_id();
         self.requests.insert(request_id, OpenRequest { fan_out: id, id: request_id, node: to.node });
-        self.partner_queries.sent += u64::from(matches!(group, Group::Partner(_)));
-        if let Some(fan_out) = self.fan_outs.get_mut(&id) {
-            fan_out.open.insert(request_id, group);
-            fan_out.asked.insert(to.node);
+        fan_out.open.insert(request_id, group);
+        fan_out.asked.insert(to.node);
+        if matches!(group, Group::Partner(_)) {
+            self.partner_queries.sent += 1;
         }
         cx.emit(Effect::SendRequest { request_id, to, request: Request::List(list), deadline, trace });
     }
 }
 
-/// Returns one supernode of each partner that may have a match, those with the most capacity first, and the
-/// partners to skip. Leaves out the domain that the query came from.
+/// Returns one supernode of each partner that may have a match, and the partners to skip. The partners with the most
+/// capacity come first. The domain that the query came from is left out.
 fn partners_to_ask(
     now: Time,
     peers: &mut Peers,
@@ -227,25 +246,36 @@ fn partners_to_ask(
     query: &ListQuery,
 ) -> (Vec<(Party, Group)>, SkippedPartners) {
     let wanted = query::filters_for_partners(&query.selector, query.viewer, visibility);
-    let doubted = !query.exclude.is_empty();
-    let mut asked = Vec::new();
+    // A caller excludes the offers whose providers have refused its orders.
+    let was_refused = !query.exclude.is_empty();
+
+    let mut chosen = Vec::new();
     let mut skipped = SkippedPartners::default();
-    let domains = visibility.partners_on().map(|partner| partner.domain.key);
-    for domain in domains.filter(|domain| query.viewer != Viewer::Partner(*domain)) {
-        let excluded = match query.with_data {
-            // A digest shows only free capacity, and the offer with the data may have none.
+    for partner in visibility.partners_on() {
+        let domain = partner.domain.key;
+        if query.viewer == Viewer::Partner(domain) {
+            continue;
+        }
+
+        let ruled_out = match query.with_data {
+            // A digest only shows free capacity, and the offer that holds the buyer's data may have none.
             Some(_) => BTreeSet::new(),
-            None => peers.supernodes_without_match(now, domain, &wanted, doubted),
+            None => peers.supernodes_without_match(now, domain, &wanted, was_refused),
         };
         let group = Group::Partner(domain);
-        if let Some(party) = peers.choose(group, &excluded) {
-            let most = peers.digest_of(now, &party.node).map_or(u32::MAX, |received| received.digest.most(&wanted));
-            asked.push((Reverse(most), party, group));
-        } else if !excluded.is_empty() {
+        if let Some(party) = peers.choose(group, &ruled_out) {
+            let capacity = match peers.digest_of(now, &party.node) {
+                Some(received) => received.digest.most(&wanted),
+                None => u32::MAX,
+            };
+            chosen.push((capacity, party, group));
+        } else if !ruled_out.is_empty() {
             skipped.domains.insert(domain);
-            skipped.supernodes.extend(excluded);
+            skipped.supernodes.extend(ruled_out);
         }
     }
-    asked.sort_by_key(|(most, ..)| *most);
-    (asked.into_iter().map(|(_, party, group)| (party, group)).collect(), skipped)
+
+    chosen.sort_by_key(|(capacity, ..)| Reverse(*capacity));
+    let targets = chosen.into_iter().map(|(_, party, group)| (party, group)).collect();
+    (targets, skipped)
 }
