@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 pub struct CatalogueAddress {
     /// The catalogue's node id.
     pub node: NodeId,
-    /// Its address, without the id.
+    /// The catalogue's multiaddress, without the peer id.
     pub address: String,
 }
 
@@ -23,37 +23,49 @@ pub struct ParseCatalogueError {
     why: &'static str,
 }
 
+impl ParseCatalogueError {
+    /// Creates an error that quotes at most the first 80 characters of `text`.
+    fn new(text: &str, why: &'static str) -> Self {
+        Self { text: text.chars().take(80).collect(), why }
+    }
+}
+
 impl FromStr for CatalogueAddress {
     type Err = ParseCatalogueError;
 
     fn from_str(text: &str) -> Result<Self, ParseCatalogueError> {
-        let wrong = |why| ParseCatalogueError { text: text.chars().take(80).collect(), why };
         if text.len() > MAX_WORD {
-            return Err(wrong("it is too long"));
+            return Err(ParseCatalogueError::new(text, "it is too long"));
         }
         let Some((address, peer)) = text.split_once("/p2p/") else {
-            return Err(wrong("it does not end in /p2p/ and a peer id"));
+            return Err(ParseCatalogueError::new(text, "it does not end in /p2p/ and a peer id"));
         };
-        let node = peer.parse().map_err(|_| wrong("the part after /p2p/ is not a peer id"))?;
+        let node = peer.parse().map_err(|_| ParseCatalogueError::new(text, "the part after /p2p/ is not a peer id"))?;
+
         let parts: Vec<&str> = address.split('/').collect();
-        let ["", host, name, transport, port, ..] = parts.as_slice() else {
-            return Err(wrong("it has no host and port"));
+        let ["", host_kind, host, transport, port, rest @ ..] = parts.as_slice() else {
+            return Err(ParseCatalogueError::new(text, "it has no host and port"));
         };
-        let is_host = match *host {
-            "ip4" => name.parse::<IpAddr>().is_ok_and(|ip| ip.is_ipv4()),
-            "ip6" => name.parse::<IpAddr>().is_ok_and(|ip| ip.is_ipv6()),
-            "dns" | "dns4" | "dns6" => !name.is_empty(),
+        let is_valid_host = match *host_kind {
+            "ip4" => host.parse::<IpAddr>().is_ok_and(|ip| ip.is_ipv4()),
+            "ip6" => host.parse::<IpAddr>().is_ok_and(|ip| ip.is_ipv6()),
+            "dns" | "dns4" | "dns6" => !host.is_empty(),
             _ => false,
         };
-        if !is_host {
-            return Err(wrong("it does not begin with /ip4/, /ip6/ or /dns/ and a valid host"));
+        if !is_valid_host {
+            return Err(ParseCatalogueError::new(
+                text,
+                "it does not begin with /ip4/, /ip6/ or /dns/ and a valid host",
+            ));
         }
-        if !matches!(*transport, "udp" | "tcp") || !port.parse::<u16>().is_ok_and(|port| port > 0) {
-            return Err(wrong("/udp/ or /tcp/ and a valid port must follow the host"));
+        let is_valid_port = port.parse::<u16>().is_ok_and(|port| port > 0);
+        if !matches!(*transport, "udp" | "tcp") || !is_valid_port {
+            return Err(ParseCatalogueError::new(text, "/udp/ or /tcp/ and a valid port must follow the host"));
         }
-        if parts.iter().skip(5).any(|part| part.is_empty()) {
-            return Err(wrong("it contains an empty part"));
+        if rest.iter().any(|part| part.is_empty()) {
+            return Err(ParseCatalogueError::new(text, "it contains an empty part"));
         }
+
         Ok(Self { node, address: address.to_owned() })
     }
 }

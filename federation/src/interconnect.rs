@@ -1,16 +1,21 @@
 //! Zones, and the links to partner domains: the shared zones, the requests to use them, and the grants.
 //!
+//! A *zone* is a named group of a domain's nodes. A *link* is the state between this domain and one partner. The
+//! provider *shares* a zone. The consumer *registers* with the provider to get access, and then registers each zone
+//! that it wants. The provider answers with a *grant* or a refusal. Each domain can have both roles at once.
+//!
 //! ```text
 //!  provider: zone ──► shared ──┐                       ┌──► granted ──► used (contracts)
 //!                              ├── statements, both ───┤
 //!  consumer: registers ──► wants the zone              └──► refused, with the reason
 //! ```
-//! Each side sends everything that it shares and wants in one `Statement`; the other side keeps the last one. The two
-//! statements together define the state, so both sides agree again after any loss, repetition or restart, and no change
-//! stays half done. A change that the partner has not confirmed yet is shown as *Registering* or *Deregistering*.
+//! Each side sends everything that it shares and wants in one `Statement`, and the other side keeps the latest one. The
+//! two statements together define the state, so both sides agree again after any loss, repetition or restart, and no
+//! change stays half done. A change that the partner has not confirmed yet is shown as *Registering* or
+//! *Deregistering*.
 //!
-//! Nothing that is in use can be taken away: a command that would do so is refused, with a list of everything that
-//! blocks it, in the order in which it must be removed.
+//! Nothing that is in use can be taken away. A command that would do so is refused with a list of the obstacles, in the
+//! order in which the operator must remove them.
 
 mod borrowing;
 mod certificates;
@@ -32,8 +37,8 @@ pub use http_partner::{GatewayReport, HttpMessage, HttpPartner, HttpRequest, Not
 pub use obstacle::{CommandError, Obstacle, Side};
 pub use partner_link::{PartnerContact, PartnerLink, Phase, Role, StatementOutcome};
 
-/// Returns the local name of a partner, as configurations and commands use it: small letters, and hyphens instead of
-/// underscores.
+/// Returns the local name of a partner, as configurations and commands use it: in lower case, and with hyphens instead
+/// of underscores.
 pub fn local_name(written: &str) -> String {
     written.to_ascii_lowercase().replace('_', "-")
 }
@@ -41,10 +46,12 @@ pub fn local_name(written: &str) -> String {
 /// The domain's zones and its links to all partners.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Interconnect {
+    /// This domain's description of itself, for partners.
     pub(super) federator: Option<Federator>,
     pub(super) zones: BTreeMap<ZoneId, Zone>,
     pub(super) links: BTreeMap<DomainKey, PartnerLink>,
-    /// Lowest run number for a new partner link: higher than those of deleted links.
+    /// The lowest run number for a new link. It is higher than the run numbers of deleted links, because a partner may
+    /// remember their statements.
     pub(super) next_run: u32,
 }
 
@@ -59,7 +66,12 @@ impl Interconnect {
         self.zones.iter()
     }
 
-    /// Returns all partners with their partner links.
+    /// Returns one of the domain's zones.
+    pub(crate) fn zone(&self, id: &ZoneId) -> Option<&Zone> {
+        self.zones.get(id)
+    }
+
+    /// Returns all partners with their links.
     pub fn links(&self) -> impl Iterator<Item = (&DomainKey, &PartnerLink)> {
         self.links.iter()
     }
@@ -80,7 +92,7 @@ impl Interconnect {
     }
 
     /// Restores a partner link.
-    pub(crate) fn restore_edge(&mut self, partner: DomainKey, link: PartnerLink) {
+    pub(crate) fn restore_link(&mut self, partner: DomainKey, link: PartnerLink) {
         self.links.insert(partner, link);
     }
 
@@ -94,16 +106,19 @@ impl Interconnect {
         self.link(partner).is_some_and(|link| link.web().is_some())
     }
 
-    /// Returns the partner that a certificate identifies.
+    /// Returns the HTTP partner that a certificate identifies.
     pub fn with_certificate(&self, fingerprint: &[u8; 32], now: Time) -> Option<DomainKey> {
-        let is_it = |link: &PartnerLink| link.web().is_some_and(|web| web.accepts(fingerprint, now));
-        let found = self.links.iter().filter(|(_, link)| is_it(link));
-        // The operator may have given the former certificate of one partner to another.
-        let best = found.max_by_key(|(_, link)| link.web().is_some_and(|web| web.fingerprint == *fingerprint));
-        best.map(|(partner, _)| *partner)
+        // Two partners can match, if the operator has given the former certificate of one partner to another. Prefer
+        // the partner whose current certificate it is.
+        let (partner, _) = self
+            .links
+            .iter()
+            .filter(|(_, link)| link.web().is_some_and(|web| web.accepts(fingerprint, now)))
+            .max_by_key(|(_, link)| link.web().is_some_and(|web| web.fingerprint == *fingerprint))?;
+        Some(*partner)
     }
 
-    /// Returns the zones whose flavours a partner can see: shared with it, and registered by it.
+    /// Returns the zones whose flavours a partner can see: those that are shared with the partner and registered by it.
     pub fn visible_to(&self, partner: &DomainKey) -> impl Iterator<Item = (&ZoneId, &Zone)> {
         let link = self.links.get(partner);
         self.zones.iter().filter(move |(id, _)| link.is_some_and(|link| link.is_visible(id)))

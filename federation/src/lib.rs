@@ -1,12 +1,38 @@
 //! The Federation Manager: members of this node's domain, partner domains, and access control for requests.
 //!
-//! It verifies that peers are members (HELLO), admits new nodes (JOIN, with a token), drops members that were removed
-//! or whose certificates have expired, and renews this node's own certificate. At a supernode it also manages the
-//! domain's partners (ACCEPT, with a token) and knows their supernodes; at a catalogue it tracks visitors.
-//! [`Manager::authorise`] is the only place that decides which requests a node may make.
+//! The manager verifies that peers are members, admits new nodes, drops members that were removed or whose certificates
+//! have expired, and renews this node's own certificate. At a supernode, it also manages the domain's partners and
+//! knows their supernodes. At a catalogue, it tracks *visitors*, which are the connected nodes of other domains.
 //!
-//! It never looks at offers or contracts: it reports which nodes are connected, and the other managers act on that.
-//! Signatures that lead back to a domain's key prove every claim about the domain; names are not proven.
+//! The manager doesn't trade: it reports which nodes are connected, and the other managers act on that. Every claim
+//! about a domain is proven by signatures that lead back to the domain's key. Names are not proven.
+//!
+//! # Steps of the protocol
+//!
+//! `handle_request` in `manager.rs` dispatches the requests that this manager answers itself:
+//!
+//! | request | purpose | handler |
+//! |---|---|---|
+//! | HELLO | peers prove their membership, and exchange news | `handle_hello` in `manager/hello.rs` |
+//! | JOIN | a node joins with a token, or renews its certificate | `certify_node` in `manager/certificates.rs` |
+//! | ACCEPT | two domains become partners, usually with a token | `accept_domain` in `manager/partnerships.rs` |
+//! | PARTNERS | a supernode tells its domain about the partners | `handle_partners` in `manager/partners.rs` |
+//! | STATEMENT | partners share, request and grant zones | `handle_statement` in `zones/links.rs` |
+//! | KEEPING | a domain's supernodes replicate zones and partner links | `handle_keeping` in `replicas.rs` |
+//! | MINUTES | supernodes sync a federation's votes and decisions | `handle_sync` in `manager/federations.rs` |
+//!
+//! Other managers answer the requests that trade capacity, but this manager has a part in them:
+//!
+//! - **Every request** first passes [`Manager::authorise`] in `manager/authorise.rs`, which is the only place that
+//!   decides which requests a node may make.
+//! - **LIST_FLAVOURS** is answered by the crate `discovery`. `update_visible_zones` in `zones/quotas.rs` tells
+//!   Discovery in advance which zones each partner may see, and how much is left of the partner's quotas.
+//! - **RESERVE_FLAVOUR** is answered by the crate `contract`. `check_term` in `manager/authorise.rs` refuses an order
+//!   that is shorter than a federation allows. If a partner orders in a zone, `take_quota` in `zones/quotas.rs` counts
+//!   the order against the partner's quota (`QuotaTable::take` in `quota_use.rs`) before the order is forwarded.
+//!   `return_quota` gives the quota back once neither the order nor its contract is left.
+//!
+//! The main workflows, with the inputs and effects that they consist of:
 //!
 //! ```text
 //!  PeerUp ──► Ask{Hello} ──► credentials, descriptor ──► proven? ──► MemberUp, KeepConnected
@@ -21,9 +47,12 @@
 //!                        └──► KeepConnected to its supernodes ──► HELLO ──► MemberUp{realm: Partner}
 //! ```
 //!
-//! The state is divided into parts with private fields. A part gets the others as arguments, and only those in earlier rows of this
-//! table. It returns what the later ones must do. `manager/` dispatches the inputs, and holds the workflows that change several parts,
-//! such as HELLO, ACCEPT and lending. Nothing depends on it.
+//! # Parts
+//!
+//! The state is divided into parts with private fields. A part may get the parts in earlier rows of this table as
+//! arguments. If a part in a later row has to react to a change, the earlier part says so in its return value.
+//! `manager/` dispatches the inputs, and holds the workflows that change several parts, such as HELLO, ACCEPT and
+//! lending. No part depends on `manager/`.
 //!
 //! | module | parts | state |
 //! |---|---|---|
@@ -36,8 +65,10 @@
 //! | `zones` | [`Zones`], `Successions`, [`Receipts`] | zones, partner links, quotas and statements; replaced borrowers; receipts |
 //! | `pools` | `Pools` | meetings with the members of pools, and the nodes to relay for |
 //!
-//! The last two rows read the earlier ones through `view.rs`. The rules that the parts apply are in modules of their own, which emit no
-//! effects: `domain_trust`, `interconnect`, `quota_use`, `receipt` and `governance`.
+//! `zones` and `pools` read the earlier parts through `view.rs`. The rules that the parts apply are in modules of their
+//! own, which emit no effects: `domain_trust`, `interconnect`, `quota_use`, `receipt` and `governance`.
+//!
+//! # Where to find what
 //!
 //! | subject | files |
 //! |---|---|

@@ -1,4 +1,6 @@
-//! The manager: its parts, and the dispatch of each input and timer. Its modules hold the workflows that span several parts.
+//! The manager: its parts, and the dispatch of each input and timer.
+//!
+//! The submodules hold the workflows that span several parts.
 
 mod authorise;
 mod certificates;
@@ -24,7 +26,7 @@ mod views;
 use std::{collections::BTreeMap, sync::Arc};
 
 use kernel::{ClockCorrection, NodeId, OutgoingRequestId, RateLimit, Rng, Time, Wake};
-use manager_messages::{PartnerUsage, ToFederation};
+use manager_messages::{PartnerUsage, ToContract, ToFederation};
 use rear_proto::{
     Refusal, Request, Response, Signer, extensions::Extended as _, membership::Role, partner::PartnerState,
 };
@@ -66,7 +68,7 @@ pub struct Manager {
     partners: Partners,
     invitations: Invitations,
     partner_requests: PartnerRequests,
-    /// Boxed, like several of the next parts: only supernodes fill them.
+    /// This part and several of the next are boxed, because only supernodes fill them.
     federations: Box<Federations>,
     replicas: Replicas,
     zones: Box<Zones>,
@@ -75,12 +77,15 @@ pub struct Manager {
     pools: Box<Pools>,
 
     // The two handshakes, HELLO and ACCEPT, involve nearly all parts, so the manager runs them itself.
-    /// The number of the last HELLO sent.
+    /// The number of the last HELLO sent. Receivers use it to recognise a HELLO that a later one has overtaken.
     hello_number: u64,
+    /// Limits the HELLOs that each node may send to this node.
     hellos: RateLimit<NodeId>,
+    /// Limits how often this node sends its news to all peers.
     news_rounds: RoundLimit,
     /// Other domains' invitations that this node is accepting.
     accepting: BTreeMap<OutgoingRequestId, PendingAcceptance>,
+    /// Limits the ACCEPTs that each node may send to this node.
     accepts: RateLimit<NodeId>,
 }
 
@@ -153,11 +158,9 @@ impl Manager {
                 self.zones.contract_made(cx, &self.federations, order, contract)
             }
             ToFederation::LookUpName { node } => {
-                let named = self
-                    .own_domain
-                    .name(&node)
-                    .map(|name| manager_messages::ToContract::Named { node, name: name.to_owned() });
-                cx.emit_all(named.map(Effect::Contract));
+                if let Some(name) = self.own_domain.name(&node) {
+                    cx.emit(Effect::Contract(ToContract::Named { node, name: name.to_owned() }));
+                }
             }
             ToFederation::UsageChanged if self.own_domain.role() == Role::Supernode => {
                 self.receipts.plan_signing(&mut self.env, cx.now)
@@ -168,6 +171,7 @@ impl Manager {
         }
     }
 
+    /// Handles a request that the agent has already authorised, and returns the response.
     fn handle_request(
         &mut self,
         cx: &mut Context<'_>,
@@ -183,7 +187,9 @@ impl Manager {
             FederationRequest::Accept(accept) => self.accept_domain(cx, from, *accept).map(Response::Accepted),
             FederationRequest::Partners(partners) => self.handle_partners(cx, from, *partners),
             FederationRequest::Statement(statement) => {
-                if self.zones.handle_statement(cx, &mut self.env, view!(self), from, *statement)? {
+                let has_changed = self.zones.handle_statement(cx, &mut self.env, view!(self), from, *statement)?;
+                // The statement may introduce members of a pool, which this supernode then has to meet.
+                if has_changed {
                     self.pools.schedule(&mut self.env, &self.federations, cx.now);
                 }
                 Ok(Response::Noted)
@@ -198,7 +204,41 @@ impl Manager {
         }
     }
 
-    /// Handles Contract's sums.
+    /// Passes a response, or the failure to get one, to the part that has sent the request.
+    fn handle_response(
+        &mut self,
+        cx: &mut Context<'_>,
+        request_id: OutgoingRequestId,
+        from: NodeId,
+        answer: Result<Response, Refusal>,
+    ) {
+        let now = cx.now;
+        let Some(request) = self.env.take_request(request_id, from) else { return };
+        match request {
+            PendingRequest::Hello => self.handle_hello_response(cx, request_id, from, answer),
+            PendingRequest::Renewal => {
+                let is_renewed = self.own_domain.handle_renewal_response(cx, &mut self.env, answer);
+                if is_renewed {
+                    self.send_news(cx);
+                }
+            }
+            PendingRequest::Accept => self.handle_accept_response(cx, request_id, answer),
+            PendingRequest::Partners => self.peers.handle_partners_response(&mut self.env, now, from, &answer),
+            PendingRequest::Statement(partner, number) => {
+                self.zones.handle_statement_response(cx, &mut self.env, view!(self), partner, number, &answer)
+            }
+            PendingRequest::Ping(ticket, asked_at) => self.handle_ping_response(cx, ticket, from, asked_at, answer),
+            PendingRequest::Keeping => {
+                self.zones.handle_keeping_response(&mut self.env, view!(self), now, from, &answer)
+            }
+            PendingRequest::Minutes(federation) => self.handle_sync_response(cx, from, federation, answer),
+            PendingRequest::Rejoin(ticket) => self.handle_rejoin_response(cx, ticket, from, answer),
+            PendingRequest::Meet(member) => self.handle_meet_response(cx, member, from, answer),
+            PendingRequest::Usage => self.receipts.handle_usage_response(cx, from, answer),
+        }
+    }
+
+    /// Does the work on receipts that has waited for the Contract Manager's usage sums.
     fn usage_summed(&mut self, cx: &mut Context<'_>, usage: &PartnerUsage) {
         for task in self.receipts.take_tasks() {
             match task {
@@ -230,35 +270,12 @@ impl kernel::Manager for Manager {
             Input::PeerFrom { node, address } => self.partner_requests.note_source(node, Some(address)),
             Input::PeerDown { node } => self.peer_down(cx, &node),
             Input::PeerRequest { ticket, from, request } => {
+                // If a HELLO carries a partner's usage sums, the response has to wait for this node's own sums.
                 let offer = Offer::of(from, &request);
                 let answer = self.handle_request(cx, from, request).unwrap_or_else(Response::from);
                 self.receipts.reply_with_usage(cx, view!(self), ticket, offer, answer);
             }
-            Input::PeerResponse { request_id, from, answer } => match self.env.take_request(request_id, from) {
-                Some(PendingRequest::Hello) => self.handle_hello_response(cx, request_id, from, answer),
-                Some(PendingRequest::Renewal) => {
-                    let is_renewed = self.own_domain.handle_renewal_response(cx, &mut self.env, answer);
-                    if is_renewed {
-                        self.send_news(cx);
-                    }
-                }
-                Some(PendingRequest::Accept) => self.handle_accept_response(cx, request_id, answer),
-                Some(PendingRequest::Partners) => {
-                    self.peers.handle_partners_response(&mut self.env, now, from, &answer)
-                }
-                Some(PendingRequest::Statement(partner, number)) => {
-                    self.zones.handle_statement_response(cx, &mut self.env, view!(self), partner, number, &answer)
-                }
-                Some(PendingRequest::Ping(ticket, at)) => self.handle_ping_response(cx, ticket, from, at, answer),
-                Some(PendingRequest::Keeping) => {
-                    self.zones.handle_keeping_response(&mut self.env, view!(self), now, from, &answer)
-                }
-                Some(PendingRequest::Minutes(federation)) => self.handle_sync_response(cx, from, federation, answer),
-                Some(PendingRequest::Rejoin(ticket)) => self.handle_rejoin_response(cx, ticket, from, answer),
-                Some(PendingRequest::Meet(member)) => self.handle_meet_response(cx, member, from, answer),
-                Some(PendingRequest::Usage) => self.receipts.handle_usage_response(cx, from, answer),
-                None => {}
-            },
+            Input::PeerResponse { request_id, from, answer } => self.handle_response(cx, request_id, from, answer),
             Input::Addresses(addresses) => self.addresses_changed(cx, addresses),
             Input::Named(name) => {
                 if self.own_domain.rename(name) {
@@ -266,10 +283,11 @@ impl kernel::Manager for Manager {
                 }
             }
             Input::DuplicateReported { by, refused, address } => {
-                if by == self.me
+                // Ignore the reports of strangers.
+                let is_known_reporter = by == self.me
                     || self.own_domain.is_live(now, &by)
-                    || self.partners.may_know_addresses(&self.own_domain, &by)
-                {
+                    || self.partners.may_know_addresses(&self.own_domain, &by);
+                if is_known_reporter {
                     self.peers.record_duplicate(now, by, refused, address);
                 }
             }
@@ -294,8 +312,8 @@ impl kernel::Manager for Manager {
                 }
             }
             Input::SetPartnerAccess { ticket, name, on } => {
-                let result =
-                    self.set_partner_state(cx, &name, if on { PartnerState::On } else { PartnerState::Suspended });
+                let state = if on { PartnerState::On } else { PartnerState::Suspended };
+                let result = self.set_partner_state(cx, &name, state);
                 cx.emit(Effect::Respond { ticket, result });
             }
             Input::PartnerRemove { ticket, name, force, uses } => {
@@ -354,7 +372,8 @@ impl kernel::Manager for Manager {
                 Timer::Describe => self.update_description(cx),
                 Timer::ForeignEnds(node) => self.foreign_ends(cx, node),
                 Timer::InvitationEnds(digest) => self.invitations.expire(cx, digest),
-                // A forgotten member would become a partner again.
+                // Keep the record of a removed partner that is in one of this domain's pools. Without the record, that
+                // domain would automatically become a partner again.
                 Timer::PartnerEnds(domain) if self.federations.is_pool_member(&domain) => {}
                 Timer::PartnerEnds(domain) => self.partners.forget(cx, &mut self.env, &domain),
                 Timer::Share => self.partners.share(cx, &mut self.env, &self.peers, &self.own_domain),
@@ -365,7 +384,7 @@ impl kernel::Manager for Manager {
                 Timer::Notify(partner) => self.zones.notify(cx, partner),
                 Timer::Replicate(node) => self.zones.send_update(cx, &mut self.env, view!(self), node),
                 Timer::Waiting => self.zones.answer_waiting(cx, &mut self.env),
-                // Validated when the operator made the request. If sending fails now, the next timer retries.
+                // The request was validated when the operator made it. If sending fails, the next timer retries.
                 Timer::Apply(domain) => drop(self.contact_planned(cx, None, domain)),
                 Timer::Count => {
                     let changed = self.federations.count_votes(cx, &self.peers, &self.own_domain, &self.partners);

@@ -1,13 +1,15 @@
-//! Pools: federations whose founder admits members by invitation, and whose members become partners by themselves.
+//! Pools: federations whose founder admits members by invitation, and whose members become partners automatically.
 //!
-//! ```text
-//!  invitation ──► ACCEPT ──► the founder proposes AddMember ──► all vote yes by themselves ──► decision    federations/admission.rs
-//!  decision ──► the founder's STATEMENT introduces the members ──► ACCEPT without a secret ──► partners    pools/meeting.rs
-//!  members ──► the nodes for which the transport relays                                                    pools/peers.rs
-//!  a member vanishes ──► a removal that passes unless its node objects; a new key may get its name          manager/pool_commands.rs
-//! ```
-//! Lending to a pool is sharing a zone with its federation. The votes and the log are those of any federation, so a member with an
-//! earlier version can take part by hand.
+//! - When a domain has accepted an invitation, the founder proposes `AddMember`, and all nodes vote yes automatically
+//!   (`federations/admission.rs`).
+//! - After the decision, the founder's STATEMENT introduces the members to each other. They become partners by sending
+//!   each other an ACCEPT without a secret (`pools/meeting.rs`).
+//! - The transport relays connections for the members' supernodes (`pools/peers.rs`).
+//! - If a member vanishes, a proposal to remove it passes unless its node objects. A new key may then get the member's
+//!   name (`manager/pool_commands.rs`).
+//!
+//! To lend to a pool is to share a zone with the pool's federation. The votes and the log are the same as in any
+//! federation, so the operator of a member that runs an earlier version can take part by hand.
 
 mod meeting;
 mod peers;
@@ -28,6 +30,7 @@ pub(crate) struct Pools {
     config: Arc<Config>,
     /// The members that this supernode is asking to become partners, with the number of failed attempts.
     meetings: BTreeMap<DomainKey, u32>,
+    /// The supernodes of other domains that share a pool with this domain; `None` if there have never been any.
     peers: Option<Arc<BTreeSet<NodeId>>>,
     /// The pools of the invitations that this node has used since it started, by the digest of each secret.
     invitations: BTreeMap<Digest, FederationId>,
@@ -43,13 +46,16 @@ impl Pools {
         self.invitations.get(&Digest::of(&token.secret)).copied()
     }
 
-    /// Notes that something has changed on which pools depend. They follow when the present input has been handled.
+    /// Notes a change in something that pools depend on. The pools are updated once the current input has been handled.
     pub(crate) fn schedule(&self, env: &mut Env, federations: &Federations, now: Time) {
-        if !federations.undecided().is_empty() || self.peers.is_some() || federations.all_pools().next().is_some() {
+        let has_pools =
+            !federations.undecided().is_empty() || self.peers.is_some() || federations.all_pools().next().is_some();
+        if has_pools {
             env.timers.set_earlier(Timer::Pools, now);
         }
     }
 
+    /// Remembers the pool that a used invitation was for.
     pub(crate) fn note_token(&mut self, token: &PartnerToken, pool: FederationId) {
         self.invitations.insert(Digest::of(&token.secret), pool);
     }

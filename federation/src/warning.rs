@@ -5,15 +5,15 @@ use std::fmt;
 /// A problem that the operator should fix.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Warning {
-    /// Its kind, for programs.
+    /// The kind of problem, for programs that read warnings.
     pub kind: WarningKind,
     /// The problem.
     pub text: String,
-    /// The way to fix it.
+    /// The way to fix the problem.
     pub remedy: String,
 }
 
-/// Defines the kinds together with their list, from which `doctor` and the metrics take them.
+/// Defines [`WarningKind`] together with the list of all its variants, which `doctor` and the metrics use.
 macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident = $name:literal, stops_work: $stops_work:literal;)*) => {
         /// The kind of a [`Warning`].
@@ -26,7 +26,7 @@ macro_rules! kinds {
             /// All kinds.
             pub const ALL: &[Self] = &[$(Self::$kind),*];
 
-            /// Returns its name, for programs.
+            /// Returns the kind's name, for programs that read warnings.
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Self::$kind => $name,)*
@@ -48,15 +48,15 @@ kinds! {
     Removed = "removed", stops_work: true;
     /// Another node runs with this node's key.
     DuplicateKey = "duplicate-key", stops_work: true;
-    /// The node's certificate ends soon.
+    /// The node's certificate expires soon.
     Certificate = "certificate", stops_work: false;
     /// The clock differs from those of other nodes.
     Clock = "clock", stops_work: true;
     /// The disk is nearly full.
     Disk = "disk", stops_work: true;
-    /// The list of issuers ends soon.
+    /// The list of issuers expires soon.
     Issuers = "issuers", stops_work: false;
-    /// Other supernodes lack a part of this one's state.
+    /// Other supernodes lack a part of this supernode's state.
     Replication = "replication", stops_work: false;
     /// The node is being drained.
     Draining = "draining", stops_work: false;

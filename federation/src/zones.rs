@@ -1,7 +1,8 @@
 //! The zones and partner links that this supernode manages.
 //!
-//! The rules of sharing and registering are in `interconnect`. This part stores each change, delivers it to the
-//! partner, and tells the other managers. Every change of a link ends in `Zones::link_changed`.
+//! Each partner is managed by one of the domain's supernodes, which is called the partner's *home*. The rules of
+//! sharing and registering are in `interconnect`. This part stores each change, delivers it to the partner, and tells
+//! the other managers. Every change of a link ends in `Zones::link_changed`.
 
 mod commands;
 mod federation_shares;
@@ -47,11 +48,12 @@ pub struct Zones {
     me: NodeId,
     interconnect: Interconnect,
     federation_shares: FederationShares,
-    /// Those that have ended. Their limits apply again if a zone is lent to the same pool.
+    /// The shares with federations that have ended. A share's limit applies again if its zone is lent to the same pool.
     former_shares: FederationShares,
     quota_uses: QuotaTable,
-    /// Digest of the secret with which planned domains can connect to this one.
+    /// Digest of the secret with which planned domains can connect to this domain.
     secret: Option<Digest>,
+    /// The progress of sending this domain's statement to each partner.
     deliveries: BTreeMap<DomainKey, StatementDelivery>,
     waiting: Vec<WaitingOperator>,
     replication: Replication,

@@ -1,6 +1,7 @@
-//! A borrower follows the zones of its lender: it registers each shared zone once, and gives it up when the lender withdraws it.
+//! Automatic registration of a lender's zones.
 //!
-//! The lender needs no support for this, so it may have an earlier version.
+//! A borrower *follows* the zones of its lender: it registers each shared zone once, and gives the zone up when the
+//! lender withdraws it. The lender needs no support for this, so it may run an earlier version.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,26 +17,30 @@ use rear_proto::{
 
 use super::{CommandError, Interconnect, PartnerLink, Phase, Role, federation_zones::Origin};
 
-/// The most zones that a borrower follows: their names fit into one extension.
+/// The most zones that a borrower follows. Their names must fit into one extension.
 const MAX_FOLLOWED: usize = 100;
 
 impl Interconnect {
-    /// Stops sharing a zone with a partner, even if the partner has registered it. A member of a federation keeps it as such.
+    /// Stops sharing a zone with a partner, even if the partner has registered it.
+    ///
+    /// A partner that also has the zone as a member of a federation keeps it for that reason.
     pub(crate) fn withdraw(&mut self, zone: &ZoneId, partner: &DomainKey) -> Result<(), CommandError> {
         let link = self.link_mut(partner)?;
         link.set_origin(zone, Origin::Federation);
-        link.update_statement(|ours| drop(ours.shares.remove(zone)));
+        link.update_statement(|ours| {
+            ours.shares.remove(zone);
+        });
         Ok(())
     }
 }
 
 impl PartnerLink {
-    /// Follows the partner's zones from now on, also those that the operator has deregistered.
+    /// Follows the partner's zones from now on, including the zones that the operator has deregistered.
     pub(crate) fn start_following(&mut self) {
         self.set_followed(&BTreeSet::new());
     }
 
-    /// Returns whether the partner registers the zones of this domain by itself.
+    /// Returns whether the partner registers the zones of this domain automatically.
     pub(crate) fn is_followed(&self) -> bool {
         self.partner_statement().is_some_and(|theirs| theirs.has(FOLLOWS))
     }
@@ -45,40 +50,63 @@ impl PartnerLink {
         self.ours.has(LOAN_ENDED)
     }
 
-    /// Registers the partner's newly shared zones and gives up its withdrawn ones, if this domain follows them. A zone that the
-    /// operator has deregistered stays so.
+    /// If this domain follows the partner, registers the partner's newly shared zones and gives up its withdrawn zones.
+    ///
+    /// A zone that the operator has deregistered stays deregistered.
     pub(crate) fn follow_zones(&mut self, new_request: impl FnMut() -> ZoneRequestNumber) {
         if !self.ours.has(FOLLOWS) {
             return;
         }
+
         let mut followed = self.ours.get(FOLLOWS).unwrap_or_default();
         let has_borrowed = !followed.is_empty() || self.has_ended_loan();
         let wants = self.register_once(&mut followed, |_| true, MAX_FOLLOWED, new_request);
         self.update_statement(|ours| ours.wants = wants);
         self.set_followed(&followed);
-        let has_ended = has_borrowed && followed.is_empty();
-        self.update_statement(|ours| if has_ended { ours.mark(LOAN_ENDED) } else { ours.unset(LOAN_ENDED) });
+
+        // Having no zones only means that the loan has ended if there were zones before.
+        if has_borrowed && followed.is_empty() {
+            self.update_statement(|ours| ours.mark(LOAN_ENDED));
+        } else {
+            self.update_statement(|ours| ours.unset(LOAN_ENDED));
+        }
     }
 
-    /// Returns this domain's requests without the `followed` zones that the partner has withdrawn, and with its new zones that are
-    /// meant. Updates `followed`, which grows to at most `most` zones.
+    /// Returns this domain's requests for zones, updated to match the zones that the partner shares.
+    ///
+    /// `followed` holds the zones that were registered automatically, and grows to at most `max_followed` zones. A
+    /// followed zone is given up when the partner withdraws it. A new zone is requested if `should_register` accepts
+    /// it.
     pub(super) fn register_once(
         &mut self,
         followed: &mut BTreeSet<ZoneId>,
-        is_meant: impl Fn(&ZoneId) -> bool,
-        most: usize,
+        should_register: impl Fn(&ZoneId) -> bool,
+        max_followed: usize,
         mut new_request: impl FnMut() -> ZoneRequestNumber,
     ) -> BTreeMap<ZoneId, ZoneRequestNumber> {
         let offered: BTreeSet<ZoneId> = self.offered().map(|(zone, _)| zone.clone()).collect();
         let mut wants = self.ours.wants.clone();
-        for zone in followed.difference(&offered) {
-            self.given_back.extend(wants.remove_entry(zone));
+        for withdrawn in followed.difference(&offered) {
+            if let Some((zone, request)) = wants.remove_entry(withdrawn) {
+                self.given_back.insert(zone, request);
+            }
         }
         followed.retain(|zone| offered.contains(zone));
+
         let has_access = self.federation(Role::Consumer) == Phase::Registered;
-        for zone in offered.into_iter().filter(|zone| has_access && is_meant(zone)) {
-            let is_wanted = matches!(self.registration(Role::Consumer, &zone), Phase::Registering | Phase::Registered);
-            if followed.len() < most && followed.insert(zone.clone()) && !is_wanted && wants.len() < MAX_ZONES {
+        if !has_access {
+            return wants;
+        }
+
+        for zone in offered {
+            if !should_register(&zone) || followed.len() >= max_followed {
+                continue;
+            }
+            // Only request a zone the first time it is seen, so that the operator can deregister it for good.
+            let is_new = followed.insert(zone.clone());
+            let is_requested =
+                matches!(self.registration(Role::Consumer, &zone), Phase::Registering | Phase::Registered);
+            if is_new && !is_requested && wants.len() < MAX_ZONES {
                 self.given_back.remove(&zone);
                 wants.insert(zone, new_request());
             }

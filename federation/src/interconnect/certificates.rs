@@ -1,6 +1,9 @@
-//! The certificates of a partner that speaks HTTP: the current one, and those that it has replaced.
+//! The certificates of a partner that speaks HTTP: its current certificate, and the earlier ones that were replaced.
 //!
-//! The gateway reads certificates and checks their signatures. This file decides about their order.
+//! The gateway reads certificates and checks their signatures. This file decides whether one certificate may follow
+//! another. A certificate is *vouched for* if the operator has pinned it, or if the authority of the pinned certificate
+//! has issued it. A renewal can also be proven by the partner's key alone, but that counts for less, because the key
+//! may have been stolen.
 
 use kernel::{Span, Time};
 use serde::{Deserialize, Serialize};
@@ -9,19 +12,20 @@ use super::HttpPartner;
 
 /// Maximum number of replaced certificates that are still accepted.
 const MAX_PREVIOUS: usize = 4;
-/// Maximum number of replaced certificates to remember. Earlier ones have an earlier start, which also excludes them.
+/// Maximum number of replaced certificates to remember. Older ones can't return either, because they start too early.
 const MAX_RETIRED: usize = 32;
-/// The longest time before the end of a certificate at which the operator is warned.
+/// The earliest that the operator is warned before a certificate expires.
 const NOTICE: Span = Span::secs(14 * 86_400);
 
 /// A certificate, as the gateway has read it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateFacts {
-    /// The digest of its signed part. Unlike the fingerprint, it stays the same when somebody rewrites the signature.
+    /// The digest of the certificate's signed part. Unlike the fingerprint, this digest stays the same when somebody
+    /// rewrites the signature.
     pub content: [u8; 32],
-    /// The digest of its subject and its alternative names.
+    /// The digest of the certificate's subject and alternative names.
     pub names: [u8; 32],
-    /// The digest of its public key.
+    /// The digest of the certificate's public key.
     pub key: [u8; 32],
     pub starts: Time,
     pub expires: Time,
@@ -32,16 +36,16 @@ pub struct CertificateFacts {
 pub struct PresentedCertificate {
     pub fingerprint: [u8; 32],
     pub facts: CertificateFacts,
-    /// The certificate and those that came with it, in DER.
+    /// The certificate, and the other certificates that the peer has sent with it, in DER.
     pub chain: Vec<Vec<u8>>,
 }
 
 /// The proof that a new certificate belongs to a partner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RenewalProof {
-    /// The authority of the known certificate has issued it.
+    /// The authority of the known certificate has issued the new one.
     Authority,
-    /// It has the key of the known certificate.
+    /// The new certificate has the same key as the known one.
     Key,
 }
 
@@ -50,14 +54,15 @@ pub enum RenewalProof {
 pub struct Certificates {
     /// The current certificate, once the partner has presented it.
     current: Option<CertificateFacts>,
-    /// The latest certificate that the operator or its authority has vouched for, with its chain. A key alone never changes
-    /// it, so a stolen key can't lead to another authority.
+    /// The latest certificate that the operator or the partner's authority has vouched for, with its chain. A renewal
+    /// that only the key proves never changes this field, so a stolen key can't be used to switch to another authority.
     vouched: Option<(CertificateFacts, Vec<Vec<u8>>)>,
-    /// The partner's names, if another partner has had them, too. The certificates of that one stay valid after its removal.
+    /// The digest of the partner's names, if another partner has had the same names. This is kept after the other
+    /// partner is removed, because its certificates stay valid.
     shared_names: Option<[u8; 32]>,
-    /// The fingerprints of replaced certificates, each with the end of its acceptance.
+    /// The fingerprints of replaced certificates, each with the time until which it is still accepted.
     previous: Vec<([u8; 32], Time)>,
-    /// The contents of replaced certificates, oldest first.
+    /// The content digests of replaced certificates, oldest first. These certificates may never become current again.
     retired: Vec<[u8; 32]>,
     /// The fingerprint that the operator gave, once a renewal has replaced it.
     given: Option<[u8; 32]>,
@@ -76,60 +81,73 @@ impl Certificates {
         self.vouched.as_ref().map_or(&[], |(_, chain)| chain)
     }
 
-    /// Returns whether a certificate may be another partner's: their names are the same, and its key is not this partner's.
+    /// Returns whether a certificate may be another partner's: it has the names that both partners share, but not this
+    /// partner's key.
     pub fn is_ambiguous(&self, next: &CertificateFacts) -> bool {
         self.shared_names == Some(next.names) && self.current.is_none_or(|current| current.key != next.key)
     }
 
-    /// Returns whether a certificate may follow the current one: it has never been in use, and is neither older nor ambiguous.
+    /// Returns whether a certificate may replace the current one: it has never been in use, and is neither older nor
+    /// ambiguous.
     pub fn may_follow(&self, next: &CertificateFacts, proof: RenewalProof) -> bool {
-        let (Some(current), Some((vouched, _))) = (&self.current, &self.vouched) else { return false };
-        let earliest = match proof {
-            // The holder of a key chooses the start of its own certificates, and must not exclude the authority's next one.
+        let Some(current) = &self.current else { return false };
+        let Some((vouched, _)) = &self.vouched else { return false };
+
+        let earliest_start = match proof {
+            // Whoever has the key can choose when its own certificates start. A late start must not shut out the
+            // authority's next certificate, so compare that with the last vouched certificate instead of the current
+            // one.
             RenewalProof::Authority => vouched.starts,
             RenewalProof::Key => current.starts,
         };
-        let is_new = ![current.content, vouched.content].iter().chain(&self.retired).any(|it| *it == next.content);
-        is_new && next.starts >= earliest && !self.is_ambiguous(next)
+        let was_in_use =
+            next.content == current.content || next.content == vouched.content || self.retired.contains(&next.content);
+        !was_in_use && next.starts >= earliest_start && !self.is_ambiguous(next)
     }
 
-    /// Returns the end of the current certificate, if its renewal is overdue. Clients of public authorities renew with a
-    /// third of the lifetime left.
+    /// Returns when the current certificate expires, if its renewal is overdue.
     pub fn near_end(&self, now: Time) -> Option<Time> {
         let CertificateFacts { starts, expires, .. } = self.current?;
-        (now.until(expires) <= NOTICE.min(starts.until(expires).divided(6))).then_some(expires)
+        // The clients of public authorities renew with a third of the lifetime left, so at a sixth the renewal is
+        // overdue.
+        let notice = NOTICE.min(starts.until(expires).divided(6));
+        if now.until(expires) <= notice { Some(expires) } else { None }
     }
 
     pub(crate) const fn changes(&self) -> u64 {
         self.changes
     }
 
-    /// Records that another partner has the names of the current certificate; returns whether that is new.
+    /// Records that another partner has the same names as the current certificate. Returns whether that is news.
     pub(crate) fn share_names(&mut self) -> bool {
-        let names = self.current.map(|current| current.names);
-        let is_new = names.is_some() && self.shared_names != names;
-        if is_new {
-            (self.shared_names, self.changes) = (names, self.changes + 1);
+        let Some(current) = self.current else { return false };
+        if self.shared_names == Some(current.names) {
+            return false;
         }
-        is_new
+        self.shared_names = Some(current.names);
+        self.changes += 1;
+        true
     }
 
-    fn retire(&mut self, replaced: Option<CertificateFacts>) {
-        let Some(CertificateFacts { content, .. }) = replaced else { return };
-        self.retired.retain(|it| *it != content);
-        self.retired.push(content);
+    /// Makes a certificate the newest entry in the list of replaced certificates.
+    fn retire(&mut self, replaced: &CertificateFacts) {
+        self.retired.retain(|content| *content != replaced.content);
+        self.retired.push(replaced.content);
         self.retired.drain(..self.retired.len().saturating_sub(MAX_RETIRED));
     }
 
     fn retire_current(&mut self) {
-        let current = self.current.take();
-        self.retire(current);
+        if let Some(current) = self.current.take() {
+            self.retire(&current);
+        }
     }
 
-    /// Retires the vouched certificate again: the holder of its key may have pushed it out of the list by many renewals.
+    /// Retires the vouched certificate, even if it was retired before: whoever has its key may since have pushed it out
+    /// of the list with many renewals.
     fn retire_vouched(&mut self) {
-        let vouched = self.vouched.take();
-        self.retire(vouched.map(|(facts, _)| facts));
+        if let Some((vouched, _)) = self.vouched.take() {
+            self.retire(&vouched);
+        }
     }
 }
 
@@ -140,15 +158,16 @@ impl HttpPartner {
             || self.certificates.previous.iter().any(|(previous, until)| previous == fingerprint && now < *until)
     }
 
-    /// Stores the current certificate when the partner first presents it; returns whether it is new.
+    /// Stores the pinned certificate when the partner first presents it. Returns whether anything was stored.
     pub(crate) fn learn(&mut self, presented: PresentedCertificate) -> bool {
         let known = &mut self.certificates;
-        let is_new = presented.fingerprint == self.fingerprint && known.current.is_none();
-        if is_new {
-            (known.current, known.vouched) = (Some(presented.facts), Some((presented.facts, presented.chain)));
-            known.changes += 1;
+        if presented.fingerprint != self.fingerprint || known.current.is_some() {
+            return false;
         }
-        is_new
+        known.current = Some(presented.facts);
+        known.vouched = Some((presented.facts, presented.chain));
+        known.changes += 1;
+        true
     }
 
     /// Replaces the current certificate, which stays accepted until `until`.
@@ -158,7 +177,9 @@ impl HttpPartner {
         known.given.get_or_insert(self.fingerprint);
         known.previous.push((self.fingerprint, until));
         known.previous.drain(..known.previous.len().saturating_sub(MAX_PREVIOUS));
-        (self.fingerprint, known.current) = (next.fingerprint, Some(next.facts));
+
+        self.fingerprint = next.fingerprint;
+        known.current = Some(next.facts);
         if proof == RenewalProof::Authority {
             known.retire_vouched();
             known.vouched = Some((next.facts, next.chain));
@@ -166,20 +187,22 @@ impl HttpPartner {
         known.changes += 1;
     }
 
-    /// Returns the partner with the only certificate that the operator accepts from now on.
+    /// Pins a certificate on the operator's command: from now on, no earlier certificate identifies the partner.
     pub(crate) fn pinned(mut self, fingerprint: [u8; 32]) -> Self {
         let known = &mut self.certificates;
         if fingerprint != self.fingerprint {
             known.retire_current();
             known.retire_vouched();
         }
-        (known.previous, known.given) = (Vec::new(), None);
+        known.previous = Vec::new();
+        known.given = None;
         known.changes += 1;
         Self { fingerprint, ..self }
     }
 
-    /// Returns the partner after the operator has added it again. A script that repeats the first fingerprint undoes no
-    /// renewal.
+    /// Returns the partner after the operator has added it again, with the details in `again`.
+    ///
+    /// A script that repeats the original fingerprint doesn't undo the renewals since then.
     pub(crate) fn added_again(self, again: Self) -> Self {
         let is_known = again.fingerprint == self.fingerprint || Some(again.fingerprint) == self.certificates.given;
         let Self { fingerprint, certificates, .. } = if is_known { self } else { self.pinned(again.fingerprint) };
@@ -193,8 +216,9 @@ mod tests {
 
     const DAY: u64 = 86_400_000;
 
-    fn certificate(number: u8, starts: u64) -> PresentedCertificate {
-        let (starts, expires) = (Time(starts * DAY), Time((starts + 90) * DAY));
+    fn certificate(number: u8, first_day: u64) -> PresentedCertificate {
+        let starts = Time(first_day * DAY);
+        let expires = Time((first_day + 90) * DAY);
         let facts = CertificateFacts { content: [number; 32], names: [0; 32], key: [number; 32], starts, expires };
         PresentedCertificate { fingerprint: [number; 32], facts, chain: vec![vec![number]] }
     }
@@ -234,7 +258,9 @@ mod tests {
     #[test]
     fn many_renewals_with_a_stolen_key_do_not_let_its_certificate_return() {
         let mut web = renewed(RenewalProof::Key);
-        (100..200).for_each(|number| web.renew(certificate(number, 10), RenewalProof::Key, Time(0)));
+        for number in 100..200 {
+            web.renew(certificate(number, 10), RenewalProof::Key, Time(0));
+        }
         let mut pinned = web.clone().pinned([3; 32]);
         assert!(pinned.learn(certificate(3, 10)));
         let mut reissued = web.clone();

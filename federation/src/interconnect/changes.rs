@@ -15,14 +15,14 @@ use super::{
 
 /// Provides the contracts that run in zones.
 pub trait ContractLookup {
-    /// Returns the contracts of one side in a zone of the other side.
+    /// Returns the contracts that the side `by` has bought in a zone of the other side.
     fn contracts(&self, partner: &DomainKey, by: Side, zone: &ZoneId) -> Vec<ContractId>;
 }
 
 impl Interconnect {
     // -- the domain itself ------------------------------------------------------------------------------
 
-    /// Sets the domain's description, and adds it to the statements to all partners.
+    /// Sets the domain's description, and adds the description to the statements to all partners.
     pub fn describe(&mut self, federator: Federator) {
         for link in self.links.values_mut() {
             link.update_statement(|ours| ours.federator = Some(federator.clone()));
@@ -67,24 +67,31 @@ impl Interconnect {
     /// # Errors
     /// While it is shared with a partner, or granted to one.
     pub fn delete_zone(&mut self, id: &ZoneId) -> Result<(), CommandError> {
-        self.known(id)?;
-        let shared = self.links.values().filter(|link| link.ours.shares.contains_key(id));
-        let share = |link: &PartnerLink| Obstacle::Share { partner: link.name.clone(), zone: id.clone() };
-        let registered = self.links.values().filter(|link| link.is_granted(id));
-        let registered = registered.map(|link| link.registration_of(Side::Theirs, id));
-        check_unblocked(format!("cannot delete zone {id}"), registered.chain(shared.map(share)).collect())?;
+        self.find_zone(id)?;
+
+        // The registrations come first, because a zone can't be unshared while it is registered.
+        let mut obstacles = Vec::new();
+        for link in self.links.values().filter(|link| link.is_granted(id)) {
+            obstacles.push(link.registration_obstacle(Side::Theirs, id));
+        }
+        for link in self.links.values().filter(|link| link.is_shared(id)) {
+            obstacles.push(Obstacle::Share { partner: link.name.clone(), zone: id.clone() });
+        }
+        check_unblocked(format!("cannot delete zone {id}"), obstacles)?;
+
         self.zones.remove(id);
         Ok(())
     }
 
-    fn known(&self, id: &ZoneId) -> Result<&Zone, CommandError> {
+    fn find_zone(&self, id: &ZoneId) -> Result<&Zone, CommandError> {
         self.zones.get(id).ok_or_else(|| CommandError::refused(Code::NotFound, format!("there is no zone {id}")))
     }
 
     // -- partners ---------------------------------------------------------------------------------------
 
-    /// Plans a partnership, without contacting the partner. `written` is its name, which may have capitals and
-    /// underscores.
+    /// Plans a partnership, without contacting the partner.
+    ///
+    /// `written` is the partner's name as the operator has written it, which may have capitals and underscores.
     ///
     /// # Errors
     /// When there is a partner with this key or name.
@@ -97,9 +104,10 @@ impl Interconnect {
         if self.links.values().any(|link| link.name == name) {
             return Err(CommandError::refused(Code::Malformed, format!("there is already a partner '{name}'")));
         }
-        // The partner may remember statements of a deleted link, and would ignore any that is not newer.
+
+        // The partner may remember the statements of a deleted link, and would ignore any statement that is not newer.
         let run = run.max(self.next_run);
-        let written_name = (written != name).then(|| written.to_owned());
+        let written_name = if written == name { None } else { Some(written.to_owned()) };
         let link = PartnerLink::new(name, run, self.federator.clone());
         self.links.insert(partner, PartnerLink { written_name, ..link });
         Ok(())
@@ -108,7 +116,7 @@ impl Interconnect {
     /// Requests access to a partner's zones.
     ///
     /// # Errors
-    /// When it is already requested.
+    /// When access is already requested.
     pub fn register(&mut self, partner: &DomainKey, request: ZoneRequestNumber) -> Result<(), CommandError> {
         let link = self.link_mut(partner)?;
         if link.ours.registers.is_some() {
@@ -122,16 +130,20 @@ impl Interconnect {
     /// Gives up access to a partner's zones.
     ///
     /// # Errors
-    /// When it was not requested, or while any of the partner's zones is registered.
+    /// When access was not requested, or while any of the partner's zones is registered.
     pub fn deregister(&mut self, partner: &DomainKey, uses: &dyn ContractLookup) -> Result<(), CommandError> {
         let link = self.link_mut(partner)?;
         if link.ours.registers.is_none() {
             let text = format!("this domain is not registered with {}", link.name);
             return Err(CommandError::refused(Code::NotFound, text));
         }
-        let obstacles =
-            link.requested_zones().into_iter().flat_map(|zone| link.uses_of(partner, Side::Ours, &zone, uses));
-        check_unblocked(format!("cannot deregister from {}", link.name), obstacles.collect())?;
+
+        let mut obstacles = Vec::new();
+        for zone in link.requested_zones() {
+            obstacles.extend(link.zone_obstacles(partner, Side::Ours, &zone, uses));
+        }
+        check_unblocked(format!("cannot deregister from {}", link.name), obstacles)?;
+
         link.update_statement(|ours| {
             ours.registers = None;
             // The remaining requests were refused. They must not be granted if this domain registers again.
@@ -163,14 +175,18 @@ impl Interconnect {
     /// Sets how to reach an HTTP partner.
     ///
     /// # Errors
-    /// When there is no such partner, or another one has the same certificate.
+    /// When there is no such partner, or another partner has the same certificate.
     pub fn web(&mut self, partner: &DomainKey, web: HttpPartner) -> Result<(), CommandError> {
-        let is_it = |link: &PartnerLink| link.web.as_ref().is_some_and(|known| known.fingerprint == web.fingerprint);
-        if let Some((_, other)) = self.links.iter().find(|(other, link)| *other != partner && is_it(link)) {
-            let text = format!("partner '{}' already has this certificate", other.name);
-            return Err(CommandError::refused(Code::Malformed, text));
+        // The certificate alone identifies an HTTP partner.
+        for (key, other) in &self.links {
+            if key != partner && other.web.as_ref().is_some_and(|known| known.fingerprint == web.fingerprint) {
+                let text = format!("partner '{}' already has this certificate", other.name);
+                return Err(CommandError::refused(Code::Malformed, text));
+            }
         }
+
         let link = self.link_mut(partner)?;
+        // The partner still has to be told about the zones that it has lost.
         let unshared = link.web.take().map(|known| known.unshared).unwrap_or_default();
         link.web = Some(HttpPartner { unshared, ..web });
         Ok(())
@@ -182,8 +198,8 @@ impl Interconnect {
     /// While one side has registered or uses a zone of the other.
     pub fn end_partnership_link(&mut self, partner: &DomainKey, uses: &dyn ContractLookup) -> Result<(), CommandError> {
         let link = self.link_mut(partner)?;
-        let is_use = |it: &Obstacle| matches!(it, Obstacle::Contract { .. } | Obstacle::Registration { .. });
-        let obstacles = link.all_obstacles(partner, uses).into_iter().filter(is_use).collect();
+        let mut obstacles = link.all_obstacles(partner, uses);
+        obstacles.retain(|obstacle| matches!(obstacle, Obstacle::Contract { .. } | Obstacle::Registration { .. }));
         check_unblocked(format!("cannot remove partner {}", link.name), obstacles)?;
         self.drop_link(partner);
         Ok(())
@@ -219,7 +235,9 @@ impl Interconnect {
         let link = self.link_mut(partner)?;
         link.set_shares_all(None);
         link.update_statement(|ours| {
-            (ours.registers, ours.admits, ours.is_gone) = (None, None, true);
+            ours.registers = None;
+            ours.admits = None;
+            ours.is_gone = true;
             ours.wants.clear();
             ours.shares.clear();
             ours.grants.clear();
@@ -234,7 +252,7 @@ impl Interconnect {
     /// # Errors
     /// When there is no such zone.
     pub fn share(&mut self, zone: &ZoneId, partner: &DomainKey) -> Result<(), CommandError> {
-        let info = self.known(zone)?.info.clone();
+        let info = self.find_zone(zone)?.info.clone();
         let link = self.link_mut(partner)?;
         link.update_statement(|ours| {
             ours.shares.insert(zone.clone(), info);
@@ -246,7 +264,7 @@ impl Interconnect {
     /// Stops sharing a zone with a partner.
     ///
     /// # Errors
-    /// When it is not shared, or while it is granted to the partner.
+    /// When the zone is not shared with the partner by name, or while the zone is granted to the partner.
     pub fn unshare(
         &mut self,
         zone: &ZoneId,
@@ -254,11 +272,13 @@ impl Interconnect {
         uses: &dyn ContractLookup,
     ) -> Result<(), CommandError> {
         let link = self.link_mut(partner)?;
-        if !link.ours.shares.contains_key(zone) {
+        if !link.is_shared(zone) {
             let text = format!("zone {zone} is not shared with {}", link.name);
             return Err(CommandError::refused(Code::NotFound, text));
         }
+
         match link.federation_zones().get(zone) {
+            // Only the share by name ends. The partner keeps the zone as a member of a federation.
             Some(Origin::Operator) => {
                 link.set_origin(zone, Origin::Federation);
                 return Ok(());
@@ -273,8 +293,9 @@ impl Interconnect {
             }
             None => {}
         }
+
         if link.is_granted(zone) {
-            let obstacles = link.uses_of(partner, Side::Theirs, zone, uses).collect();
+            let obstacles = link.zone_obstacles(partner, Side::Theirs, zone, uses);
             return check_unblocked(format!("cannot unshare zone {zone} from {}", link.name), obstacles);
         }
         link.update_statement(|ours| {
@@ -283,20 +304,31 @@ impl Interconnect {
         Ok(())
     }
 
-    /// Stops sharing all zones with a partner, also later ones. It keeps those that it has as a member of a federation.
+    /// Stops sharing all zones with a partner, including future zones.
+    ///
+    /// The partner keeps the zones that it has as a member of a federation.
     ///
     /// # Errors
-    /// While any of them is granted to the partner; these stay shared.
+    /// While any of the other zones is granted to the partner. The granted zones stay shared, but the rest are
+    /// unshared.
     pub fn unshare_all(&mut self, partner: &DomainKey, uses: &dyn ContractLookup) -> Result<(), CommandError> {
         let link = self.link_mut(partner)?;
-        let of_members = link.federation_zones();
-        of_members.keys().for_each(|zone| link.set_origin(zone, Origin::Federation));
-        let is_blocked = |zone: &&ZoneId| link.is_granted(zone) && !of_members.contains_key(zone);
-        let granted: Vec<ZoneId> = link.shared().filter(is_blocked).cloned().collect();
-        let obstacles = granted.iter().flat_map(|zone| link.uses_of(partner, Side::Theirs, zone, uses)).collect();
+        let federation_zones = link.federation_zones();
+        for zone in federation_zones.keys() {
+            link.set_origin(zone, Origin::Federation);
+        }
+
+        let granted: Vec<ZoneId> = link
+            .shared()
+            .filter(|zone| link.is_granted(zone) && !federation_zones.contains_key(zone))
+            .cloned()
+            .collect();
+        let obstacles =
+            granted.iter().flat_map(|zone| link.zone_obstacles(partner, Side::Theirs, zone, uses)).collect();
+
         link.set_shares_all(None);
         link.update_statement(|ours| {
-            ours.shares.retain(|zone, _| granted.contains(zone) || of_members.contains_key(zone))
+            ours.shares.retain(|zone, _| granted.contains(zone) || federation_zones.contains_key(zone))
         });
         check_unblocked(
             format!("{} still uses some zones, so those remain shared; only the unused ones were unshared", link.name),
@@ -307,8 +339,8 @@ impl Interconnect {
     /// Requests one of a partner's zones.
     ///
     /// # Errors
-    /// When this domain has no access to the partner's zones, the partner does not share this one, or it is already
-    /// requested.
+    /// When this domain has no access to the partner's zones, the partner does not share this zone, or the zone is
+    /// already requested.
     pub fn register_zone(
         &mut self,
         zone: &ZoneId,
@@ -332,6 +364,7 @@ impl Interconnect {
             let text = format!("zone {zone} of {} is already registered", link.name);
             return Err(CommandError::refused(Code::Malformed, text));
         }
+
         link.given_back.remove(zone);
         link.update_statement(|ours| {
             ours.wants.insert(zone.clone(), request);
@@ -342,7 +375,7 @@ impl Interconnect {
     /// Gives up one of a partner's zones.
     ///
     /// # Errors
-    /// When it is not registered, or while something runs there.
+    /// When the zone is not registered, or while this domain has contracts in it.
     pub fn deregister_zone(
         &mut self,
         zone: &ZoneId,
@@ -354,8 +387,9 @@ impl Interconnect {
             let text = format!("zone {zone} of {} is not registered", link.name);
             return Err(CommandError::refused(Code::NotFound, text));
         };
-        let obstacles = link.contracts(partner, Side::Ours, zone, uses).collect();
+        let obstacles = link.contract_obstacles(partner, Side::Ours, zone, uses);
         check_unblocked(format!("cannot deregister zone {zone} of {}", link.name), obstacles)?;
+
         link.given_back.insert(zone.clone(), wanted);
         link.update_statement(|ours| {
             ours.wants.remove(zone);
@@ -378,69 +412,74 @@ impl PartnerLink {
         matches!(self.ours.grants.get(zone), Some(ZoneResponse::Granted { .. }))
     }
 
-    /// Returns the partner's zones that this domain requests, or has given up without a confirmation.
+    /// Returns the partner's zones that this domain requests, or has given up without the partner's confirmation.
     fn requested_zones(&self) -> BTreeSet<ZoneId> {
-        // A refused request leaves nothing to give back, and neither does a grant that was never requested.
-        let is_refused = |zone: &&ZoneId| matches!(self.registration(Role::Consumer, zone), Phase::Refused(_));
-        let wanted = self.ours.wants.keys().filter(|zone| !is_refused(zone));
-        let granted = |(zone, returned): &(&ZoneId, &ZoneRequestNumber)| {
-            let response = self.theirs.as_ref().filter(|it| !it.is_gone).and_then(|it| it.grants.get(*zone));
-            matches!(response, Some(ZoneResponse::Granted { request, .. }) if request == *returned)
-        };
-        wanted.chain(self.given_back.iter().filter(granted).map(|(zone, _)| zone)).cloned().collect()
+        let mut zones = BTreeSet::new();
+        // A refused request leaves nothing to give back.
+        for zone in self.ours.wants.keys() {
+            if !matches!(self.registration(Role::Consumer, zone), Phase::Refused(_)) {
+                zones.insert(zone.clone());
+            }
+        }
+
+        // Neither does a grant that this domain never requested, so only count the grants that answer a returned
+        // request.
+        for (zone, returned) in &self.given_back {
+            let response = self.partner_statement().and_then(|theirs| theirs.grants.get(zone));
+            if matches!(response, Some(ZoneResponse::Granted { request, .. }) if request == returned) {
+                zones.insert(zone.clone());
+            }
+        }
+        zones
     }
 
-    fn registration_of(&self, by: Side, zone: &ZoneId) -> Obstacle {
+    /// Returns the obstacle that the side `by` has registered a zone.
+    fn registration_obstacle(&self, by: Side, zone: &ZoneId) -> Obstacle {
         let is_over = by == Side::Ours && !self.ours.wants.contains_key(zone);
         Obstacle::Registration { by, partner: self.name.clone(), zone: zone.clone(), is_over }
     }
 
-    fn contracts(
+    /// Returns an obstacle for each contract that the side `by` has in a zone.
+    fn contract_obstacles(
         &self,
         partner: &DomainKey,
         by: Side,
         zone: &ZoneId,
         uses: &dyn ContractLookup,
-    ) -> impl Iterator<Item = Obstacle> + use<> {
-        let (name, zone) = (self.name.clone(), zone.clone());
-        uses.contracts(partner, by, &zone).into_iter().map(move |contract| Obstacle::Contract {
-            by,
-            partner: name.clone(),
-            zone: zone.clone(),
-            contract,
-        })
+    ) -> Vec<Obstacle> {
+        uses.contracts(partner, by, zone)
+            .into_iter()
+            .map(|contract| Obstacle::Contract { by, partner: self.name.clone(), zone: zone.clone(), contract })
+            .collect()
     }
 
-    fn uses_of(
-        &self,
-        partner: &DomainKey,
-        by: Side,
-        zone: &ZoneId,
-        uses: &dyn ContractLookup,
-    ) -> impl Iterator<Item = Obstacle> + use<> {
-        self.contracts(partner, by, zone, uses).chain([self.registration_of(by, zone)])
+    /// Returns the obstacles in a zone that the side `by` has registered: its contracts, and then the registration
+    /// itself.
+    fn zone_obstacles(&self, partner: &DomainKey, by: Side, zone: &ZoneId, uses: &dyn ContractLookup) -> Vec<Obstacle> {
+        let mut obstacles = self.contract_obstacles(partner, by, zone, uses);
+        obstacles.push(self.registration_obstacle(by, zone));
+        obstacles
     }
 
     /// Returns everything that exists between the two domains, in the order in which it must be removed.
     fn all_obstacles(&self, partner: &DomainKey, uses: &dyn ContractLookup) -> Vec<Obstacle> {
-        let mut all: BTreeSet<Obstacle> = BTreeSet::new();
+        // The set sorts the obstacles by their variant, which is the order of removal.
+        let mut obstacles: BTreeSet<Obstacle> = BTreeSet::new();
         for zone in self.requested_zones() {
-            all.extend(self.uses_of(partner, Side::Ours, &zone, uses));
+            obstacles.extend(self.zone_obstacles(partner, Side::Ours, &zone, uses));
         }
         for zone in self.ours.grants.keys().filter(|zone| self.is_granted(zone)) {
-            all.extend(self.uses_of(partner, Side::Theirs, zone, uses));
+            obstacles.extend(self.zone_obstacles(partner, Side::Theirs, zone, uses));
         }
-        let federation = |by| {
-            let is_over = by == Side::Ours && self.ours.registers.is_none();
-            Obstacle::Federation { by, partner: self.name.clone(), is_over }
-        };
+
         if self.federation(Role::Consumer) != Phase::Planned {
-            all.insert(federation(Side::Ours));
+            let is_over = self.ours.registers.is_none();
+            obstacles.insert(Obstacle::Federation { by: Side::Ours, partner: self.name.clone(), is_over });
         }
         if self.federation(Role::Provider) != Phase::Planned {
-            all.insert(federation(Side::Theirs));
+            obstacles.insert(Obstacle::Federation { by: Side::Theirs, partner: self.name.clone(), is_over: false });
         }
-        all.into_iter().collect()
+        obstacles.into_iter().collect()
     }
 }
 
@@ -448,6 +487,7 @@ fn no_partner() -> CommandError {
     CommandError::refused(Code::NotFound, "there is no such partner")
 }
 
+/// Refuses a command if there are any obstacles. `what` describes the failure, as in "cannot delete zone z".
 fn check_unblocked(what: String, obstacles: Vec<Obstacle>) -> Result<(), CommandError> {
     if obstacles.is_empty() { Ok(()) } else { Err(CommandError::Blocked { what, obstacles }) }
 }

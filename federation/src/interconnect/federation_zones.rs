@@ -1,7 +1,8 @@
-//! Zones that a partner has as a member of a federation, in the statements of both domains.
+//! The zones that a partner gets as a member of a federation, as they appear in the statements of both domains.
 //!
-//! The provider shares such a zone and marks it. The consumer registers each marked zone once, and gives it up when the
-//! provider withdraws it. A consumer with an earlier version ignores the mark, and its operator registers the zone.
+//! The provider shares such a zone, and *marks* it in an extension of its statement. The consumer registers each marked
+//! zone once, and gives the zone up when the provider withdraws it. A consumer that runs an earlier version ignores the
+//! mark, so its operator has to register the zone.
 
 use std::collections::BTreeMap;
 
@@ -33,33 +34,50 @@ pub(super) enum Origin {
 }
 
 impl Interconnect {
-    /// Gives a partner exactly these zones as a member of federations, each up to its limit. Returns the zones that it loses.
+    /// Makes `limits` the exact list of the zones that a partner has as a member of federations, each up to its limit.
+    ///
+    /// Returns the zones that the partner loses.
     pub(crate) fn set_federation_zones(
         &mut self,
         partner: &DomainKey,
         limits: &BTreeMap<ZoneId, Resources>,
     ) -> Vec<ZoneId> {
         let Some(link) = self.links.get_mut(partner) else { return Vec::new() };
-        let (mut before, mut marked) = (link.federation_zones(), BTreeMap::new());
-        if before.is_empty() && limits.is_empty() {
+        // The loop below moves every zone that stays from `no_longer_marked` to `marked`.
+        let mut no_longer_marked = link.federation_zones();
+        let mut marked = BTreeMap::new();
+        if no_longer_marked.is_empty() && limits.is_empty() {
             return Vec::new();
         }
+
         for (id, limit) in limits {
             let Some(zone) = self.zones.get(id) else { continue };
-            let first = if link.ours.shares.contains_key(id) { Origin::Operator } else { Origin::Federation };
-            let origin = before.remove(id).unwrap_or(first);
+            let origin = match no_longer_marked.remove(id) {
+                Some(origin) => origin,
+                None if link.is_shared(id) => Origin::Operator,
+                None => Origin::Federation,
+            };
+            // A share by name takes precedence, and keeps its own quota.
             if origin == Origin::Federation {
-                link.update_statement(|ours| drop(ours.shares.insert(id.clone(), zone.info.clone())));
+                link.update_statement(|ours| {
+                    ours.shares.insert(id.clone(), zone.info.clone());
+                });
                 link.set_quota(id, Quota { limit: *limit, ..Quota::whole() });
             }
             marked.insert(id.clone(), origin);
         }
+
+        let lost: Vec<ZoneId> = no_longer_marked
+            .into_iter()
+            .filter(|(_, origin)| *origin == Origin::Federation)
+            .map(|(zone, _)| zone)
+            .collect();
         link.update_statement(|ours| {
-            // Without the share, nothing new can start there, even while the grant lasts.
-            ours.shares.retain(|zone, _| before.get(zone) != Some(&Origin::Federation));
-            write(ours, FOR_FEDERATIONS, &marked);
+            // Removing the share is enough: nothing new can start in the zone without it, even while the grant lasts.
+            ours.shares.retain(|zone, _| !lost.contains(zone));
+            set_or_unset(ours, FOR_FEDERATIONS, &marked);
         });
-        before.into_iter().filter(|(_, origin)| *origin == Origin::Federation).map(|(zone, _)| zone).collect()
+        lost
     }
 }
 
@@ -79,14 +97,14 @@ impl PartnerLink {
         let mut marked = self.federation_zones();
         if let Some(known) = marked.get_mut(zone) {
             *known = origin;
-            self.update_statement(|ours| write(ours, FOR_FEDERATIONS, &marked));
+            self.update_statement(|ours| set_or_unset(ours, FOR_FEDERATIONS, &marked));
         }
     }
 
-    /// Registers the partner's newly marked zones if it `is_fellow_member`, and gives up those that it has withdrawn. A zone
-    /// that the operator has deregistered stays so.
+    /// Registers the partner's newly marked zones, and gives up the zones that the partner has withdrawn.
     ///
-    /// If either domain `has_left` their pool, the pool's zones are given up at once: the partner may never withdraw them.
+    /// `is_fellow_member` says whether both domains are in a common federation, and `has_left` whether either of them
+    /// has left their common pool. A zone that the operator has deregistered stays deregistered.
     pub(crate) fn follow_federation_zones(
         &mut self,
         is_fellow_member: bool,
@@ -98,23 +116,39 @@ impl PartnerLink {
         if marked.is_empty() && registered.is_empty() {
             return;
         }
-        let is_meant = |zone: &ZoneId| {
-            marked.get(zone).is_some_and(|origin| is_fellow_member || has_left && *origin == Origin::Operator)
-        };
-        let mut wants = self.register_once(&mut registered, is_meant, usize::MAX, new_request);
-        for zone in registered.extract_if(.., |zone| has_left && marked.get(zone) == Some(&Origin::Federation)) {
-            self.given_back.extend(wants.remove_entry(&zone));
+
+        let mut wants = self.register_once(
+            &mut registered,
+            |zone| match marked.get(zone) {
+                Some(Origin::Federation) => is_fellow_member,
+                // A loan by name outlasts the membership, even if the lender hasn't heard that the membership has
+                // ended.
+                Some(Origin::Operator) => is_fellow_member || has_left,
+                None => false,
+            },
+            usize::MAX,
+            new_request,
+        );
+
+        // Give up the pool's zones at once after leaving, because the partner may never withdraw them.
+        if has_left {
+            for zone in registered.extract_if(.., |zone| marked.get(zone) == Some(&Origin::Federation)) {
+                if let Some(request) = wants.remove(&zone) {
+                    self.given_back.insert(zone, request);
+                }
+            }
         }
+
         registered.retain(|zone| marked.contains_key(zone));
         self.update_statement(|ours| {
             ours.wants = wants;
-            write(ours, REGISTERED_FOR_FEDERATIONS, &registered);
+            set_or_unset(ours, REGISTERED_FOR_FEDERATIONS, &registered);
         });
     }
 }
 
 /// Writes an extension, or removes it if the value is empty.
-fn write<T: Default + PartialEq>(ours: &mut Statement, extension: Extension<Statement, T>, value: &T) {
+fn set_or_unset<T: Default + PartialEq>(ours: &mut Statement, extension: Extension<Statement, T>, value: &T) {
     if *value == T::default() {
         ours.unset(extension);
     } else {

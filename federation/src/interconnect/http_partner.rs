@@ -1,4 +1,7 @@
-//! Partners that speak HTTP: how to reach one, and its messages, each of which changes one part of its statement.
+//! Partners that speak HTTP instead of the protocol between nodes: how to reach them, and their messages.
+//!
+//! Such a partner sends no statements. Each of its messages changes one part of a statement that this node keeps on its
+//! behalf. The *gateway* is the part of the daemon that makes and serves the HTTP calls.
 
 use std::collections::BTreeSet;
 
@@ -16,23 +19,25 @@ use serde::{Deserialize, Serialize};
 
 use super::{Certificates, CommandError, PresentedCertificate, RenewalProof};
 
-/// The address, fingerprint, id and certificates of an [`HttpPartner`], for the domain's other supernodes. They don't get its API key.
+/// The address, fingerprint, id and certificates of an [`HttpPartner`], for the domain's other supernodes. They don't
+/// get the partner's API key.
 const REPLICATED: Extension<Statement, (String, [u8; 32], String, Certificates)> = HTTP_PARTNER.typed();
 
 /// A partner that speaks HTTP instead of the protocol between nodes.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HttpPartner {
-    /// Its address, such as `https://192.0.2.1:7443`.
+    /// The partner's address, such as `https://192.0.2.1:7443`.
     pub address: String,
-    /// The SHA-256 fingerprint of its current certificate, which identifies the partner, as a client and as a server.
+    /// The SHA-256 fingerprint of the current certificate, which identifies the partner both as a client and as a
+    /// server.
     pub fingerprint: [u8; 32],
-    /// Its federation id, by its own report.
+    /// The partner's federation id, as the partner has reported it.
     pub id: String,
-    /// The API key that this domain presents to it.
+    /// The API key that this domain presents to the partner.
     pub key: String,
-    /// Zones that are no longer shared with it, until it has been told.
+    /// Zones that are no longer shared with the partner, until the partner has been told.
     pub unshared: BTreeSet<ZoneId>,
-    /// The history of its certificates. Its record stores it separately.
+    /// The history of the partner's certificates. `PartnerLinkRecord` stores this field separately.
     #[serde(skip)]
     pub certificates: Certificates,
 }
@@ -43,23 +48,24 @@ impl HttpPartner {
         Self { address, fingerprint, id, key, unshared: BTreeSet::new(), certificates: Certificates::default() }
     }
 
-    /// Returns the key under which this domain knows it: its federation id, or a key derived from that.
+    /// Returns the key under which this domain knows the partner: its federation id if that is a key, or else a key
+    /// derived from the id.
     pub fn domain(&self) -> DomainKey {
         self.id.parse().unwrap_or_else(|_| DomainKey::derive("tombolo web partner 1", &[self.id.as_bytes()]))
     }
 
-    /// Adds it to the copy of a statement for another supernode, if it fits.
+    /// Adds the partner's details to the copy of a statement that goes to another supernode, if they fit.
     pub(super) fn replicate(&self, copy: &mut Statement) {
         copy.set(REPLICATED, &(self.address.clone(), self.fingerprint, self.id.clone(), self.certificates.clone()));
     }
 
-    /// Reads it from the copy of another supernode's statement.
+    /// Reads the partner's details from the copy of another supernode's statement.
     pub(crate) fn replicated(copy: &Statement) -> Option<Self> {
         let (address, fingerprint, id, certificates) = copy.get(REPLICATED)?;
         Some(Self { certificates, ..Self::new(address, fingerprint, id, String::new()) })
     }
 
-    /// Removes it from the copy of another supernode's statement.
+    /// Reads the partner's details from the copy of another supernode's statement, and removes them from the copy.
     pub(super) fn take_replicated(copy: &mut Statement) -> Option<Self> {
         let web = Self::replicated(copy);
         copy.unset(REPLICATED);
@@ -70,13 +76,13 @@ impl HttpPartner {
 /// The request of a platform that speaks HTTP to become a partner.
 #[derive(Debug, Clone)]
 pub struct HttpRequest {
-    /// Its name in its certificate.
+    /// The name in the platform's certificate.
     pub name: String,
-    /// Its message to the operator.
+    /// The platform's message to the operator.
     pub message: String,
-    /// Its address.
+    /// The platform's address.
     pub address: String,
-    /// Its federation id.
+    /// The platform's federation id.
     pub id: String,
     pub certificate: PresentedCertificate,
     /// The address from which the request came.
@@ -97,7 +103,7 @@ pub struct Notification {
     pub partner: DomainKey,
     /// The partner's local name.
     pub name: String,
-    /// How to reach it.
+    /// How to reach the partner.
     pub web: HttpPartner,
     /// This domain's description.
     pub own: Federator,
@@ -116,7 +122,8 @@ pub enum GatewayReport {
     Responded(Vec<HttpMessage>),
     /// A part of the partner's response is invalid, for this reason.
     Invalid(String),
-    /// A [`Notification`] with the statement of this number has ended: the partner has all of it, or it has failed.
+    /// The gateway has finished the [`Notification`] for the statement with this number. Either the partner has
+    /// received the whole statement, or the notification has failed.
     Notified(Epoch, Result<(), String>),
     /// The reason why a connection to the partner has failed, or `None` after a successful one.
     Connected(Option<String>),
@@ -128,7 +135,7 @@ pub enum GatewayReport {
     Presented(Box<PresentedCertificate>),
     /// The partner has presented a new certificate.
     Renewed {
-        /// The fingerprint of the certificate against which the gateway has checked it.
+        /// The fingerprint of the certificate against which the gateway has checked the new one.
         replaces: [u8; 32],
         next: Box<PresentedCertificate>,
         proof: RenewalProof,
@@ -140,23 +147,23 @@ pub enum GatewayReport {
 /// One message of an HTTP partner.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HttpMessage {
-    /// Its description; omitted parts stay as they were.
+    /// The partner's description. Omitted parts stay as they were.
     Description(Description),
-    /// It requests access to this domain's zones, or gives it up.
+    /// The partner requests access to this domain's zones, or gives up its access (`None`).
     AccessRequest(Option<ZoneRequestNumber>),
-    /// It requests one of this domain's zones.
+    /// The partner requests one of this domain's zones.
     ZoneRequest(ZoneId, ZoneRequestNumber),
-    /// It gives up a zone.
+    /// The partner gives up one of this domain's zones.
     ZoneReturn(ZoneId),
-    /// It grants this domain access to its zones, by the number of the request, or ends that access.
+    /// The partner grants the request for access with this number, or ends this domain's access (`None`).
     AccessGrant(Option<ZoneRequestNumber>),
-    /// It shares a zone.
+    /// The partner shares a zone.
     ZoneShared(ZoneInfo),
-    /// It stops sharing a zone.
+    /// The partner stops sharing a zone.
     ZoneUnshared(ZoneId),
-    /// It grants or refuses a zone that this domain has requested.
+    /// The partner grants or refuses a zone that this domain has requested.
     ZoneResponse(ZoneId, ZoneResponse),
-    /// It confirms that this domain no longer uses a zone.
+    /// The partner confirms that this domain no longer uses a zone.
     ZoneReleased(ZoneId),
 }
 
@@ -171,10 +178,12 @@ impl HttpMessage {
         if !has_capacity {
             return Err(CommandError::refused(Code::TooLarge, format!("too many zones: the limit is {MAX_ZONES}")));
         }
+
         theirs.number.changes += 1;
         match self {
             Self::Description(description) => {
                 let description = description.or(described(theirs).unwrap_or_default());
+                // The field can only hold a complete description, so an incomplete one is kept in an extension.
                 theirs.federator = description.whole();
                 match theirs.federator {
                     Some(_) => theirs.unset(DESCRIPTION),
@@ -185,17 +194,29 @@ impl HttpMessage {
                 theirs.registers = request;
                 theirs.wants.clear();
             }
-            Self::ZoneRequest(zone, request) => drop(theirs.wants.insert(zone, request)),
-            Self::ZoneReturn(zone) => drop(theirs.wants.remove(&zone)),
+            Self::ZoneRequest(zone, request) => {
+                theirs.wants.insert(zone, request);
+            }
+            Self::ZoneReturn(zone) => {
+                theirs.wants.remove(&zone);
+            }
             Self::AccessGrant(request) => {
                 theirs.admits = request;
                 theirs.shares.clear();
                 theirs.grants.clear();
             }
-            Self::ZoneShared(info) => drop(theirs.shares.insert(info.id.clone(), info)),
-            Self::ZoneUnshared(zone) => drop(theirs.shares.remove(&zone)),
-            Self::ZoneResponse(zone, response) => drop(theirs.grants.insert(zone, response)),
-            Self::ZoneReleased(zone) => drop(theirs.grants.remove(&zone)),
+            Self::ZoneShared(info) => {
+                theirs.shares.insert(info.id.clone(), info);
+            }
+            Self::ZoneUnshared(zone) => {
+                theirs.shares.remove(&zone);
+            }
+            Self::ZoneResponse(zone, response) => {
+                theirs.grants.insert(zone, response);
+            }
+            Self::ZoneReleased(zone) => {
+                theirs.grants.remove(&zone);
+            }
         }
         Ok(())
     }

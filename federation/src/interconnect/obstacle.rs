@@ -29,12 +29,12 @@ pub enum Obstacle {
     },
     /// A zone is registered.
     Registration {
-        /// The side that has registered it; the zone belongs to the other one.
+        /// The side that has registered the zone, which belongs to the other side.
         by: Side,
         /// Local name of the partner.
         partner: String,
         zone: ZoneId,
-        /// Whether this domain has deregistered it, and waits for the partner's confirmation.
+        /// Whether this domain has deregistered the zone, and waits for the partner's confirmation.
         is_over: bool,
     },
     /// One side has access to the other's zones.
@@ -60,7 +60,7 @@ pub enum Obstacle {
 }
 
 impl Obstacle {
-    /// Returns the command that removes the obstacle, if this domain can.
+    /// Returns the command that removes the obstacle, or `None` if only the partner can remove it.
     pub fn remedy(&self) -> Option<String> {
         match self {
             // Deleting only the contract would not help: the intent would get a new one at once.
@@ -77,6 +77,15 @@ impl Obstacle {
             Self::Contract { by: Side::Theirs, .. }
             | Self::Registration { by: Side::Theirs, .. }
             | Self::Federation { by: Side::Theirs, .. } => None,
+        }
+    }
+
+    /// Describes the obstacle for the operator, together with the way to remove it.
+    fn with_remedy(&self) -> String {
+        match self.remedy() {
+            Some(remedy) => format!("{self} ({remedy})"),
+            None if self.is_over() => format!("{self} (this node keeps asking the partner to confirm)"),
+            None => format!("{self} (only the partner can end this)"),
         }
     }
 
@@ -140,16 +149,7 @@ impl From<CommandError> for Refusal {
         match error {
             CommandError::Refused(refusal) => refusal,
             CommandError::Blocked { what, obstacles } => {
-                let steps: Vec<String> = obstacles
-                    .iter()
-                    .map(|obstacle| match obstacle.remedy() {
-                        Some(remedy) => format!("{obstacle} ({remedy})"),
-                        None if obstacle.is_over() => {
-                            format!("{obstacle} (this node keeps asking the partner to confirm)")
-                        }
-                        None => format!("{obstacle} (only the partner can end this)"),
-                    })
-                    .collect();
+                let steps: Vec<String> = obstacles.iter().map(Obstacle::with_remedy).collect();
                 Self::new(Code::Closed, format!("{what}; resolve first: {}", steps.join("; then: ")))
             }
         }

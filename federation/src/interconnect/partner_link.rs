@@ -1,4 +1,8 @@
-//! Partner links: the statements of two domains to each other, and the state that follows from both.
+//! Partner links: the statements that two domains have made to each other, and the state that follows from both.
+//!
+//! A statement's number has two parts: a *run*, and a count of the changes within that run. A partner ignores a
+//! statement that is no newer than the last one it has received, so a link starts a higher run whenever it can't
+//! continue its count, for example after another supernode has taken it over.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +26,7 @@ use super::{
     http_partner::{HttpMessage, HttpPartner, described},
 };
 
-/// The phase of something that both sides must agree on.
+/// The phase of a registration, either for access to a domain's zones or for one zone. Both sides must agree on it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Phase {
     /// Not requested.
@@ -31,7 +35,7 @@ pub enum Phase {
     Registering,
     /// Confirmed by both sides.
     Registered,
-    /// Given up, but the other side has not confirmed it, or still runs something there.
+    /// Given up, but the provider has not confirmed that yet, or the consumer still has contracts.
     Deregistering,
     /// Refused by the other side, with the reason.
     Refused(String),
@@ -62,20 +66,20 @@ pub enum Role {
 /// The result of receiving a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StatementOutcome {
-    /// It replaced the previous statement.
+    /// The statement has replaced the previous one.
     New,
-    /// It was no newer than the known one.
+    /// The statement was ignored, because it is no newer than the known one.
     Old,
 }
 
 /// How to reach a planned partner, with the secret that its operator has passed on.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartnerContact {
-    /// One of its supernodes.
+    /// One of the partner's supernodes.
     pub at: Party,
-    /// The secret; zeroes for a request that the partner's operator must approve.
+    /// The partner's secret, or zeroes for a request that the partner's operator must approve.
     pub secret: [u8; 16],
-    /// The message for that operator.
+    /// The message for the operator who must approve the request.
     pub message: String,
 }
 
@@ -93,11 +97,11 @@ pub struct PartnerLink {
     pub(super) name: String,
     /// This domain's statement.
     pub(super) ours: Statement,
-    /// The last of this domain's statements that the partner has received.
+    /// The number of the last of this domain's statements that the partner has received.
     pub(super) acknowledged: Option<Epoch>,
     /// The partner's last statement.
     pub(super) theirs: Option<Statement>,
-    /// The partner's quotas by zone; by default it may use the whole zone.
+    /// The partner's quotas by zone; without an entry, the partner may use the whole zone.
     pub(super) quotas: BTreeMap<ZoneId, Quota>,
     /// Requests for zones that this domain has given up, until the partner no longer reports them as granted.
     pub(super) given_back: BTreeMap<ZoneId, ZoneRequestNumber>,
@@ -105,10 +109,11 @@ pub struct PartnerLink {
     pub(super) dial: Option<PartnerContact>,
     /// How to reach the partner, if it speaks HTTP.
     pub(crate) web: Option<HttpPartner>,
-    /// The partner's name as its operator's script has written it, if that differs. Its record stores it separately.
+    /// The partner's name as the operator's script has written it, if that differs from `name`. `PartnerLinkRecord`
+    /// stores this field separately.
     #[serde(skip)]
     pub(crate) written_name: Option<String>,
-    /// The partner's description in that script. Its record stores it separately.
+    /// The partner's description in the operator's script. `PartnerLinkRecord` stores this field separately.
     #[serde(skip)]
     pub(crate) planned_description: Option<Box<Description>>,
 }
@@ -174,14 +179,15 @@ impl PartnerLink {
         PartnerLinkState { partner, name, ours, theirs, quotas }
     }
 
-    /// Continues the link of another supernode: the statement gets a new run number, and its grants name this supernode.
+    /// Continues the link of another supernode. The statement gets a new run number, and its grants name `supernode`.
     pub fn from_replica(link: PartnerLinkState, run: u32, supernode: NodeId) -> Self {
         let PartnerLinkState { partner: _, name, mut ours, theirs, quotas } = link;
         let run = run.max(ours.number.starts.saturating_add(1));
         ours.number = Epoch { starts: run, changes: 0 };
         for response in ours.grants.values_mut() {
             if let ZoneResponse::Granted { grant, .. } = response {
-                (grant.supernode, grant.epoch) = (supernode, u64::from(run));
+                grant.supernode = supernode;
+                grant.epoch = u64::from(run);
             }
         }
         let web = HttpPartner::take_replicated(&mut ours);
@@ -190,10 +196,11 @@ impl PartnerLink {
 
     /// Returns this domain's statement, unless the partner has received it.
     pub fn pending_statement(&self) -> Option<&Statement> {
-        (self.acknowledged != Some(self.ours.number)).then_some(&self.ours)
+        if self.acknowledged == Some(self.ours.number) { None } else { Some(&self.ours) }
     }
 
-    /// Returns whether either domain has registered with the other: partners that are only planned must not be contacted.
+    /// Returns whether either domain has registered with the other. Until then the partner is only planned, and must
+    /// not be contacted.
     pub const fn has_begun(&self) -> bool {
         self.ours.registers.is_some() || self.theirs.is_some()
     }
@@ -205,21 +212,33 @@ impl PartnerLink {
 
     /// Handles the partner's report of the last statement that it has received from this domain.
     ///
-    /// If the partner reports an older statement than it had acknowledged, it has lost state, and gets the current one
-    /// again. If it reports a newer one than this domain remembers, this domain has lost state: its statement gets a
-    /// new run number, since the partner would ignore an older one.
+    /// If the partner reports an older statement than it had acknowledged, the partner has lost state, and gets the
+    /// current statement again. If it reports a newer statement than this domain remembers, this domain has lost state.
+    /// Its statement then gets a new run number, because the partner would ignore an older number.
+    ///
+    /// `run` is the run number that a link would get if it were created now.
     pub fn handle_receipt(&mut self, number: Option<Epoch>, run: u32) {
-        self.acknowledged = number.filter(|number| *number <= self.ours.number);
-        // No run can have started later than now.
-        if let Some(number) = number.filter(|number| *number > self.ours.number && number.starts <= run) {
-            self.ours.number = Epoch { starts: run.max(number.starts.saturating_add(1)), changes: 0 };
+        match number {
+            Some(number) if number > self.ours.number => {
+                self.acknowledged = None;
+                // Run numbers are times, so ignore a report of a run that would have started in the future.
+                if number.starts <= run {
+                    self.ours.number = Epoch { starts: run.max(number.starts.saturating_add(1)), changes: 0 };
+                }
+            }
+            Some(_) | None => self.acknowledged = number,
         }
     }
 
-    /// Handles the partner's report that it has ended the partnership: this domain withdraws its requests. Returns
-    /// whether that is new.
+    /// Handles the partner's report that it has ended the partnership, by withdrawing this domain's requests.
+    ///
+    /// Returns `false` if the end was already known, or if the partner has never sent a statement.
     pub fn handle_leave(&mut self) -> bool {
-        let Some(theirs) = self.theirs.as_mut().filter(|theirs| !theirs.is_gone) else { return false };
+        let Some(theirs) = &mut self.theirs else { return false };
+        if theirs.is_gone {
+            return false;
+        }
+
         theirs.is_gone = true;
         self.update_statement(|ours| {
             ours.registers = None;
@@ -253,7 +272,9 @@ impl PartnerLink {
     /// # Errors
     /// When the partner names more zones than a domain may have.
     pub fn apply_http_message(&mut self, message: HttpMessage) -> Result<(), CommandError> {
-        message.apply(self.theirs.get_or_insert_with(|| Self::new(String::new(), 0, None).ours))
+        // The partner's first message starts from an empty statement.
+        let theirs = self.theirs.get_or_insert_with(|| Self::new(String::new(), 0, None).ours);
+        message.apply(theirs)
     }
 
     /// Returns how to reach the partner, if the two domains have not connected yet.
@@ -271,7 +292,7 @@ impl PartnerLink {
         self.quotas.get(zone).cloned().unwrap_or_else(Quota::whole)
     }
 
-    /// Sets the partner's quota in a zone, and in an existing grant.
+    /// Sets the partner's quota in a zone. If the zone is granted, the grant shows the new quota too.
     pub fn set_quota(&mut self, zone: &ZoneId, quota: Quota) {
         self.quotas.insert(zone.clone(), quota.clone());
         self.update_statement(|ours| {
@@ -286,7 +307,14 @@ impl PartnerLink {
         self.ours.shares.keys()
     }
 
-    /// Returns the number of the consumer's request for access or for a zone; `role` is this domain's.
+    /// Returns whether this domain shares one of its zones with the partner.
+    pub(crate) fn is_shared(&self, zone: &ZoneId) -> bool {
+        self.ours.shares.contains_key(zone)
+    }
+
+    /// Returns the number of the consumer's request for a zone, or for access if `zone` is `None`.
+    ///
+    /// `role` is the role of this domain.
     pub fn request(&self, role: Role, zone: Option<&ZoneId>) -> Option<ZoneRequestNumber> {
         let statement = match role {
             Role::Consumer => Some(&self.ours),
@@ -300,7 +328,7 @@ impl PartnerLink {
 
     /// Returns the partner's statement, unless the partner has left.
     pub fn partner_statement(&self) -> Option<&Statement> {
-        self.theirs.as_ref().filter(|it| !it.is_gone)
+        self.theirs.as_ref().filter(|theirs| !theirs.is_gone)
     }
 
     /// Returns whether this domain's statement names exactly these introductions.
@@ -316,12 +344,12 @@ impl PartnerLink {
         });
     }
 
-    /// Returns the quota for each zone, if this domain shares all of its zones with the partner, also later ones.
+    /// Returns the quota for each zone if this domain shares all its zones with the partner, including future zones.
     pub fn shares_all(&self) -> Option<Quota> {
         self.ours.get(SHARES_ALL)
     }
 
-    /// Sets or ends the sharing of all zones, also later ones. The zones that are shared now stay shared.
+    /// Starts or stops sharing future zones with the partner. The zones that are already shared stay shared.
     pub fn set_shares_all(&mut self, quota: Option<&Quota>) {
         self.update_statement(|ours| match quota {
             Some(quota) => ours.set(SHARES_ALL, quota),
@@ -344,50 +372,63 @@ impl PartnerLink {
         self.theirs.as_ref()?.federator.as_ref()
     }
 
-    /// Changes this domain's statement, and gives it a new number.
+    /// Changes this domain's statement, and gives the statement a new number if it differs from before.
     pub(super) fn update_statement(&mut self, change: impl FnOnce(&mut Statement)) {
         let before = self.ours.clone();
         change(&mut self.ours);
         if self.ours != before {
             self.ours.number.changes += 1;
         }
+
+        // An HTTP partner gets changes instead of whole statements, so remember which zones it has lost.
         if let Some(web) = &mut self.web {
             web.unshared.extend(before.shares.into_keys());
             web.unshared.retain(|zone| !self.ours.shares.contains_key(zone));
         }
     }
 
-    /// Handles the partner's acknowledgement of a statement. A number that was never used is ignored: otherwise a later
-    /// statement with that number would count as received.
+    /// Handles the partner's acknowledgement of the statement with this number.
     pub fn acknowledged(&mut self, number: Epoch) {
-        self.acknowledged = self.acknowledged.max(Some(number).filter(|number| *number <= self.ours.number));
-        if let Some(web) = self.web.as_mut().filter(|_| number == self.ours.number) {
+        // Ignore a number that was never used. Otherwise, a later statement with that number would count as received.
+        if number <= self.ours.number {
+            self.acknowledged = self.acknowledged.max(Some(number));
+        }
+        if number == self.ours.number
+            && let Some(web) = &mut self.web
+        {
             web.unshared.clear();
         }
     }
 
-    /// Applies the partner's statement. `decide` returns the grant for a zone that the partner requests; `is_used`
-    /// returns whether the partner still runs something in a zone.
+    /// Applies the partner's statement, and answers the requests in it.
+    ///
+    /// `decide` returns the grant for a zone that the partner requests, or the reason for a refusal. `is_used` returns
+    /// whether the partner still runs something in a zone.
     pub fn apply_statement(
         &mut self,
         statement: Statement,
         decide: impl Fn(&ZoneId) -> Result<ZoneGrant, String>,
         is_used: impl Fn(&ZoneId) -> bool,
     ) -> StatementOutcome {
-        if self.theirs.as_ref().is_some_and(|known| statement.number <= known.number) {
-            return StatementOutcome::Old;
+        if let Some(known) = &self.theirs {
+            if statement.number <= known.number {
+                return StatementOutcome::Old;
+            }
+            if known.number.starts < statement.number.starts {
+                // The partner has restarted its numbering, and may have lost the statements that it had received.
+                self.acknowledged = None;
+            }
         }
-        if self.theirs.as_ref().is_some_and(|known| known.number.starts < statement.number.starts) {
-            // The partner has restarted its numbering, and may have lost the statements that it had received.
-            self.acknowledged = None;
-        }
+
         self.theirs = Some(statement);
         self.answer_requests(decide, is_used);
         StatementOutcome::New
     }
 
-    /// Answers the partner's requests: each is granted or refused once. A grant that the partner has given up is
-    /// withdrawn as soon as nothing runs there.
+    /// Answers the partner's requests, each of which is granted or refused once.
+    ///
+    /// A grant that the partner has given up is withdrawn as soon as nothing runs in its zone. The arguments are those
+    /// of [`Self::apply_statement`].
     pub fn answer_requests(
         &mut self,
         decide: impl Fn(&ZoneId) -> Result<ZoneGrant, String>,
@@ -395,30 +436,31 @@ impl PartnerLink {
     ) {
         let Some(theirs) = self.theirs.clone() else { return };
         self.update_statement(|ours| {
-            let wants = |zone: &ZoneId| theirs.registers.and(theirs.wants.get(zone)).filter(|_| !theirs.is_gone);
-            // Without a request nothing new can start, and the grant ends with the last contract.
+            // Drop the responses to withdrawn requests. A grant stays until its last contract has ended, which is safe
+            // because nothing new can start in the zone without a request.
             ours.grants.retain(|zone, response| match response {
-                ZoneResponse::Granted { .. } => wants(zone).is_some() || is_used(zone),
-                ZoneResponse::Refused { request, .. } => wants(zone) == Some(request),
+                ZoneResponse::Granted { .. } => open_request(&theirs, zone).is_some() || is_used(zone),
+                ZoneResponse::Refused { request, .. } => open_request(&theirs, zone) == Some(*request),
             });
-            let registers = theirs.registers.filter(|_| !theirs.is_gone && !ours.is_gone);
-            let is_empty = ours.grants.values().all(|response| matches!(response, ZoneResponse::Refused { .. }));
-            ours.admits = match (registers, ours.admits) {
-                (Some(request), _) => Some(request),
-                // Grants for zones end before the access does.
-                (None, admitted) if !is_empty => admitted,
-                (None, _) => None,
-            };
-            if registers.is_none() {
+
+            let access_request = if theirs.is_gone || ours.is_gone { None } else { theirs.registers };
+            if access_request.is_none() {
+                // The partner's access only ends after all of its grants have ended.
+                let has_grants = ours.grants.values().any(|response| matches!(response, ZoneResponse::Granted { .. }));
+                if !has_grants {
+                    ours.admits = None;
+                }
                 return;
             }
+            ours.admits = access_request;
+
             for (zone, request) in &theirs.wants {
                 let response = match ours.grants.get(zone) {
-                    // A new request for the same zone, after one that was withdrawn: the grant continues.
+                    // If the partner has withdrawn a request and then made a new one for the zone, the grant continues.
                     Some(ZoneResponse::Granted { grant, .. }) => {
                         ZoneResponse::Granted { request: *request, grant: grant.clone() }
                     }
-                    Some(ZoneResponse::Refused { request: known, .. }) if known == request => continue,
+                    Some(ZoneResponse::Refused { request: refused, .. }) if refused == request => continue,
                     Some(ZoneResponse::Refused { .. }) | None if !ours.shares.contains_key(zone) => {
                         ZoneResponse::Refused { request: *request, why: format!("zone {zone} is not shared with you") }
                     }
@@ -432,23 +474,26 @@ impl PartnerLink {
         });
     }
 
-    /// Returns the phase of the consumer's access to the provider's zones; `role` is this domain's.
+    /// Returns the phase of the consumer's access to the provider's zones. `role` is the role of this domain.
     pub fn federation(&self, role: Role) -> Phase {
         let theirs = self.partner_statement();
         match role {
-            Role::Consumer => phase(self.ours.registers, theirs.and_then(|it| it.admits)),
-            Role::Provider => phase(theirs.and_then(|it| it.registers), self.ours.admits),
+            Role::Consumer => access_phase(self.ours.registers, theirs.and_then(|theirs| theirs.admits)),
+            Role::Provider => access_phase(theirs.and_then(|theirs| theirs.registers), self.ours.admits),
         }
     }
 
-    /// Returns the phase of a zone's registration: a zone of the partner if this domain is the consumer, else one of
-    /// this domain.
+    /// Returns the phase of a zone's registration.
+    ///
+    /// `role` is the role of this domain, so the zone is the partner's for `Consumer`, and this domain's for
+    /// `Provider`.
     pub fn registration(&self, role: Role, zone: &ZoneId) -> Phase {
-        let theirs = self.theirs.as_ref();
-        let (wanted, response) = match role {
-            Role::Consumer => (self.ours.wants.get(zone), theirs.and_then(|it| it.grants.get(zone))),
-            Role::Provider => (self.partner_statement().and_then(|it| it.wants.get(zone)), self.ours.grants.get(zone)),
+        let (consumer, provider) = match role {
+            Role::Consumer => (Some(&self.ours), self.theirs.as_ref()),
+            Role::Provider => (self.partner_statement(), Some(&self.ours)),
         };
+        let wanted = consumer.and_then(|statement| statement.wants.get(zone));
+        let response = provider.and_then(|statement| statement.grants.get(zone));
         match (wanted, response) {
             (Some(wanted), Some(ZoneResponse::Refused { request, why })) if wanted == request => {
                 Phase::Refused(why.clone())
@@ -462,25 +507,35 @@ impl PartnerLink {
 
     /// Returns the zones that the partner shares with this domain.
     pub fn offered(&self) -> impl Iterator<Item = (&ZoneId, &ZoneInfo)> {
-        self.theirs.iter().filter(|it| !it.is_gone).flat_map(|it| &it.shares)
+        self.partner_statement().into_iter().flat_map(|theirs| &theirs.shares)
     }
 
-    /// Returns the partner's grant for one of its zones.
+    /// Returns the partner's grant for one of its zones, if the grant answers this domain's current request.
     pub fn granted(&self, zone: &ZoneId) -> Option<&ZoneGrant> {
-        match (self.ours.wants.get(zone)?, self.theirs.as_ref()?.grants.get(zone)?) {
-            (wanted, ZoneResponse::Granted { request, grant }) if wanted == request => Some(grant),
-            _ => None,
+        let wanted = self.ours.wants.get(zone)?;
+        match self.theirs.as_ref()?.grants.get(zone)? {
+            ZoneResponse::Granted { request, grant } if wanted == request => Some(grant),
+            ZoneResponse::Granted { .. } | ZoneResponse::Refused { .. } => None,
         }
     }
 
     /// Returns whether the partner sees a zone's flavours: this domain shares the zone, and the partner has registered
     /// it.
     pub fn is_visible(&self, zone: &ZoneId) -> bool {
-        self.ours.shares.contains_key(zone) && self.registration(Role::Provider, zone) == Phase::Registered
+        self.is_shared(zone) && self.registration(Role::Provider, zone) == Phase::Registered
     }
 }
 
-fn phase(wanted: Option<ZoneRequestNumber>, accepted: Option<ZoneRequestNumber>) -> Phase {
+/// Returns a consumer's request for a zone. The request doesn't count if the consumer has given up its access or left.
+fn open_request(consumer: &Statement, zone: &ZoneId) -> Option<ZoneRequestNumber> {
+    if consumer.registers.is_none() || consumer.is_gone {
+        return None;
+    }
+    consumer.wants.get(zone).copied()
+}
+
+/// Returns the phase of a consumer's access, from its request and the request that the provider has accepted.
+fn access_phase(wanted: Option<ZoneRequestNumber>, accepted: Option<ZoneRequestNumber>) -> Phase {
     match (wanted, accepted) {
         (Some(wanted), Some(accepted)) if wanted == accepted => Phase::Registered,
         (Some(_), _) => Phase::Registering,

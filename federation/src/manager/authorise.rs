@@ -22,7 +22,7 @@
 //! - catalogue: a catalogue of another domain, at a supernode that uses it
 //! - hub: a supernode or a catalogue of this domain
 //!
-//! A permitted message may still be unwanted: Discovery drops offers that it has not subscribed to.
+//! A permitted message may still be unwanted: Discovery drops the offers that it has not subscribed to.
 
 use kernel::{DomainKey, NodeId, Time};
 use rear_proto::{
@@ -45,18 +45,20 @@ pub enum LibraryReader {
 }
 
 impl Manager {
-    /// Returns the caller's identity if a node, authenticated by its connection, may make a request.
+    /// Checks that the node `from` may make a request, and returns what kind of caller the node is.
     ///
-    /// A catalogue of another domain that this supernode uses counts as a visitor.
+    /// The node must have been authenticated by its connection. A catalogue of another domain that this supernode uses
+    /// counts as a visitor.
     ///
     /// # Errors
     /// `BelowMinimum` for an order that is shorter than a common federation allows; `NotAMember` in all other cases, so
-    /// that strangers learn nothing from it.
+    /// that strangers learn nothing from the refusal.
     pub fn authorise(&self, now: Time, from: &NodeId, request: &Request) -> Result<Caller, Refusal> {
         if self.own_domain.is_blocked(from) {
             return Err(not_a_member());
         }
-        let (caller, role) = view!(self).caller(now, from);
+
+        let (caller, caller_role) = view!(self).caller(now, from);
         let allowed = match request {
             Request::Hello(_) | Request::Join(_) | Request::Accept(_) => true,
             Request::List(_) => match caller {
@@ -80,10 +82,11 @@ impl Manager {
             },
             Request::Advertise(Advertise { offers, .. }) | Request::Refresh(Refresh { offers, .. }) => {
                 let are_signed = offers.iter().all(|offer| matches!(offer, FeedOffer::Signed(_)));
-                self.may_send_offers(&caller, role, are_signed)
+                self.may_send_offers(&caller, caller_role, are_signed)
             }
             Request::Withdraw(Withdraw { offers, .. }) => {
-                self.may_send_offers(&caller, role, offers.iter().all(|offer| offer.viewer.is_some()))
+                let are_signed = offers.iter().all(|offer| offer.viewer.is_some());
+                self.may_send_offers(&caller, caller_role, are_signed)
             }
             Request::Partners(_) => caller == Caller::Member(Role::Supernode),
             // A suspended partner can't use this domain's offers, but this domain may still use the partner's.
@@ -101,44 +104,51 @@ impl Manager {
         if !allowed {
             return Err(not_a_member());
         }
+
         self.check_term(&caller, request)?;
         Ok(caller)
     }
 
-    /// Returns the rights of a node in this domain's library: those of its members, or of a supernode of an active partner.
+    /// Returns the rights of a node in this domain's library. Only members and the supernodes of active partners have
+    /// any.
     ///
     /// # Errors
-    /// `NotAMember`, for every reason.
+    /// `NotAMember`, whatever the reason.
     pub fn library_reader(&self, now: Time, from: &NodeId) -> Result<LibraryReader, Refusal> {
-        match view!(self).caller(now, from) {
-            _ if self.own_domain.is_blocked(from) => Err(not_a_member()),
-            (Caller::Member(_), _) => Ok(LibraryReader::Member),
-            (Caller::Partner { domain, on: true }, _) => Ok(LibraryReader::Partner(domain)),
-            _ => Err(not_a_member()),
+        let (caller, _) = view!(self).caller(now, from);
+        if self.own_domain.is_blocked(from) {
+            return Err(not_a_member());
+        }
+        match caller {
+            Caller::Member(_) => Ok(LibraryReader::Member),
+            Caller::Partner { domain, on: true } => Ok(LibraryReader::Partner(domain)),
+            Caller::Partner { on: false, .. } | Caller::Visitor { .. } | Caller::Stranger => Err(not_a_member()),
         }
     }
 
     /// Checks that an order between members of a federation has at least the minimum term of that federation.
     fn check_term(&self, caller: &Caller, request: &Request) -> Result<(), Refusal> {
         let (Caller::Partner { domain, .. }, Request::Reserve(reserve)) = (caller, request) else { return Ok(()) };
-        let (least, term) = (self.federations.least_term(domain), reserve.order.claimed().map(|order| order.term));
-        if term.is_some_and(|term| term < least) {
+        let least = self.federations.least_term(domain);
+        if reserve.order.claimed().is_some_and(|order| order.term < least) {
             let text = format!("contracts between members of the federation must last at least {least}");
             return Err(Refusal::new(Code::BelowMinimum, text));
         }
         Ok(())
     }
 
-    /// Returns whether a node may send news of offers. `are_signed`: whether all of them are signed.
-    fn may_send_offers(&self, caller: &Caller, role: Role, are_signed: bool) -> bool {
+    /// Returns whether a node may advertise, refresh or withdraw offers.
+    ///
+    /// `are_signed` says whether all offers in the request are signed.
+    fn may_send_offers(&self, caller: &Caller, caller_role: Role, are_signed: bool) -> bool {
         match caller {
             // Plain nodes subscribe only to hubs.
-            Caller::Member(_) => is_hub(self.own_domain.role()) || is_hub(role),
+            Caller::Member(_) => is_hub(self.own_domain.role()) || is_hub(caller_role),
             // A suspended partner can't use this domain's offers, but this domain may still use the partner's.
             Caller::Partner { .. } => true,
             // At a catalogue, supernodes publish their offers; at a supernode, the sender is a catalogue that it uses.
             Caller::Visitor { .. } => {
-                are_signed && (role == Role::Supernode || self.own_domain.role() == Role::Supernode)
+                are_signed && (caller_role == Role::Supernode || self.own_domain.role() == Role::Supernode)
             }
             Caller::Stranger => false,
         }

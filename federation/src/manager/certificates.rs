@@ -1,4 +1,7 @@
-//! JOIN on both sides, and the news of the domain's description that follows from it.
+//! Both sides of JOIN, and the updates to the domain's description that follow from a new member.
+//!
+//! The *description* lists the domain's supernodes and its removed nodes. Only an *issuer*, which is a node that may
+//! certify members, can sign it.
 
 use kernel::{NodeId, Ticket};
 use rear_proto::{
@@ -29,43 +32,53 @@ impl Manager {
     ) -> Result<Signed<Certificate>, Refusal> {
         let now = cx.now;
         self.issuer.check_join(&self.own_domain, now, from, join)?;
+
+        // A JOIN without a token asks for a renewal, which only a valid member can get.
         if join.secret == NO_SECRET {
-            return if self.own_domain.is_live(now, &from) { self.renew_for(cx, from) } else { Err(not_a_member()) };
+            if !self.own_domain.is_live(now, &from) {
+                return Err(not_a_member());
+            }
+            return self.renew_for(cx, from);
         }
-        match self.issuer.tokens().admission(&join.secret, &from, now) {
-            None => Err(not_a_member()),
-            Some(Admission::Repeat(certificate)) => Ok(certificate),
-            Some(Admission::Fresh(token, role)) => {
-                let certificate = self.own_domain.certify(now, from, role).ok_or_else(not_a_member)?;
-                if !self.admit(cx, from, &certificate, Vec::new()) {
-                    let text = format!(
-                        "too many members: the node that created the token accepts at most {}; its operator can raise \
-                         `federation.members`",
-                        self.config.members
-                    );
-                    return Err(Refusal::new(Code::Overloaded, text));
-                }
-                if let Some(&TokenRecord { user, .. }) = self.issuer.use_token(cx, &token, from, &certificate)
-                    && self.rosters.enrol(cx, &self.own_domain, from, user)
-                {
-                    self.send_news(cx);
-                }
-                if role == Role::Supernode {
-                    self.sign_description(cx);
-                }
-                Ok(certificate)
+
+        let (token, role) = match self.issuer.tokens().admission(&join.secret, &from, now) {
+            None => return Err(not_a_member()),
+            Some(Admission::Repeat(certificate)) => return Ok(certificate),
+            Some(Admission::Fresh(token, role)) => (token, role),
+        };
+        let certificate = self.own_domain.certify(now, from, role).ok_or_else(not_a_member)?;
+        if !self.admit(cx, from, &certificate, Vec::new()) {
+            let text = format!(
+                "too many members: the node that created the token accepts at most {}; its operator can raise \
+             `federation.members`",
+                self.config.members
+            );
+            return Err(Refusal::new(Code::Overloaded, text));
+        }
+
+        if let Some(&TokenRecord { user, .. }) = self.issuer.use_token(cx, &token, from, &certificate) {
+            let has_roster_changed = self.rosters.enrol(cx, &self.own_domain, from, user);
+            if has_roster_changed {
+                self.send_news(cx);
             }
         }
+        // The description must list the new supernode.
+        if role == Role::Supernode {
+            self.sign_description(cx);
+        }
+        Ok(certificate)
     }
 
-    /// Renews a member's certificate; in the first half of its lifetime the same one is returned.
+    /// Renews a member's certificate. During the first half of the certificate's lifetime, returns it unchanged.
     fn renew_for(&mut self, cx: &mut Context<'_>, from: NodeId) -> Result<Signed<Certificate>, Refusal> {
         let now = cx.now;
         let member = self.own_domain.members().get(&from).ok_or_else(not_a_member)?;
-        let (role, known) = (member.role(), member.certificate().clone());
-        if known.claimed().is_some_and(|certificate| now < half_life(certificate)) {
-            return Ok(known);
+        let role = member.role();
+        let current = member.certificate().clone();
+        if current.claimed().is_some_and(|certificate| now < half_life(certificate)) {
+            return Ok(current);
         }
+
         let certificate = self.own_domain.certify(now, from, role).ok_or_else(not_a_member)?;
         self.admit(cx, from, &certificate, Vec::new());
         Ok(certificate)
@@ -79,7 +92,7 @@ impl Manager {
         self.own_domain.schedule_reissue(&mut self.env, cx.now);
     }
 
-    /// Signs a new description of the domain and passes it on; `false` if this node can't.
+    /// Signs a new description of the domain and passes it on. Returns `false` if this node can't sign one.
     pub(super) fn sign_description(&mut self, cx: &mut Context<'_>) -> bool {
         let is_signed = self.own_domain.describe(cx, &mut self.env, &self.peers);
         if is_signed {
@@ -88,7 +101,7 @@ impl Manager {
         is_signed
     }
 
-    /// Updates everything that names the addresses of another supernode.
+    /// Updates everything that depends on the outer addresses of another supernode, which are those for other domains.
     pub(super) fn outer_addresses_changed(&mut self, cx: &mut Context<'_>, supernode: &NodeId) {
         self.update_description(cx);
         if self.replicas.contains(supernode) {
@@ -99,6 +112,7 @@ impl Manager {
         }
     }
 
+    /// Handles the issuer's response to a JOIN with which this node replaces its expired certificate.
     pub(super) fn handle_rejoin_response(
         &mut self,
         cx: &mut Context<'_>,
@@ -106,19 +120,20 @@ impl Manager {
         issuer: NodeId,
         answer: Result<Response, Refusal>,
     ) {
-        let result = self.rejoined(cx, issuer, answer).map(|()| CommandResponse::Operated(CommandResult::Done));
+        let result = self.complete_rejoin(cx, issuer, answer).map(|()| CommandResponse::Operated(CommandResult::Done));
         cx.emit(Effect::Respond { ticket, result });
     }
 
-    fn rejoined(
+    /// Adopts the new certificate in an issuer's response, and contacts the members with it.
+    fn complete_rejoin(
         &mut self,
         cx: &mut Context<'_>,
         issuer: NodeId,
         answer: Result<Response, Refusal>,
     ) -> Result<(), Refusal> {
-        let named = self.own_domain.adopt_rejoined(cx, &mut self.env, issuer, answer)?;
+        let named_members = self.own_domain.adopt_rejoined(cx, &mut self.env, issuer, answer)?;
         self.send_news(cx);
-        for party in self.own_domain.replace_bootstrap(cx, &self.peers, issuer, named) {
+        for party in self.own_domain.replace_bootstrap(cx, &self.peers, issuer, named_members) {
             self.keep_connected(cx, Party { addresses: limit_addresses(party.addresses), ..party });
         }
         self.greet_all(cx);

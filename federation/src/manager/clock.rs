@@ -1,13 +1,16 @@
-//! Changes of the clock: this node's own times move with it; signed and issued times stay.
+//! Changes of the system clock.
+//!
+//! The times that only this node knows move with the clock. Times that were signed, or issued to others, stay the same.
 
 use kernel::{ClockCorrection, Rebase as _, Span, Time};
 
 use super::Manager;
 use crate::{messages::Context, timers::Timer};
 
-/// Grace period after a jump of the clock, during which no certificate or removal expires: a clock that is wrong by
-/// months for a moment would end all memberships, and every contract with them. Nodes that present expired credentials
-/// are still refused.
+/// The time after a jump of the clock during which no certificate or removal expires.
+///
+/// Otherwise, a clock that is wrong by months for a moment would end all memberships, and every contract with them.
+/// Nodes that present expired credentials are still refused.
 const GRACE_PERIOD: Span = Span::secs(15 * 60);
 
 impl Manager {
@@ -35,7 +38,7 @@ impl Manager {
         self.keep_supernodes(cx);
     }
 
-    /// Sends HELLO to every connected node, known or not.
+    /// Sends HELLO to every connected node, including strangers.
     pub(super) fn greet_all(&mut self, cx: &mut Context<'_>) {
         for node in self.peers.nodes().collect::<Vec<_>>() {
             self.send_hello(cx, node);
@@ -44,13 +47,19 @@ impl Manager {
 
     /// Delays the expiry of certificates and removals until the grace period is over.
     fn delay_expiries(&mut self, now: Time) {
-        let removals = self.own_domain.revoked().map(|(node, until)| (Timer::RevocationEnds(*node), *until));
-        let foreign_nodes =
-            self.partners.foreign().iter().map(|(node, foreign)| (Timer::ForeignEnds(*node), foreign.expires));
-        let members = self.own_domain.members().iter().map(|(_, member)| member.expires).min();
-        let ends: Vec<(Timer, Time)> =
-            removals.chain(foreign_nodes).chain(members.map(|first| (Timer::MembersEnd, first))).collect();
-        for (timer, at) in ends {
+        let mut expiries = Vec::new();
+        for (node, until) in self.own_domain.revoked() {
+            expiries.push((Timer::RevocationEnds(*node), *until));
+        }
+        for (node, foreign) in self.partners.foreign() {
+            expiries.push((Timer::ForeignEnds(*node), foreign.expires));
+        }
+        // All members share one timer, for the certificate that expires first.
+        if let Some(first) = self.own_domain.members().iter().map(|(_, member)| member.expires).min() {
+            expiries.push((Timer::MembersEnd, first));
+        }
+
+        for (timer, at) in expiries {
             self.env.timers.set(timer, at.max(now + GRACE_PERIOD));
         }
     }

@@ -1,4 +1,7 @@
 //! Passes each operator command to the parts that it concerns.
+//!
+//! A *planned* domain is one that the operator has added, but that has not become a partner yet. There is already a
+//! partner link for it, which says how to reach it.
 
 use kernel::{DomainKey, NodeId, Resources, Ticket};
 use rear_proto::{
@@ -30,9 +33,11 @@ impl Manager {
     ) {
         let result = match self.execute(cx, ticket, command, context) {
             Ok(NextStep::Done(operated)) => Ok(CommandResponse::Operated(operated)),
-            Ok(NextStep::Wait(partner, what)) => {
-                return self.zones.wait_for(cx, &mut self.env, view!(self), ticket, partner, what);
+            Ok(NextStep::Wait(partner, event)) => {
+                self.zones.wait_for(cx, &mut self.env, view!(self), ticket, partner, event);
+                return;
             }
+            // The command has kept the ticket, and responds when the other nodes have responded.
             Ok(NextStep::Meet) => return,
             Ok(NextStep::Respond(response)) => Ok(*response),
             Ok(NextStep::Invited(token)) => Ok(CommandResponse::PartnerInvited(*token)),
@@ -41,6 +46,7 @@ impl Manager {
         cx.emit(Effect::Respond { ticket, result });
     }
 
+    /// Carries out the part of a command that needs no other node, and returns how the command continues.
     fn execute(
         &mut self,
         cx: &mut Context<'_>,
@@ -48,27 +54,43 @@ impl Manager {
         command: OperatorCommand,
         context: &CommandContext,
     ) -> Result<NextStep, Refusal> {
-        if !matches!(
+        // Commands that only concern this domain's members don't need a supernode that can act for the domain.
+        let is_about_members = matches!(
             command,
             OperatorCommand::LimitUser(..) | OperatorCommand::InviteUser(..) | OperatorCommand::Rejoin(_)
-        ) {
+        );
+        if !is_about_members {
             self.own_domain.acting_domain()?;
         }
+
         let own = self.own_domain.own_trust()?.domain().clone();
         let request = self.env.new_request_number();
-        let ours = self.uses(&context.uses);
+        let ours = self.own_contracts(&context.uses);
         match command {
-            OperatorCommand::LimitUser(user, limit) => self.limit_user(cx, user, limit).map(|()| DONE),
-            OperatorCommand::InviteUser(user, ttl) => self
-                .issuer
-                .invite(cx, &mut self.env, &self.own_domain, &self.rosters, (Role::Node, Some(user)), ttl)
-                .map(|token| NextStep::Respond(Box::new(CommandResponse::Invited(token)))),
+            OperatorCommand::LimitUser(user, limit) => {
+                self.limit_user(cx, user, limit)?;
+                Ok(DONE)
+            }
+            OperatorCommand::InviteUser(user, ttl) => {
+                let token = self.issuer.invite(
+                    cx,
+                    &mut self.env,
+                    &self.own_domain,
+                    &self.rosters,
+                    (Role::Node, Some(user)),
+                    ttl,
+                )?;
+                Ok(NextStep::Respond(Box::new(CommandResponse::Invited(token))))
+            }
             OperatorCommand::Describe(federator) => {
                 self.zones.describe_self(cx, &mut self.env, view!(self), &own, federator)
             }
             OperatorCommand::MakeSecret => self.zones.make_secret(cx, &mut self.env),
             OperatorCommand::DeleteDescription => self.zones.delete_description(cx),
-            OperatorCommand::TakeOver(supernode) => self.take_over(cx, supernode).map(|()| DONE),
+            OperatorCommand::TakeOver(supernode) => {
+                self.take_over(cx, supernode)?;
+                Ok(DONE)
+            }
             OperatorCommand::CreateZone(zone) => {
                 self.zones.create_zone(cx, &mut self.env, view!(self), &zone)?;
                 self.zones.share_new_zones(cx, &mut self.env, view!(self), &[zone.info.id]);
@@ -79,7 +101,8 @@ impl Manager {
                 self.zones.plan_partner(cx, &mut self.env, view!(self), &name, domain, dial)
             }
             OperatorCommand::PlanHttp { name, domain, web } => {
-                self.zones.plan_http_partner(cx, &mut self.env, view!(self), &name, domain, web).map(|()| DONE)
+                self.zones.plan_http_partner(cx, &mut self.env, view!(self), &name, domain, web)?;
+                Ok(DONE)
             }
             OperatorCommand::Add(plan) => self.plan_and_register(cx, ticket, *plan, request),
             OperatorCommand::SetKey { partner, key } => {
@@ -100,8 +123,14 @@ impl Manager {
             OperatorCommand::Request { name, domain, at, message } => {
                 self.request_partnership(cx, ticket, &name, domain, PartnerContact { at, secret: NO_SECRET, message })
             }
-            OperatorCommand::Approve { domain, name } => self.approve(cx, &domain, name).map(|()| DONE),
-            OperatorCommand::Reject(domain) => self.partner_requests.reject(&domain).map(|()| DONE),
+            OperatorCommand::Approve { domain, name } => {
+                self.approve(cx, &domain, name)?;
+                Ok(DONE)
+            }
+            OperatorCommand::Reject(domain) => {
+                self.partner_requests.reject(&domain)?;
+                Ok(DONE)
+            }
             OperatorCommand::Ping(name) => {
                 let partner = self.zones.connected_partner(&self.partners, &name)?;
                 self.ping(cx, ticket, partner)?;
@@ -112,6 +141,7 @@ impl Manager {
             OperatorCommand::Delete(name) => {
                 let partner = self.zones.managed_partner(view!(self), &name)?;
                 self.zones.delete_link(cx, &mut self.env, view!(self), partner, ours)?;
+                // A planned domain or an HTTP partner has a link, but no partner record.
                 if self.partners.get_live(&partner).is_some() {
                     self.set_partner_state(cx, &partner.to_string(), PartnerState::Removed)?;
                 }
@@ -135,10 +165,12 @@ impl Manager {
                 self.zones.unshare(cx, &mut self.env, view!(self), zone, partner, ours)
             }
             OperatorCommand::ShareWithFederation { zone, federation, limit } => {
-                self.zones.share_with_federation(cx, &mut self.env, view!(self), zone, federation, limit).map(|()| DONE)
+                self.zones.share_with_federation(cx, &mut self.env, view!(self), zone, federation, limit)?;
+                Ok(DONE)
             }
             OperatorCommand::UnshareFromFederation { zone, federation } => {
-                self.zones.unshare_from_federation(cx, &mut self.env, view!(self), zone, federation).map(|()| DONE)
+                self.zones.unshare_from_federation(cx, &mut self.env, view!(self), zone, federation)?;
+                Ok(DONE)
             }
             OperatorCommand::RegisterZone { zone, partner } => {
                 self.zones.register_zone(cx, &mut self.env, view!(self), zone, partner, request)
@@ -148,27 +180,49 @@ impl Manager {
             }
             OperatorCommand::Lend { zone, to, limit, ttl } => {
                 let id = self.zones.provide_loan_zone(cx, &mut self.env, view!(self), &zone)?;
-                self.lend(cx, &id, to, (limit, ttl), &context.offers).map(invited)
+                let token = self.lend(cx, &id, to, limit, ttl, &context.offers)?;
+                Ok(done_with_invitation(token))
             }
             OperatorCommand::EndLoan { zone, to } => {
-                Ok(NextStep::Done(CommandResult::Plan(self.end_loan(cx, &zone, to.as_deref())?)))
+                let remaining_contracts = self.end_loan(cx, &zone, to.as_deref())?;
+                Ok(NextStep::Done(CommandResult::Plan(remaining_contracts)))
             }
             OperatorCommand::Borrow(name) => {
                 let partner = self.zones.managed_partner(view!(self), &name)?;
                 self.zones.borrow_from(cx, &mut self.env, view!(self), partner)?;
                 Ok(NextStep::Wait(partner, AwaitedEvent::Registered))
             }
-            OperatorCommand::ReplaceBorrower { zone, name } => self.replace_borrower(cx, &name, &zone).map(|()| DONE),
-            OperatorCommand::Reply(token, name) => self.reply(cx, &token, name).map(Some).map(invited),
-            OperatorCommand::Rejoin(token) => {
-                self.own_domain.rejoin(cx, &mut self.env, ticket, &token).map(|()| NextStep::Meet)
+            OperatorCommand::ReplaceBorrower { zone, name } => {
+                self.replace_borrower(cx, &name, &zone)?;
+                Ok(DONE)
             }
-            OperatorCommand::FoundPool(name) => self.found_pool(cx, name).map(|()| DONE),
-            OperatorCommand::InviteToPool { pool, name, ttl } => self.invite_to_pool(cx, pool, name, ttl).map(invited),
-            OperatorCommand::ReplaceInPool { pool, name } => self.replace_in_pool(cx, pool, &name).map(|()| DONE),
-            OperatorCommand::UninviteFromPool { pool, name } => self.uninvite_from_pool(cx, pool, &name).map(|()| DONE),
+            OperatorCommand::Reply(token, name) => {
+                let reply = self.reply(cx, &token, name)?;
+                Ok(NextStep::Invited(Box::new(reply)))
+            }
+            OperatorCommand::Rejoin(token) => {
+                self.own_domain.rejoin(cx, &mut self.env, ticket, &token)?;
+                Ok(NextStep::Meet)
+            }
+            OperatorCommand::FoundPool(name) => {
+                self.found_pool(cx, name)?;
+                Ok(DONE)
+            }
+            OperatorCommand::InviteToPool { pool, name, ttl } => {
+                let token = self.invite_to_pool(cx, pool, name, ttl)?;
+                Ok(done_with_invitation(token))
+            }
+            OperatorCommand::ReplaceInPool { pool, name } => {
+                self.replace_in_pool(cx, pool, &name)?;
+                Ok(DONE)
+            }
+            OperatorCommand::UninviteFromPool { pool, name } => {
+                self.uninvite_from_pool(cx, pool, &name)?;
+                Ok(DONE)
+            }
             OperatorCommand::LendToPool { zone, pool, limit } => {
-                self.zones.lend_to_pool(cx, &mut self.env, view!(self), &zone, pool, limit).map(|()| DONE)
+                self.zones.lend_to_pool(cx, &mut self.env, view!(self), &zone, pool, limit)?;
+                Ok(DONE)
             }
             OperatorCommand::SignUsage => {
                 self.receipts.sign_usage(cx, Some(ticket));
@@ -177,7 +231,9 @@ impl Manager {
         }
     }
 
-    /// Plans a partnership, or changes how to reach a domain that is planned under this name already, and registers there.
+    /// Plans a partnership, and requests access to the domain's zones.
+    ///
+    /// If the domain is already planned under this name, only its contact details are updated before the request.
     fn plan_and_register(
         &mut self,
         cx: &mut Context<'_>,
@@ -192,21 +248,27 @@ impl Manager {
                 "a request to add a partner must contain the partner's details, as for `tombolo partner plan`",
             ));
         };
-        let (local, domain) = (local_name(name), *domain);
-        let known = self.interconnect().link(&domain).filter(|link| link.name() == local);
-        let (is_planned, known_web) = known.map_or((false, None), |link| (link.dial().is_some(), link.web().cloned()));
+        let name = local_name(name);
+        let domain = *domain;
+
+        let known_link = self.interconnect().link(&domain).filter(|link| link.name() == name);
+        let is_planned = known_link.is_some_and(|link| link.dial().is_some());
+        let known_web = known_link.and_then(|link| link.web().cloned());
         match (plan, known_web) {
             (OperatorCommand::Plan { dial, .. }, _) if is_planned => self.zones.set_contact(domain, dial)?,
             (OperatorCommand::PlanHttp { web, .. }, Some(known)) => {
                 self.zones.set_http_contact(domain, known.added_again(web))?;
             }
-            (plan, _) => drop(self.execute(cx, ticket, plan, &CommandContext::default())?),
+            (plan, _) => {
+                self.execute(cx, ticket, plan, &CommandContext::default())?;
+            }
         }
         self.zones.link_changed(cx, &mut self.env, view!(self), domain);
-        self.register(cx, ticket, &local, request)
+
+        self.register(cx, ticket, &name, request)
     }
 
-    /// Replaces the secret of a planned domain, and tries it.
+    /// Replaces the secret of a planned domain, and contacts the domain with the new secret.
     fn set_secret(&mut self, cx: &mut Context<'_>, partner: &str, secret: [u8; 16]) -> Result<NextStep, Refusal> {
         let partner = self.zones.managed_partner(view!(self), partner)?;
         // Once the domains are partners, the secret is no longer needed.
@@ -227,9 +289,10 @@ impl Manager {
         domain: DomainKey,
         dial: PartnerContact,
     ) -> Result<NextStep, Refusal> {
-        let requested = self.interconnect().link(&domain).filter(|link| link.name() == name);
-        if requested.and_then(|link| link.dial()).is_some_and(|dial| dial.secret == NO_SECRET) {
-            // An earlier request may have been rejected; this one repeats it.
+        let known_link = self.interconnect().link(&domain).filter(|link| link.name() == name);
+        let has_asked_before = known_link.and_then(|link| link.dial()).is_some_and(|dial| dial.secret == NO_SECRET);
+        if has_asked_before {
+            // The earlier request may have been rejected, so the operator is allowed to repeat it.
             self.zones.set_contact(domain, dial)?;
             self.zones.link_changed(cx, &mut self.env, view!(self), domain);
         } else {
@@ -248,21 +311,28 @@ impl Manager {
         request: ZoneRequestNumber,
     ) -> Result<NextStep, Refusal> {
         let partner = self.zones.managed_partner(view!(self), name)?;
-        if self.zones.request_access(cx, &mut self.env, view!(self), partner, name, request)? {
+        let is_only_planned = self.zones.request_access(cx, &mut self.env, view!(self), partner, name, request)?;
+        if is_only_planned {
             self.contact_planned(cx, Some(ticket), partner)?;
             return Ok(NextStep::Meet);
         }
         Ok(NextStep::Wait(partner, AwaitedEvent::Registered))
     }
 
-    /// Returns this node's contracts with partners.
-    fn uses(&self, uses: &[UsedContract]) -> OwnContracts {
-        let partner = |used: &UsedContract| self.partners.foreign().get(&used.seller).map(|foreign| foreign.domain);
-        uses.iter().filter_map(|used| Some((partner(used)?, used.zone.clone(), used.contract))).collect()
+    /// Returns the contracts that this node has bought from other domains, each with the seller's domain.
+    fn own_contracts(&self, uses: &[UsedContract]) -> OwnContracts {
+        let mut contracts = OwnContracts::new();
+        for used in uses {
+            if let Some(seller) = self.partners.foreign().get(&used.seller) {
+                contracts.push((seller.domain, used.zone.clone(), used.contract));
+            }
+        }
+        contracts
     }
 
-    /// Removes a partner. Registration and shared zones end with it. Zones that either side has registered or uses
-    /// block the removal, unless `force` is set.
+    /// Removes a partner, which also ends the access to each other's zones, and the sharing of zones.
+    ///
+    /// A zone that either side has registered or uses blocks the removal, unless `force` is set.
     pub(super) fn remove_partner(
         &mut self,
         cx: &mut Context<'_>,
@@ -271,38 +341,47 @@ impl Manager {
         uses: &[UsedContract],
     ) -> Result<CommandResponse, Refusal> {
         self.own_domain.acting_domain()?;
-        let ours = self.uses(uses);
-        let context = self.interconnect().named(name).or_else(|| self.partners.find(name).ok());
-        if let Some(partner) = context.as_ref().filter(|_| !force) {
+        let ours = self.own_contracts(uses);
+        let partner = self.interconnect().named(name).or_else(|| self.partners.find(name).ok());
+
+        // Only the supernode that manages the partner can check whether any zone is in use.
+        if !force && let Some(partner) = &partner {
             self.replicas.check_home(&self.own_domain, self.zones.interconnect(), partner)?;
         }
-        if let Some(partner) = context.filter(|partner| self.interconnect().link(partner).is_some()) {
+
+        if let Some(partner) = partner
+            && self.interconnect().link(&partner).is_some()
+        {
             if force {
                 self.zones.drop_link(cx, &mut self.env, view!(self), partner);
             } else if self.interconnect().uses_http(&partner) {
-                // Nobody would tell an HTTP partner about the removal, so neither may use the other.
+                // Nobody would tell an HTTP partner about the removal, so both sides must have given up their access.
                 self.zones.delete_link(cx, &mut self.env, view!(self), partner, ours)?;
             } else {
                 self.zones.end_link(cx, &mut self.env, view!(self), partner, ours)?;
             }
+            // A planned domain or an HTTP partner has no partner record, so nothing is left to remove.
             if self.partners.get_live(&partner).is_none() {
                 return Ok(CommandResponse::Operated(CommandResult::Done));
             }
         }
+
         self.set_partner_state(cx, name, PartnerState::Removed)
     }
 
-    /// Takes the place of a supernode that was removed from the domain, and manages its zones and partners from now on.
+    /// Takes over the zones and partners of a supernode that was removed from the domain.
     fn take_over(&mut self, cx: &mut Context<'_>, supernode: NodeId) -> Result<(), Refusal> {
         let replica = self.replicas.release(cx, &self.own_domain, supernode)?;
         self.zones.adopt_replica(cx, &mut self.env, view!(self), replica);
-        // Each member responds with the description of the domain that it knows.
+        // A zone only opens again once all of its nodes know of the removal. To find out, send each member a HELLO: the
+        // response contains the description of the domain that the member knows.
         self.send_news(cx);
         Ok(())
     }
 
     fn limit_user(&mut self, cx: &mut Context<'_>, user: UserName, limit: Resources) -> Result<(), Refusal> {
-        if self.rosters.set_limit(cx, &self.own_domain, user, limit)? {
+        let has_roster_changed = self.rosters.set_limit(cx, &self.own_domain, user, limit)?;
+        if has_roster_changed {
             self.send_news(cx);
         }
         self.rosters.announce(cx);
@@ -310,7 +389,10 @@ impl Manager {
     }
 }
 
-/// The command is finished, and may have created an invitation.
-fn invited(token: Option<PartnerToken>) -> NextStep {
-    token.map_or(DONE, |token| NextStep::Invited(Box::new(token)))
+/// Returns the step that finishes a command, with the invitation if the command has created one.
+fn done_with_invitation(token: Option<PartnerToken>) -> NextStep {
+    match token {
+        Some(token) => NextStep::Invited(Box::new(token)),
+        None => DONE,
+    }
 }

@@ -1,5 +1,9 @@
-//! Kept connections: every node stays connected to its domain's supernodes and to other members, and a supernode also
-//! to partners' supernodes and catalogues. Each group has its own limit, so none displaces another.
+//! Chooses the nodes that the transport keeps connected.
+//!
+//! Every node stays connected to its domain's supernodes and to other members. A supernode also stays connected to
+//! partners' supernodes and to catalogues. Each of these groups has its own limit, so that none displaces another.
+
+use std::collections::BTreeMap;
 
 use kernel::{DomainKey, NodeId};
 use rear_proto::{flavour::Party, membership::Role};
@@ -11,7 +15,7 @@ use crate::{
     peers::{ConnectionGroup, limit_addresses},
 };
 
-/// Maximum number of supernodes of one partner to dial by its description: any of them will do, and a few may be off.
+/// The most supernodes of one partner that are dialled. Any one of them is enough, but a few may be offline.
 const MAX_DIALLED_SUPERNODES: usize = 8;
 
 impl Manager {
@@ -29,12 +33,15 @@ impl Manager {
         self.peers.keep(cx, node, addresses, group);
     }
 
+    /// Returns the group whose limit applies to the connection to a node.
     fn group_of(&self, node: &NodeId) -> ConnectionGroup {
-        let is_described = || self.own_domain.trust().is_some_and(|trust| trust.lists_supernode(node));
         match self.own_domain.members().get(node).map(Member::role) {
             Some(Role::Supernode) => ConnectionGroup::OwnSupernode,
             Some(Role::Node | Role::Catalogue) => ConnectionGroup::Other,
-            None if is_described() => ConnectionGroup::OwnSupernode,
+            // The domain's description can list a supernode whose certificate this node hasn't seen yet.
+            None if self.own_domain.trust().is_some_and(|trust| trust.lists_supernode(node)) => {
+                ConnectionGroup::OwnSupernode
+            }
             None if self.partners.may_know_addresses(&self.own_domain, node) => ConnectionGroup::Foreign,
             None => ConnectionGroup::Other,
         }
@@ -53,7 +60,9 @@ impl Manager {
         if self.own_domain.role() != Role::Supernode {
             return;
         }
-        let mut catalogues = std::collections::BTreeMap::<NodeId, Vec<String>>::new();
+
+        // The configuration may list one catalogue at several addresses.
+        let mut catalogues = BTreeMap::<NodeId, Vec<String>>::new();
         for catalogue in &self.config.catalogues {
             catalogues.entry(catalogue.node).or_default().push(catalogue.address.clone());
         }
@@ -76,6 +85,7 @@ impl Manager {
             return;
         }
         let Some(partner) = self.partners.get_live(domain) else { return };
+
         let mut supernodes = self.partners.supernodes_of(&self.own_domain, domain, partner);
         supernodes.retain(|party| !party.addresses.is_empty());
         // Supernodes with verified credentials come first.

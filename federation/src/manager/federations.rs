@@ -1,4 +1,7 @@
-//! Applies the changes of federations to partners, zones and pools.
+//! Applies the changes in federations to partners, zones and pools.
+//!
+//! A change comes from an action of this domain, such as a vote, or from MINUTES, the exchange in which two supernodes
+//! send each other the governance messages that the other lacks.
 
 use kernel::{Digest, FederationId, NodeId};
 use rear_proto::{
@@ -18,6 +21,8 @@ use crate::{
 };
 
 impl Manager {
+    /// Carries out an action of this domain in a federation, such as a proposal or a vote, and applies its
+    /// consequences.
     pub(super) fn execute_action(&mut self, cx: &mut Context<'_>, action: FederationAction) -> Result<Digest, Refusal> {
         let ActionOutcome { result, changed, deleted } =
             self.federations.act(&mut self.env, &self.peers, &self.own_domain, &self.partners, cx.now, action)?;
@@ -28,17 +33,20 @@ impl Manager {
         result
     }
 
-    /// Stores changed messages, applies their effects on business with partners, and passes them on.
+    /// Stores changed governance messages, applies their effects on business with partners, and passes the messages on.
     pub(super) fn apply_changes(&mut self, cx: &mut Context<'_>, changed: GovernanceChanges) {
         self.federations.store_changes(cx, &changed);
+
         let new_messages = changed.messages;
-        if new_messages.iter().any(|(_, message)| matches!(message, GovernanceMessage::Decided(_))) {
+        let has_decision = new_messages.iter().any(|(_, message)| matches!(message, GovernanceMessage::Decided(_)));
+        if has_decision {
             self.federations.end_contracts(cx, &self.partners, &new_messages);
             self.zones.announce_partners(cx, view!(self));
             self.zones.follow_memberships(cx, &mut self.env, view!(self));
             // Partners must learn whether they may use this domain's offers.
             self.send_news(cx);
         }
+
         if !new_messages.is_empty() {
             self.federations.send_new_messages(cx, &mut self.env, &self.peers, &self.own_domain, &self.partners);
             self.pools.schedule(&mut self.env, &self.federations, cx.now);
@@ -46,7 +54,7 @@ impl Manager {
         self.federations.next_count(&mut self.env, &self.own_domain, cx.now);
     }
 
-    /// Handles a peer's response about a federation, or the failure to get one.
+    /// Handles a peer's response to MINUTES, or the failure to get a response.
     pub(super) fn handle_sync_response(
         &mut self,
         cx: &mut Context<'_>,
@@ -60,22 +68,28 @@ impl Manager {
         let Some(domain) = self.federations.sync_domain(&self.own_domain, &self.partners, cx.now, &node) else {
             return;
         };
+
         let mut answer = match answer {
             Ok(Response::Minutes(answer)) if answer.federation == federation => answer,
-            // It would refuse for ever. If it becomes a partner again, its HELLO starts the next exchange.
-            Ok(_) | Err(_)
-                if self.interconnect().link(&domain).is_some_and(|link| link.has_left()) && !exchange.is_outdated =>
-            {
+            Ok(_) | Err(_) => {
+                // A domain that has ended the partnership would refuse every retry. If it becomes a partner again, its
+                // HELLO starts the next exchange.
+                let has_left = self.interconnect().link(&domain).is_some_and(|link| link.has_left());
+                if !has_left || exchange.is_outdated {
+                    self.federations.retry_sync(cx, &mut self.env, node);
+                }
                 return;
             }
-            Ok(_) | Err(_) => return self.federations.retry_sync(cx, &mut self.env, node),
         };
         self.peers.record_version(&node, &answer);
         if answer.has(DELETED) {
             let changed = self.federations.handle_deletion(cx.now, &domain, &federation);
-            return self.apply_changes(cx, changed);
+            self.apply_changes(cx, changed);
+            return;
         }
-        if self.apply_messages(cx, std::mem::take(&mut answer.minutes)) {
+
+        let has_news = self.apply_messages(cx, std::mem::take(&mut answer.minutes));
+        if has_news {
             // The exchange has made progress, even if the peer's summary is the same as before.
             exchange.theirs = None;
         }
@@ -92,23 +106,24 @@ impl Manager {
         is_news
     }
 
-    /// Handles MINUTES: applies a peer's messages of a federation, and responds with those that it lacks.
+    /// Handles MINUTES: applies a peer's messages about a federation, and responds with the messages that the peer
+    /// lacks.
     pub(super) fn handle_sync(
         &mut self,
         cx: &mut Context<'_>,
         from: NodeId,
         mut sync: GovernanceSync,
     ) -> Result<Response, Refusal> {
-        let Some(domain) = self
-            .federations
-            .sync_domain(&self.own_domain, &self.partners, cx.now, &from)
-            .filter(|_| self.federations.governance().is_some())
-        else {
+        let Some(domain) = self.federations.sync_domain(&self.own_domain, &self.partners, cx.now, &from) else {
             return Err(not_a_member());
         };
+        if self.federations.governance().is_none() {
+            return Err(not_a_member());
+        }
         if self.partners.foreign().contains_key(&from) {
             self.zones.check_message_rate(cx.now, &domain)?;
         }
+
         self.peers.record_version(&from, &sync);
         if sync.has(DELETED) {
             let changed = self.federations.handle_deletion(cx.now, &domain, &sync.federation);

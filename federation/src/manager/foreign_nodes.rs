@@ -1,4 +1,4 @@
-//! The HELLOs of nodes from other domains, and their consequences for partners and links.
+//! HELLOs to and from *foreign* nodes, which are nodes of other domains, and the consequences for partners and links.
 
 use kernel::{NodeId, Time};
 use rear_proto::{
@@ -20,23 +20,23 @@ use crate::{
 };
 
 impl Manager {
-    /// Adds the extensions for another domain's node to a HELLO.
+    /// Adds the extensions that are meant for a foreign node to a HELLO.
     pub(super) fn add_foreign_extensions(&self, to: &NodeId, hello: &mut Hello) {
         if self.partners.may_know_addresses(&self.own_domain, to) || self.partners.visitors().get(to).is_some() {
             hello.set(RUN, &self.env.run);
         }
+
         if let Some(partner) = self.partners.partner_of(&self.own_domain, to) {
             let domain = partner.trust.domain().key;
-            hello.set(
-                GRANTS_ACCESS,
-                &u8::from(partner.is_on() && self.federations.business_ban(&self.partners, &domain).is_none()),
-            );
+            let grants_access = partner.is_on() && self.federations.business_ban(&self.partners, &domain).is_none();
+            hello.set(GRANTS_ACCESS, &u8::from(grants_access));
             if let Some(link) = self.interconnect().link(&domain) {
                 hello.set(LAST_RECEIVED, &link.partner_epoch());
             }
         } else if self.own_domain.role() == Role::Supernode
             && self.partners.iter().any(|(_, partner)| !partner.is_live() && partner.lists(to))
         {
+            // This is how the supernode of a removed partner learns that the partnership has ended.
             hello.set(GRANTS_ACCESS, &HAS_ENDED);
         }
     }
@@ -49,10 +49,11 @@ impl Manager {
         if is_own || self.own_domain.is_blocked(&from) || from == self.me {
             return;
         }
+
         match self.own_domain.role() {
             Role::Node => {}
             Role::Catalogue => {
-                // Visitors are removed when they disconnect, so only connected nodes are added.
+                // A visitor is forgotten when it disconnects, so don't add a node that has disconnected already.
                 if self.peers.is_connected(&from) {
                     self.partners.update_visitor(cx.now, from, credentials, hello.descriptor.as_ref());
                 }
@@ -65,6 +66,7 @@ impl Manager {
                     }
                     proven
                 } else if self.partners.is_configured(&from) {
+                    // The configuration lists the node as a catalogue, whose domain needn't be a partner.
                     credentials.verify(&domain, &from, cx.now).ok()
                 } else {
                     None
@@ -78,7 +80,8 @@ impl Manager {
         }
     }
 
-    /// Applies the report of a partner's supernode on the partnership.
+    /// Applies what a partner's supernode says about the partnership in its HELLO: whether this domain has access, and
+    /// which of this domain's statements the partner has received last.
     fn apply_partner_report(&mut self, cx: &mut Context<'_>, from: &NodeId, hello: &Hello) {
         let Some(domain) = self.partners.note_access(cx.now, from, hello) else { return };
         if hello.get(GRANTS_ACCESS) == Some(HAS_ENDED) {
@@ -99,14 +102,8 @@ impl Manager {
         proven: &membership::Member,
         addresses: Vec<String>,
     ) {
-        match self.partners.add_node(
-            cx,
-            &mut self.env,
-            &mut self.peers,
-            &self.own_domain,
-            node,
-            ForeignNode::new(certificate, proven, addresses),
-        ) {
+        let foreign = ForeignNode::new(certificate, proven, addresses);
+        match self.partners.add_node(cx, &mut self.env, &mut self.peers, &self.own_domain, node, foreign) {
             NodeChange::Refused => {}
             NodeChange::Forgotten => self.zones.announce_partners(cx, view!(self)),
             NodeChange::Unchanged => self.announce_peer(cx, node),
@@ -123,7 +120,7 @@ impl Manager {
         }
     }
 
-    /// Handles an expired certificate of another domain's node, which may have a new one.
+    /// Forgets a foreign node whose certificate has expired, and sends it HELLO in case it has a new certificate.
     pub(super) fn foreign_ends(&mut self, cx: &mut Context<'_>, node: NodeId) {
         if !self.partners.is_valid_foreign(&self.own_domain, cx.now, &node) {
             self.partners.forget_foreign(cx, &mut self.env, &mut self.peers, &node);
@@ -132,9 +129,12 @@ impl Manager {
         }
     }
 
-    /// Returns whether a node is a member, or another domain's node that this one deals with.
+    /// Returns whether a node is a member, or a foreign node that this node deals with.
     pub fn knows(&self, now: Time, node: &NodeId) -> bool {
-        let has_realm = |foreign: &ForeignNode| self.partners.realm(&self.own_domain, now, node, foreign).is_some();
-        self.own_domain.is_live(now, node) || self.partners.foreign().get(node).is_some_and(has_realm)
+        if self.own_domain.is_live(now, node) {
+            return true;
+        }
+        let Some(foreign) = self.partners.foreign().get(node) else { return false };
+        self.partners.realm(&self.own_domain, now, node, foreign).is_some()
     }
 }

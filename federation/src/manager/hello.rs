@@ -1,15 +1,20 @@
 //! HELLO: peers exchange their credentials, and news about the domain.
+//!
+//! The request and the response have the same form. *News* is anything in this node's HELLO that has changed, such as
+//! the issuer list, the domain's description or the node's addresses. A peer is *announced* once this manager has told
+//! the other managers about it, which it never does for a stranger.
 
 use std::sync::Arc;
 
 use kernel::{DomainKey, NodeId, OutgoingRequestId, Ticket, Time};
 use rear_proto::{
-    Code, Extensions, Refusal, Request, Response,
+    Code, Extensions, Refusal, Request, Response, Signed,
     extensions::{
         Extended as _,
         hello::{KNOWN_MEMBERS, NUMBER, RUN, UNANSWERED},
     },
     flavour::Party,
+    membership::Descriptor,
     message::Hello,
 };
 
@@ -30,8 +35,9 @@ impl Manager {
         if node == self.me || self.own_domain.is_blocked(&node) {
             return;
         }
+
         let is_new = self.peers.connect(node, addresses);
-        // Membership that was proven before counts at once: the connection authenticates the node's key.
+        // A node that has proven its membership before needn't wait for HELLO: the connection authenticates its key.
         self.announce_peer(cx, node);
         if is_new {
             self.send_hello(cx, node);
@@ -43,7 +49,9 @@ impl Manager {
         self.env.timers.cancel(&Timer::ShareWith(*node));
         self.partners.forget_visitor(node);
         self.partner_requests.note_source(*node, None);
-        if self.peers.disconnect(cx, node) {
+
+        let was_connected = self.peers.disconnect(cx, node);
+        if was_connected {
             self.own_domain.heard_from(cx.now, node);
         }
     }
@@ -57,8 +65,9 @@ impl Manager {
         self.peers.hello_sent(node, request_id);
     }
 
-    /// Creates this node's HELLO. Only members, partners and catalogues receive its addresses; only members receive the
-    /// members that it knows.
+    /// Creates this node's HELLO for the node `to`.
+    ///
+    /// Only members, partners and catalogues get this node's addresses. Only members get the list of other members.
     pub(super) fn hello(&mut self, now: Time, to: &NodeId) -> Hello {
         let is_member = self.own_domain.is_live(now, to);
         let addresses = if is_member {
@@ -75,6 +84,7 @@ impl Manager {
             now,
             extensions: Extensions::new(),
         };
+
         self.own_domain.add_known_members(&mut self.env, &mut self.peers, now, to, &mut hello);
         if is_member {
             hello.set(RUN, &self.env.run);
@@ -84,17 +94,20 @@ impl Manager {
         } else {
             self.add_foreign_extensions(to, &mut hello);
         }
+
+        // Messages can overtake each other. The run and the number together tell the receiver which HELLO is newest.
         if hello.has(RUN) {
             self.hello_number += 1;
             hello.set(NUMBER, &self.hello_number);
         }
+        // A lost response may have contained the peer's list of members, so ask the peer to send that list again.
         if self.peers.get(to).is_some_and(|peer| peer.unanswered > 0) {
             hello.mark(UNANSWERED);
         }
         hello
     }
 
-    /// Responds to a HELLO with this node's own; strangers get one too.
+    /// Applies a HELLO, and responds with this node's own. Strangers get a response too.
     pub(super) fn handle_hello(
         &mut self,
         cx: &mut Context<'_>,
@@ -104,11 +117,14 @@ impl Manager {
         if self.own_domain.is_blocked(&from) {
             return Err(not_a_member());
         }
-        let most = self.config.hellos;
-        self.hellos.check(cx.now, &from, 1, most).map_err(|after| self.config.too_many(most, "HELLO", after))?;
-        let elsewhere = self.apply_hello(cx, from, hello);
+        let limit = self.config.hellos;
+        self.hellos.check(cx.now, &from, 1, limit).map_err(|after| self.config.too_many(limit, "HELLO", after))?;
+
+        let reported_elsewhere = self.apply_hello(cx, from, hello);
         let mut answer = self.hello(cx.now, &from);
-        self.own_domain.add_members(&mut answer, &elsewhere);
+        // The sender has other addresses for these members than this node, so tell it the addresses that are known
+        // here.
+        self.own_domain.add_members(&mut answer, &reported_elsewhere);
         Ok(Response::Hello(answer))
     }
 
@@ -125,19 +141,14 @@ impl Manager {
         }
     }
 
-    /// Sends HELLO to a partner, to tell the operator its response time.
+    /// Sends HELLO to one of a partner's supernodes, to tell the operator how long the response takes.
     pub(super) fn ping(&mut self, cx: &mut Context<'_>, ticket: Ticket, partner: DomainKey) -> Result<(), Refusal> {
-        let supernode = self.partners.connected_nodes_of(&self.peers, &partner).next();
-        let Some((node, addresses)) = supernode.map(|(node, foreign)| (*node, foreign.addresses.to_vec())) else {
+        let Some((&node, supernode)) = self.partners.connected_nodes_of(&self.peers, &partner).next() else {
             return Err(Refusal::new(Code::Unavailable, "no supernode of the partner is connected"));
         };
+        let to = Party { node, addresses: supernode.addresses.to_vec() };
         let hello = self.hello(cx.now, &node);
-        self.env.send_request(
-            cx,
-            PendingRequest::Ping(ticket, cx.now),
-            Party { node, addresses },
-            Request::Hello(hello),
-        );
+        self.env.send_request(cx, PendingRequest::Ping(ticket, cx.now), to, Request::Hello(hello));
         Ok(())
     }
 
@@ -160,89 +171,93 @@ impl Manager {
         cx.emit(Effect::Respond { ticket, result });
     }
 
-    /// Handles the content of a HELLO. Only facts that signatures prove are accepted.
+    /// Applies the content of a HELLO, whether it is a request or a response. Only accepts facts that signatures prove.
     ///
-    /// The credentials come first: a description is long, and only those of certified nodes are read. Returns the
-    /// connected members that the sender reports at other addresses.
+    /// Returns the members that are connected to this node, but that the sender reports at other addresses.
     fn apply_hello(&mut self, cx: &mut Context<'_>, from: NodeId, hello: &Hello) -> Vec<NodeId> {
         let now = cx.now;
-        let lasting;
+        // A HELLO that a later one has overtaken must not undo what the later one has said.
+        let stripped;
         let hello = if self.peers.is_outdated(&from, hello) {
-            lasting = without_state(hello);
-            &lasting
+            stripped = without_state(hello);
+            &stripped
         } else {
             hello
         };
-        let Hello { credentials, descriptor, addresses, extensions: _, now: theirs } = hello;
-        let mut is_news = false;
+        let Hello { credentials, descriptor, addresses, extensions: _, now: sender_time } = hello;
+
+        // Check the credentials before the description, which is long, and is only read if its sender is certified.
+        let mut has_news = false;
         if let Some(credentials) = credentials {
-            is_news = self.own_domain.learn_issuers(cx, &mut self.env, &mut self.peers, credentials);
+            has_news = self.own_domain.learn_issuers(cx, &mut self.env, &mut self.peers, credentials);
         }
-        let before = self.own_domain.members().get(&from).map(|member| Arc::clone(&member.addresses));
+        let old_addresses = self.own_domain.members().get(&from).map(|member| Arc::clone(&member.addresses));
         let mut is_certified = false;
-        let mut outer_changed = false;
+        let mut has_new_outer_addresses = false;
         if let (Some(trust), Some(credentials)) = (self.own_domain.trust(), credentials) {
-            // A removed node may still know of other removals.
-            let role = trust.verify(&credentials.certificate, &from, now).ok().map(|proven| proven.role);
-            is_certified = role.is_some();
-            // This comes first: new addresses lead to a new description.
-            outer_changed = role.is_some_and(|role| self.own_domain.learn_outer_addresses(from, role, hello));
+            // A removed node also counts as certified here, because its description may list other removals.
+            if let Ok(proven) = trust.verify(&credentials.certificate, &from, now) {
+                is_certified = true;
+                // Learn the outer addresses before admitting the node: its new addresses lead to a new description.
+                has_new_outer_addresses = self.own_domain.learn_outer_addresses(from, proven.role, hello);
+            }
             self.admit(cx, from, &credentials.certificate, limit_addresses(addresses.clone()));
-            // A node tells its addresses only to those that it knows as members, and then tells its run, too.
-            if is_certified && addresses.is_empty() && hello.has(RUN) && self.own_domain.forget_addresses(cx, from) {
-                self.announce_peer(cx, from);
+
+            // A node leaves its addresses out if it doesn't know the receiver as a member, and then leaves out its run,
+            // too. An empty list therefore only means that the sender has no addresses if the run is present.
+            let has_no_addresses = is_certified && addresses.is_empty() && hello.has(RUN);
+            if has_no_addresses {
+                let had_addresses = self.own_domain.forget_addresses(cx, from);
+                if had_addresses {
+                    self.announce_peer(cx, from);
+                }
             }
         }
+
         if is_certified && let Some(descriptor) = descriptor {
-            let news = self.own_domain.learn_description(now, descriptor);
-            if news.adopted {
-                is_news = true;
-                cx.emit(Effect::Keep(record::descriptor(descriptor)));
-                self.own_domain.schedule_reissue(&mut self.env, now);
-                self.keep_supernodes(cx);
-            }
-            for (node, until) in news.revoked {
-                is_news = true;
-                self.handle_removal(cx, node, until);
-            }
+            has_news |= self.apply_description(cx, descriptor);
         }
-        if outer_changed {
+        if has_new_outer_addresses {
             self.outer_addresses_changed(cx, &from);
         }
         if !is_certified && !self.own_domain.is_live(now, &from) {
             self.handle_foreign_hello(cx, from, hello);
         }
-        let has_moved = before.is_some_and(|before| {
-            !before.is_empty()
-                && self
-                    .own_domain
-                    .members()
-                    .get(&from)
-                    .is_some_and(|member| !member.addresses.is_empty() && member.addresses != before)
-        });
-        if has_moved {
+
+        if let Some(old_addresses) = old_addresses
+            && !old_addresses.is_empty()
+            && let Some(member) = self.own_domain.members().get(&from)
+            && !member.addresses.is_empty()
+            && member.addresses != old_addresses
+        {
             self.announce_move(cx, from);
         }
-        self.peers.compare_clock(now, &from, *theirs);
+
+        self.peers.compare_clock(now, &from, *sender_time);
         if self.own_domain.is_live(now, &from) {
             self.own_domain.learn_name(cx, from, hello);
             self.rosters.learn_roster(cx, &self.own_domain, from, hello);
         }
-        let elsewhere = self.apply_known_members(cx, &from, hello);
+        let reported_elsewhere = self.apply_known_members(cx, &from, hello);
+
         // A restarted node may have forgotten the other managers' messages, even if its old connections are still open.
         if self.peers.detect_restart(from, hello) {
             self.announce_peer(cx, from);
         }
+        // The sender has missed a response, which may have been the one with the list of members.
         if hello.has(UNANSWERED) {
             self.peers.set_sent_members(&from, false);
         }
         self.own_domain.heard_from(now, &from);
-        if is_news {
+
+        if has_news {
             self.send_news(cx);
         }
         if is_certified {
             self.federations.sync_with(cx, &mut self.env, &self.peers, &self.own_domain, &self.partners, from);
             self.zones.schedule_full_update(&mut self.env, view!(self), now, from);
+            // A zone that this supernode has taken over stays closed until all of its nodes know that the previous
+            // supernode was removed. The sender's description shows whether the sender knows.
             if let Some(descriptor) = descriptor
                 && self.replicas.update_fences(from, descriptor)
             {
@@ -250,11 +265,27 @@ impl Manager {
             }
         }
         self.update_description(cx);
-        elsewhere
+        reported_elsewhere
     }
 
-    /// Passes on news in a HELLO to every connected member, partner and catalogue; at most one round per
-    /// `spread_every`.
+    /// Applies a description of this node's domain from a certified peer. Returns whether it contained news.
+    fn apply_description(&mut self, cx: &mut Context<'_>, descriptor: &Signed<Descriptor>) -> bool {
+        let changes = self.own_domain.learn_description(cx.now, descriptor);
+        let has_news = changes.adopted || !changes.revoked.is_empty();
+        if changes.adopted {
+            cx.emit(Effect::Keep(record::descriptor(descriptor)));
+            self.own_domain.schedule_reissue(&mut self.env, cx.now);
+            self.keep_supernodes(cx);
+        }
+        for (node, until) in changes.revoked {
+            self.handle_removal(cx, node, until);
+        }
+        has_news
+    }
+
+    /// Passes on news by sending HELLO to every connected member, partner and catalogue.
+    ///
+    /// There is at most one such round per `spread_every`. News that comes sooner goes out with the next round.
     pub(super) fn send_news(&mut self, cx: &mut Context<'_>) {
         if !self.news_rounds.begin(cx.now, self.config.spread_every, Timer::SendNews, &mut self.env.timers) {
             return;
@@ -264,7 +295,7 @@ impl Manager {
         }
     }
 
-    /// Handles new addresses of this node: members and partners receive them.
+    /// Stores this node's addresses, and tells members and partners if the addresses have changed.
     pub(super) fn addresses_changed(&mut self, cx: &mut Context<'_>, addresses: Vec<String>) {
         if self.own_domain.set_addresses(addresses) {
             self.send_news(cx);

@@ -1,9 +1,13 @@
-//! The inviter's side of an invitation to become a partner: creates the token, and grants what it promises.
+//! The inviter's side of an invitation to become a partner: creates the token, and grants what the token promises.
+//!
+//! Usually the invited domain presents the token's secret in an ACCEPT. If it can't reach the inviter, it creates a
+//! *reply*, a token with which the inviter connects instead. A *reconnection* token only tells an existing partner
+//! the current addresses.
 //!
 //! ```text
-//!  usually                           invitation ─────► ACCEPT, from the invited domain
-//!  if only that one can be reached   invitation ─────► reply ─────► ACCEPT, from the inviter
-//!  if a partner has lost the address reconnection ───► ACCEPT, which changes nothing
+//!  usually                                     invitation ─────► ACCEPT, from the invited domain
+//!  if only the invited domain can be reached   invitation ─────► reply ─────► ACCEPT, from the inviter
+//!  if a partner has lost the address           reconnection ───► ACCEPT, which changes nothing
 //! ```
 
 use kernel::{Digest, Span, Time};
@@ -18,7 +22,7 @@ use crate::{
     view::view,
 };
 
-/// What another domain's token means here.
+/// What another domain's token means to this domain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TokenKind {
     /// An invitation for this domain.
@@ -30,11 +34,12 @@ pub enum TokenKind {
 }
 
 impl Manager {
+    /// Returns what another domain's token means to this domain.
     pub fn token_kind(&self, token: &PartnerToken) -> TokenKind {
-        let is_reconnection = self.own_domain.key().is_some_and(|me| token.secret == reconnection_secret(&me));
-        if self.own_domain.key().is_some_and(|me| is_reply(&token.secret, &me)) {
+        let Some(own_key) = self.own_domain.key() else { return TokenKind::Invitation };
+        if is_reply(&token.secret, &own_key) {
             TokenKind::Reply
-        } else if is_reconnection && self.partners.get_live(&token.domain.key).is_some() {
+        } else if token.secret == reconnection_secret(&own_key) && self.partners.get_live(&token.domain.key).is_some() {
             TokenKind::Reconnection
         } else {
             TokenKind::Invitation
@@ -42,8 +47,11 @@ impl Manager {
     }
 
     /// Returns a token that tells a partner this node's current addresses.
+    ///
+    /// Returns `None` if there is no such partner, or if this node can't create tokens for partners.
     pub fn reconnection(&self, partner: &str, expires: Time) -> Option<PartnerToken> {
-        self.own_domain.partner_token(reconnection_secret(&self.partners.find(partner).ok()?), expires).ok()
+        let partner = self.partners.find(partner).ok()?;
+        self.own_domain.partner_token(reconnection_secret(&partner), expires).ok()
     }
 
     /// Creates a token for another domain.
@@ -60,33 +68,32 @@ impl Manager {
             .map(CommandResponse::PartnerInvited)
     }
 
-    /// Creates the reply to the token of a domain that can't be reached, with which that domain connects to this one instead.
+    /// Creates the reply to the token of a domain that can't be reached. That domain uses the reply to connect to this
+    /// one.
     pub(super) fn reply(
         &mut self,
         cx: &mut Context<'_>,
         token: &PartnerToken,
         name: String,
     ) -> Result<PartnerToken, Refusal> {
-        let (inviter, expires) = (token.domain.key, token.expires);
+        let inviter = token.domain.key;
+        let expires = token.expires;
         match self.token_kind(token) {
             TokenKind::Reconnection => self.own_domain.partner_token(reconnection_secret(&inviter), expires),
             TokenKind::Reply => Err(Refusal::new(Code::Unavailable, "neither domain can reach the other")),
             TokenKind::Invitation => {
                 self.partners.check_name(&self.own_domain, self.zones.interconnect(), &name, Some(&inviter))?;
+                let secret = reply_secret(&inviter, &Digest::of(&token.secret));
                 let reply = InvitationRecord { name, expires, used: None, grant: Grant::Reply(inviter) };
-                self.invitations.store(
-                    cx,
-                    &mut self.env,
-                    &self.own_domain,
-                    reply_secret(&inviter, &Digest::of(&token.secret)),
-                    reply,
-                )
+                self.invitations.store(cx, &mut self.env, &self.own_domain, secret, reply)
             }
         }
     }
 
-    /// Makes a verified domain a partner by an invitation, and grants what that promises. Repeating this changes nothing.
-    /// `digest` is `None` for an invitation that isn't stored, such as the standing one for a planned domain.
+    /// Makes a verified domain a partner by an invitation, and grants what the invitation promises.
+    ///
+    /// Repeating this changes nothing. `digest` identifies the invitation. It is `None` for an invitation that isn't
+    /// stored, such as the permanent one for a planned domain.
     pub(super) fn redeem(
         &mut self,
         cx: &mut Context<'_>,
@@ -96,18 +103,23 @@ impl Manager {
     ) -> Result<(), Refusal> {
         let domain = trust.domain().key;
         let name = self.check_redeemable(invitation, trust.domain())?;
-        let first_use = digest.filter(|_| invitation.used.is_none());
-        // A second invitation does not resume a partner that the operator has suspended.
+        let is_first_use = digest.is_some() && invitation.used.is_none();
+
+        // A second invitation must not resume a partner that the operator has suspended.
         if self.partners.get_live(&domain).is_none() {
             self.add_partner(cx, domain, name.clone(), trust)?;
         }
-        self.zones.create_link(cx, &mut self.env, view!(self), domain, &name, first_use.is_some());
-        let Some(digest) = first_use else { return Ok(()) };
+        self.zones.create_link(cx, &mut self.env, view!(self), domain, &name, is_first_use);
+
+        let Some(digest) = digest else { return Ok(()) };
+        if !is_first_use {
+            return Ok(());
+        }
         self.invitations.use_up(cx, &digest, domain);
         match &invitation.grant {
             Grant::Nothing | Grant::Reply(_) => {}
             Grant::Loan(terms) => {
-                self.succeed(cx, domain, &invitation.name, name);
+                self.pass_loans_to_heir(cx, domain, &invitation.name, name);
                 // The operator may have deleted the zone. The borrower then sees no offers, and the lender no loan.
                 let _ = self.zones.share_loan(cx, &mut self.env, view!(self), domain, terms, &[]);
             }
@@ -126,23 +138,37 @@ impl Manager {
         domain: &rear_proto::flavour::Domain,
     ) -> Result<String, Refusal> {
         let key = &domain.key;
-        let known = self.partners.get_live(key).map(|partner| partner.name.clone());
-        if let Some(by) = invitation.used {
-            // The domain did not get the response, or asks again. Decisions made since then remain valid.
-            let is_valid = by == *key
-                && self.federations.pool_of(invitation).is_none_or(|(pool, _)| self.federations.is_in_pool(&pool, key));
-            return known.filter(|_| is_valid).ok_or_else(not_a_member);
+        let current_name = self.partners.get_live(key).map(|partner| partner.name.clone());
+
+        // A domain may repeat its ACCEPT, for example because it did not get the response. That must not undo a
+        // decision made since the first time, so the domain must still be a partner, and still be in the invitation's
+        // pool.
+        if let Some(used_by) = invitation.used {
+            if used_by != *key {
+                return Err(not_a_member());
+            }
+            if let Some((pool, _)) = self.federations.pool_of(invitation)
+                && !self.federations.is_in_pool(&pool, key)
+            {
+                return Err(not_a_member());
+            }
+            return current_name.ok_or_else(not_a_member);
         }
+
         self.successions.check_not_replaced(key)?;
+        // The domain gets the name in the invitation, except in the cases that yield `Some` here.
         let name = match &invitation.grant {
             Grant::Reply(inviter) if inviter != key => return Err(not_a_member()),
-            Grant::Loan(_) if self.successions.awaited_heir(&invitation.name).is_some() => known.clone(),
+            Grant::Loan(_) if self.successions.awaited_heir(&invitation.name).is_some() => current_name.clone(),
             Grant::Loan(terms) if !terms.is_named => self.name_of_borrower(domain),
-            Grant::Pool(_) => known.clone(),
+            Grant::Pool(_) => current_name.clone(),
             Grant::Nothing | Grant::Loan(_) | Grant::Reply(_) => None,
         };
         let name = name.unwrap_or_else(|| invitation.name.clone());
-        if let Some(known) = known.filter(|known| *known != name) {
+
+        if let Some(known) = current_name
+            && known != name
+        {
             let text = format!(
                 "your domain is already a partner under the name '{known}', but this invitation uses a different \
                  name: ask for an invitation with your existing name"

@@ -1,9 +1,12 @@
-//! Rights in the networks of federations: the nodes that may use a network's names, and the next hops to its members.
+//! Access control for the networks of federations, in which the members' workloads reach each other by host name.
+//!
+//! Decides which nodes may use a network's names, and finds the next hops to the network's members:
 //!
 //! ```text
 //!  node of a member ──► its supernode ──► supernode of another member ──► node that shares the name
 //! ```
-//! Each of the two supernodes decides by its own decisions. None forwards from one partner to another.
+//! Each of the two supernodes checks access against the federation's decisions as it knows them. A supernode never
+//! forwards from one partner to another.
 
 use std::collections::BTreeMap;
 
@@ -18,9 +21,9 @@ use crate::{messages::not_a_member, view::view};
 pub enum NetworkAccess {
     /// A node of this domain may use the names of all members.
     OwnNode {
-        /// The last part of this domain's names.
+        /// The last part of this domain's host names.
         own_suffix: String,
-        /// The connected supernodes of the other members, by the last part of their names.
+        /// The connected supernodes of the other members, by the last part of each member's host names.
         others: BTreeMap<String, Vec<NodeId>>,
     },
     /// A supernode of another member may use the names of this domain.
@@ -30,67 +33,84 @@ pub enum NetworkAccess {
 /// A node that may send requests about networks to this one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NetworkCaller {
-    /// A node of this domain, which may be this one.
+    /// A node of this domain, including this node.
     OwnNode,
     /// A supernode of a partner.
     Partner,
 }
 
 impl Manager {
-    /// Returns the kind of a node, authenticated by its connection; `None` if it may send no request about any network.
+    /// Returns what kind of caller a node is, or `None` if the node may not send requests about any network.
+    ///
+    /// The node must have been authenticated by its connection.
     pub fn network_caller(&self, now: Time, from: &NodeId) -> Option<NetworkCaller> {
         if self.role_in_domain(now, from).is_some() {
             return Some(NetworkCaller::OwnNode);
         }
-        let is_partner = matches!(view!(self).caller(now, from).0, Caller::Partner { on: true, .. });
-        (is_partner && !self.own_domain.is_blocked(from)).then_some(NetworkCaller::Partner)
+        let (caller, _) = view!(self).caller(now, from);
+        let is_active_partner = matches!(caller, Caller::Partner { on: true, .. });
+        if is_active_partner && !self.own_domain.is_blocked(from) { Some(NetworkCaller::Partner) } else { None }
     }
 
-    /// Returns the access of a node, authenticated by its connection, to a network. The node may be this one.
+    /// Returns the access that a node has to the network `name`.
+    ///
+    /// The node must be this node, or have been authenticated by its connection.
     ///
     /// # Errors
-    /// For a node of this domain: `NotFound` if the domain is no member. For all others `NotAMember`, for every reason.
+    /// `NotFound` if a node of this domain asks for a network that the domain isn't a member of. All other nodes get
+    /// `NotAMember`, whatever the reason.
     pub fn network_access(&self, now: Time, from: &NodeId, name: &str) -> Result<NetworkAccess, Refusal> {
-        let governance =
-            self.federations.governance().filter(|_| !self.own_domain.is_blocked(from)).ok_or_else(not_a_member)?;
-        let me = self.own_domain.key().ok_or_else(not_a_member)?;
-        let caller =
-            if *from == self.me { Caller::Member(self.own_domain.role()) } else { view!(self).caller(now, from).0 };
-        let used = governance.own_network(name);
+        let governance = self.federations.governance().ok_or_else(not_a_member)?;
+        if self.own_domain.is_blocked(from) {
+            return Err(not_a_member());
+        }
+        let own_key = self.own_domain.key().ok_or_else(not_a_member)?;
+        let caller = if *from == self.me {
+            Caller::Member(self.own_domain.role())
+        } else {
+            let (caller, _) = view!(self).caller(now, from);
+            caller
+        };
+
+        let own_network = governance.own_network(name);
         match caller {
             Caller::Member(_) => {
-                let (federation, network) = used.ok_or_else(|| no_network(name))?;
-                let own_suffix = federation.host_suffix(&me).ok_or_else(|| no_network(name))?;
-                let partners = network.members.iter().filter(|member| self.partners.get_live(member).is_some());
-                let others = partners.filter_map(|member| {
-                    Some((
-                        federation.host_suffix(member)?,
-                        self.partners.connected_supernodes_of(&self.peers, member).collect(),
-                    ))
-                });
-                Ok(NetworkAccess::OwnNode { own_suffix, others: others.collect() })
+                let (federation, network) = own_network.ok_or_else(|| no_network(name))?;
+                let own_suffix = federation.host_suffix(&own_key).ok_or_else(|| no_network(name))?;
+                let mut others = BTreeMap::new();
+                for member in &network.members {
+                    if self.partners.get_live(member).is_some()
+                        && let Some(suffix) = federation.host_suffix(member)
+                    {
+                        let supernodes = self.partners.connected_supernodes_of(&self.peers, member).collect();
+                        others.insert(suffix, supernodes);
+                    }
+                }
+                Ok(NetworkAccess::OwnNode { own_suffix, others })
             }
             Caller::Partner { domain, on: true } => {
-                let is_common = used.is_some_and(|(_, network)| network.members.contains(&domain));
-                is_common.then_some(NetworkAccess::Partner).ok_or_else(not_a_member)
+                let is_in_network = own_network.is_some_and(|(_, network)| network.members.contains(&domain));
+                if is_in_network { Ok(NetworkAccess::Partner) } else { Err(not_a_member()) }
             }
             Caller::Partner { on: false, .. } | Caller::Visitor { .. } | Caller::Stranger => Err(not_a_member()),
         }
     }
 
-    /// Returns the role of a valid node of this domain, which may be this one; `None` for all other nodes. Only nodes of the
-    /// domain announce its names, and only its supernodes bring connections to them.
+    /// Returns the role of a valid node of this domain, including this node, or `None` for any other node.
+    ///
+    /// Only the domain's own nodes may announce its host names, and only its supernodes may bring connections to them.
     pub fn role_in_domain(&self, now: Time, node: &NodeId) -> Option<Role> {
         if *node == self.me {
             return Some(self.own_domain.role());
         }
-        match view!(self).caller(now, node).0 {
-            Caller::Member(role) => Some(role).filter(|_| !self.own_domain.is_blocked(node)),
-            Caller::Partner { .. } | Caller::Visitor { .. } | Caller::Stranger => None,
+        let (caller, _) = view!(self).caller(now, node);
+        match caller {
+            Caller::Member(role) if !self.own_domain.is_blocked(node) => Some(role),
+            Caller::Member(_) | Caller::Partner { .. } | Caller::Visitor { .. } | Caller::Stranger => None,
         }
     }
 
-    /// Returns the domain's supernodes that this node can use now: itself first, if it is one.
+    /// Returns the domain's supernodes that this node can use now, starting with this node if it is a supernode.
     pub fn usable_supernodes(&self, now: Time) -> Vec<NodeId> {
         let nodes = std::iter::once(self.me).chain(self.peers.nodes());
         nodes.filter(|node| self.role_in_domain(now, node) == Some(Role::Supernode)).collect()

@@ -1,4 +1,7 @@
-//! Makes partners by request: sends this domain's requests, and approves those of others.
+//! Partnerships without an invitation: contacts the domains that the operator has planned, and approves the requests of
+//! other domains.
+//!
+//! A *platform* is a would-be partner that speaks HTTP instead of the protocol between nodes.
 
 use kernel::{DomainKey, Ticket};
 use rear_proto::{Code, Refusal, flavour::Domain, partner::PartnerToken};
@@ -13,28 +16,34 @@ use crate::{
 };
 
 impl Manager {
-    /// Connects to a planned domain, which has to become a partner: with its secret if this domain registers with it, or
-    /// with a request that its operator must approve. Repeats this until the two are partners; the operator gets the
-    /// first response.
+    /// Sends ACCEPT to a planned domain that has yet to become a partner.
+    ///
+    /// The ACCEPT carries the domain's secret if this domain registers with it. Otherwise, it is a request that the
+    /// other operator must approve. A timer repeats it until the two are partners, but `ticket` only gets the first
+    /// response.
     pub(super) fn contact_planned(
         &mut self,
         cx: &mut Context<'_>,
         ticket: Option<Ticket>,
         domain: DomainKey,
     ) -> Result<(), Refusal> {
-        let planned = self.interconnect().link(&domain).filter(|link| is_wanted(link));
-        let planned = planned.and_then(|link| Some((link.name().to_owned(), link.dial()?.clone())));
-        let Some((name, PartnerContact { at, secret, message })) = planned else { return Ok(()) };
+        let Some(link) = self.interconnect().link(&domain).filter(|link| is_wanted(link)) else { return Ok(()) };
+        let Some(PartnerContact { at, secret, message }) = link.dial().cloned() else { return Ok(()) };
+        let name = link.name().to_owned();
+
+        // There is no invitation, so make up a token from the contact details. It is valid until the next attempt.
         let expires = self.partner_requests.begin_request(&mut self.env, cx.now, domain);
         let domain = Domain { key: domain, name: name.clone() };
-        let is_planned = secret != NO_SECRET;
-        let message = (!is_planned).then_some(message);
         let token = Box::new(PartnerToken { domain, inviter: at, secret, expires });
+
+        let is_planned = secret != NO_SECRET;
+        // The message is for the operator who has to approve a request.
+        let message = if is_planned { None } else { Some(message) };
         let accepting = PendingAcceptance { ticket, token, name, is_planned };
         self.send_accept(cx, accepting, message)
     }
 
-    /// Returns whether this domain still waits for a planned one, to which it presents this secret.
+    /// Returns whether this domain still wants a planned domain to become a partner, and still presents `secret` to it.
     pub(super) fn is_awaited(&self, domain: &DomainKey, secret: &[u8; 16]) -> bool {
         let link = self.interconnect().link(domain).filter(|link| is_wanted(link));
         link.and_then(PartnerLink::dial).is_some_and(|dial| dial.secret == *secret)
@@ -46,13 +55,15 @@ impl Manager {
         if self.partner_requests.platform(&domain).is_some() {
             return self.approve_platform(cx, &domain, &name);
         }
+
         self.partners.check_name(&self.own_domain, self.zones.interconnect(), &name, Some(&domain))?;
         let PartnerRequest { trust, from, credentials, addresses, .. } =
             self.partner_requests.settle(&domain).ok_or(Code::NotFound)?;
         self.add_partner(cx, domain, name.clone(), trust)?;
         self.zones.create_link(cx, &mut self.env, view!(self), domain, &name, true);
         self.admit_partner_node(cx, from, &domain, &credentials, addresses);
-        self.partner_response(&domain).map(drop)
+        self.partner_response(&domain)?;
+        Ok(())
     }
 
     /// Plans a partnership with a platform that has asked for one.
@@ -61,17 +72,23 @@ impl Manager {
             self.partner_requests.platform(key).ok_or(Code::NotFound)?.clone();
         let mut web = HttpPartner::new(address, certificate.fingerprint, id, String::new());
         web.learn(certificate);
-        // A stranger chooses its id, and must not take the place of a domain. Members of a federation need not be partners.
-        let (domain, own) = (web.domain(), self.own_domain.key());
-        let is_fellow =
-            self.federations.governance().zip(own).is_some_and(|(all, own)| all.share_federation(&own, &domain));
-        if own == Some(domain) || is_fellow || self.partners.get(&domain).is_some() {
+
+        // A stranger chooses its own id, and must not take the place of a known domain. Checking the partners isn't
+        // enough, because the other members of a federation need not be partners.
+        let domain = web.domain();
+        let own_key = self.own_domain.key();
+        let is_fellow_member = match (self.federations.governance(), own_key) {
+            (Some(governance), Some(own_key)) => governance.share_federation(&own_key, &domain),
+            _ => false,
+        };
+        if own_key == Some(domain) || is_fellow_member || self.partners.get(&domain).is_some() {
             return Err(Refusal::new(
                 Code::Closed,
                 "the partnership request claims a federation id that already belongs to a known \
                  domain: reject the request",
             ));
         }
+
         self.replicas.check_home(&self.own_domain, self.zones.interconnect(), &domain)?;
         self.zones.plan_http_partner(cx, &mut self.env, view!(self), name, domain, web)?;
         self.zones.mark_namesakes(cx, &mut self.env, view!(self), domain);

@@ -3,6 +3,7 @@
 use kernel::{DomainKey, NodeId, Time};
 use rear_proto::{
     Code, Refusal, Response,
+    flavour::Party,
     limits::MAX_PARTNERS,
     membership::{Credentials, Role},
     message,
@@ -27,18 +28,24 @@ impl Manager {
     ) -> Result<CommandResponse, Refusal> {
         self.own_domain.acting_domain()?;
         let domain = self.zones.connected_partner(&self.partners, name)?;
-        if self.partners.decide(cx.now, domain, state)? {
+        let has_changed = self.partners.decide(cx.now, domain, state)?;
+        if has_changed {
+            // Collect the partner's nodes first, because `partner_changed` forgets the nodes of a removed partner.
             let nodes: Vec<NodeId> = self.partners.nodes_of(&domain).map(|(node, _)| *node).collect();
             self.partner_changed(cx, domain);
-            // Its supernodes must learn whether it may use this domain's offers.
+            // The partner's supernodes must learn whether their domain may use this domain's offers.
             self.send_news(cx);
+            // `send_news` doesn't reach a removed partner, which still has to learn that the partnership has ended.
             if state == PartnerState::Removed {
-                nodes.into_iter().for_each(|node| self.send_hello(cx, node));
+                for node in nodes {
+                    self.send_hello(cx, node);
+                }
             }
         }
         self.partner_response(&domain)
     }
 
+    /// Returns the response that shows the operator a partner's current state.
     pub(super) fn partner_response(&self, domain: &DomainKey) -> Result<CommandResponse, Refusal> {
         let partner = self.partners.get(domain).ok_or_else(|| Refusal::from(Code::NotFound))?;
         Ok(CommandResponse::PartnerChanged(view!(self).partner_view(domain, partner)))
@@ -62,6 +69,7 @@ impl Manager {
             let text = format!("too many partners: the limit is {}", self.config.partners);
             return Err(Refusal::new(Code::Overloaded, text));
         }
+
         self.successions.reinstate(cx, domain, &name);
         self.partners.add(cx.now, domain, name, trust);
         self.partner_requests.settle(&domain);
@@ -87,13 +95,17 @@ impl Manager {
 
     /// Stores a changed partner, and informs all nodes and managers that it concerns.
     pub(super) fn partner_changed(&mut self, cx: &mut Context<'_>, domain: DomainKey) {
-        if !self.partners.store(cx, &mut self.env, domain) {
+        let is_known = self.partners.store(cx, &mut self.env, domain);
+        if !is_known {
             return;
         }
-        if self.partners.get_live(&domain).is_none() {
+
+        let is_removed = self.partners.get_live(&domain).is_none();
+        if is_removed {
             self.forget_partner_connections(&domain);
             self.zones.drop_link(cx, &mut self.env, view!(self), domain);
         }
+
         self.partners.reverify_foreign(cx, &mut self.env, &mut self.peers, &self.own_domain, &domain);
         self.zones.announce_partners(cx, view!(self));
         self.keep_partner(cx, &domain);
@@ -110,21 +122,19 @@ impl Manager {
         }
         let Some(partner) = self.partners.get_live(domain) else { return };
 
-        let nodes: Vec<NodeId> = self
-            .partners
-            .supernodes_of(&self.own_domain, domain, partner)
-            .into_iter()
-            .map(|party| party.node)
-            .filter(|node| {
-                self.peers.is_connected(node) && !self.peers.is_announced(node) && !self.own_domain.is_live(now, node)
-            })
-            .collect();
+        let mut nodes = Vec::new();
+        for Party { node, .. } in self.partners.supernodes_of(&self.own_domain, domain, partner) {
+            let is_unverified = self.peers.is_connected(&node) && !self.peers.is_announced(&node);
+            if is_unverified && !self.own_domain.is_live(now, &node) {
+                nodes.push(node);
+            }
+        }
         for node in nodes {
             self.send_hello(cx, node);
         }
     }
 
-    /// Resumes the partnerships at the start.
+    /// Resumes the partnerships when the node starts.
     pub(super) fn resume_partners(&mut self, cx: &mut Context<'_>) {
         self.partners.resume(cx, &mut self.env, &self.own_domain);
         self.zones.resume(cx, &mut self.env, view!(self));
@@ -138,7 +148,8 @@ impl Manager {
         self.pools.schedule(&mut self.env, &self.federations, cx.now);
     }
 
-    /// Merges partners from another supernode of this domain; the latest decision on each is valid.
+    /// Handles PARTNERS: merges the partner records from a supernode of this domain. The latest decision on a partner
+    /// wins.
     pub(super) fn handle_partners(
         &mut self,
         cx: &mut Context<'_>,
@@ -148,21 +159,24 @@ impl Manager {
         if !self.own_domain.is_own_supernode(cx.now, &from) {
             return Err(not_a_member());
         }
-        let own = self.own_domain.key();
+
+        let own_key = self.own_domain.key();
         for record in shared.partners.into_iter().take(MAX_PARTNERS) {
             let Some(domain) = record.list.claimed().map(|list| list.domain.key) else { continue };
-            if Some(domain) == own
-                || (self.partners.get(&domain).is_none() && !self.partners.make_room(cx, &mut self.env))
-            {
+            if Some(domain) == own_key {
                 continue;
             }
-            let before = self.partners.get(&domain).map(|partner| partner.state);
-            if let Some(domain) = self.partners.merge(record, cx.now) {
-                self.partner_changed(cx, domain);
-                // Its supernodes must learn whether it may use this domain's offers.
-                if self.partners.get(&domain).map(|partner| partner.state) != before {
-                    self.send_news(cx);
-                }
+            let is_new = self.partners.get(&domain).is_none();
+            if is_new && !self.partners.make_room(cx, &mut self.env) {
+                continue;
+            }
+
+            let old_state = self.partners.get(&domain).map(|partner| partner.state);
+            let Some(changed) = self.partners.merge(record, cx.now) else { continue };
+            self.partner_changed(cx, changed);
+            // The partner's supernodes must learn whether their domain may use this domain's offers.
+            if self.partners.get(&changed).map(|partner| partner.state) != old_state {
+                self.send_news(cx);
             }
         }
         Ok(Response::Noted)

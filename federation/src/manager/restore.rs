@@ -1,4 +1,6 @@
-//! The restart: passes each stored row to its part, and resumes the work of all parts.
+//! Starting the manager: passes each stored row to the part that owns it, and resumes the work of all parts.
+
+use std::collections::BTreeSet;
 
 use kernel::{AllocationId, DomainKey, FederationId, Time};
 use rear_proto::{RecordError, Table, record::decode};
@@ -48,15 +50,17 @@ impl Manager {
         }
     }
 
-    /// Passes a row of the table that several parts share to its owner.
+    /// Passes a row of the table `Interconnect`, which several parts share, to the part that owns the row.
     fn restore_interconnect(&mut self, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
         let table = Table::Interconnect;
         if key == record::ADMISSIONS {
             self.federations.restore_undecided(decode(table, value)?);
         } else if let Some(federation) = key.strip_prefix(record::FORGOTTEN) {
-            self.federations.restore_forgotten(FederationId(record::key32(table, federation)?), decode(table, value)?);
-        } else if let Some(first) = key.strip_prefix(record::SUCCESSION) {
-            self.successions.restore(DomainKey(record::key32(table, first)?), decode(table, value)?);
+            let federation = FederationId(record::key32(table, federation)?);
+            self.federations.restore_forgotten(federation, decode(table, value)?);
+        } else if let Some(first_key) = key.strip_prefix(record::SUCCESSION) {
+            let first_key = DomainKey(record::key32(table, first_key)?);
+            self.successions.restore(first_key, decode(table, value)?);
         } else if key.starts_with(record::RECEIPTS) {
             self.receipts.restore(decode(table, value)?);
         } else if Replicas::has_key(key) {
@@ -72,6 +76,7 @@ impl Manager {
     pub fn start(&mut self, now: Time, run: u32, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(now, out);
         self.env.run = run;
+
         self.own_domain.resume_credentials(cx, &mut self.env);
         self.rosters.resume(cx);
         self.own_domain.resume_members(cx, &mut self.env, &mut self.peers);
@@ -79,26 +84,33 @@ impl Manager {
         for party in self.own_domain.first_contacts(now) {
             self.keep_connected(cx, party);
         }
+
         self.federations.resume(cx, &self.own_domain);
         if self.federations.governance().is_some() {
             let changed = self.federations.count_votes(cx, &self.peers, &self.own_domain, &self.partners);
             self.apply_changes(cx, changed);
         }
+
         self.resume_partners(cx);
         self.partner_requests.resume(&mut self.env, self.zones.interconnect(), now);
         self.own_domain.schedule_renewal(&mut self.env, now);
         self.update_description(cx);
     }
 
-    /// After a restart, gives back the quota of orders that Contract does not know.
+    /// After a restart, returns the quota of every order that is not among the `orders` that the Contract Manager
+    /// knows.
+    ///
+    /// An order's quota is stored before the order is forwarded, but a relay only stores the order once it has a
+    /// contract.
     pub fn reconcile(&mut self, now: Time, orders: impl Iterator<Item = AllocationId>, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(now, out);
         if self.zones.quota_uses().orders().next().is_none() {
             return;
         }
-        let orders: std::collections::BTreeSet<AllocationId> = orders.collect();
+
+        let known: BTreeSet<AllocationId> = orders.collect();
         let unknown: Vec<AllocationId> =
-            self.zones.quota_uses().orders().filter(|order| !orders.contains(order)).collect();
+            self.zones.quota_uses().orders().filter(|order| !known.contains(order)).collect();
         for order in unknown {
             self.zones.return_quota(cx, &mut self.env, view!(self), order);
         }

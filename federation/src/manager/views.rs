@@ -1,4 +1,4 @@
-//! Answers that combine several parts, for the API and the other managers.
+//! Queries that combine several parts, for the API and the other managers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,19 +21,18 @@ use super::Manager;
 use crate::{
     governance::{GovernanceState, Membership},
     messages::MemberView,
-    peers::{ClockProblem, Duplicate},
     view::view,
     warning::Warning,
     zones::loan_zone,
 };
 
-/// A domain that a partner has named.
+/// A domain that a partner has introduced to this domain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IntroducedDomain {
     pub domain: Domain,
-    /// One of its supernodes.
+    /// One of the domain's supernodes.
     pub at: Party,
-    /// Local name of the partner that named it.
+    /// The local name of the partner that made the introduction.
     pub via: String,
 }
 
@@ -49,7 +48,7 @@ pub struct PoolView {
     pub is_member: bool,
     /// The other members, each with whether it is a partner yet.
     pub members: Vec<(String, bool)>,
-    /// At the founder: the domains that have joined, and wait for the votes.
+    /// At the founder: the domains that have used an invitation, and wait for the members' votes.
     pub joining: Vec<String>,
     /// At the founder: the names of the unused invitations.
     pub invited: Vec<String>,
@@ -64,9 +63,9 @@ pub struct Status {
     /// This node.
     pub node: NodeId,
     pub role: Role,
-    /// Whether it may issue certificates.
+    /// Whether this node may issue certificates.
     pub issuer: bool,
-    /// When its certificate or the issuer list expires, whichever is first.
+    /// When this node's certificate or the issuer list expires, whichever is first.
     pub expires: Time,
     /// Number of the issuer list.
     pub list: u64,
@@ -86,49 +85,74 @@ impl Manager {
         ids.into_iter().filter_map(|id| self.pool_view(id)).collect()
     }
 
+    /// Returns the view of a pool, or `None` if this domain neither knows the pool as active nor is joining it.
     pub(super) fn pool_view(&self, id: FederationId) -> Option<PoolView> {
-        let (me, undecided) = (self.own_domain.key()?, &self.federations.undecided());
-        let (membership, joining) = (self.federations.pool(&id), undecided.joining.get(&id));
-        let local_name = |key: &DomainKey| self.partners.get_live(key).map(|partner| partner.name.clone());
-        let founder = membership.and_then(Membership::founder);
-        let others = membership.iter().flat_map(|pool| &pool.members).filter(|(key, _)| **key != me);
-        let named = |(key, member): (_, &crate::governance::Member)| {
-            local_name(key).map_or_else(|| (member.domain.name.clone(), false), |name| (name, true))
+        let own_key = self.own_domain.key()?;
+        let undecided = self.federations.undecided();
+        let membership = self.federations.pool(&id);
+        let joining = undecided.joining.get(&id);
+        let name = match (membership, joining) {
+            (Some(membership), _) => membership.name.clone(),
+            (None, Some(joining)) => joining.name.clone(),
+            (None, None) => return None,
         };
-        let mut members: Vec<_> = others.map(named).collect();
+
+        let founder = membership.and_then(Membership::founder);
+        let founder_name = match founder {
+            Some(founder) => Some(self.partner_name(&founder.key).unwrap_or_else(|| founder.name.clone())),
+            None => joining.and_then(|joining| self.partner_name(&joining.founder)),
+        };
+
+        let mut members = Vec::new();
+        if let Some(membership) = membership {
+            for (key, member) in membership.members.iter().filter(|(key, _)| **key != own_key) {
+                match self.partner_name(key) {
+                    Some(name) => members.push((name, true)),
+                    None => members.push((member.domain.name.clone(), false)),
+                }
+            }
+        }
         members.sort();
+
         let shares = self.zones.federation_shares().iter().filter(|((_, pool), _)| *pool == id);
         Some(PoolView {
             id,
-            name: membership.map(|known| &known.name).or(joining.map(|known| &known.name))?.clone(),
-            founder: match founder {
-                Some(founder) => local_name(&founder.key).or_else(|| Some(founder.name.clone())),
-                None => joining.and_then(|joining| local_name(&joining.founder)),
-            },
-            is_founder: founder.is_some_and(|founder| founder.key == me),
-            is_member: self.federations.belongs_to(&id, &me),
+            name,
+            founder: founder_name,
+            is_founder: founder.is_some_and(|founder| founder.key == own_key),
+            is_member: self.federations.belongs_to(&id, &own_key),
             members,
-            joining: undecided.newcomers(id).filter_map(local_name).collect(),
+            joining: undecided.newcomers(id).filter_map(|key| self.partner_name(key)).collect(),
             invited: self.invitations.to_pool(id).map(|invitation| invitation.name.clone()).collect(),
             zones: shares.map(|((zone, _), limit)| (zone.clone(), *limit)).collect(),
         })
     }
 
-    /// Returns the pool with this name, or whose id begins with it.
+    /// Returns the local name of a domain, or `None` if the domain is not a partner.
+    fn partner_name(&self, domain: &DomainKey) -> Option<String> {
+        self.partners.get_live(domain).map(|partner| partner.name.clone())
+    }
+
+    /// Returns the pool with this name, or the pool whose id begins with `name` if that has at least eight characters.
     ///
     /// # Errors
-    /// If there is none, or several.
+    /// If there is no such pool, or there are several.
     pub fn find_pool(&self, name: &str) -> Result<PoolView, Refusal> {
-        let all = self.pools();
-        let is_meant = |pool: &&PoolView| pool.name == name || name.len() >= 8 && pool.id.to_string().starts_with(name);
-        let names = || all.iter().map(|pool| pool.name.as_str()).collect::<Vec<_>>().join(", ");
-        match all.iter().filter(is_meant).collect::<Vec<_>>()[..] {
+        let pools = self.pools();
+        let may_be_id = name.len() >= 8;
+        let matching: Vec<&PoolView> = pools
+            .iter()
+            .filter(|pool| pool.name == name || (may_be_id && pool.id.to_string().starts_with(name)))
+            .collect();
+
+        match matching[..] {
             [pool] => Ok(pool.clone()),
-            [] if all.is_empty() => Err(Refusal::new(Code::NotFound, "this domain is not in any pool")),
-            [] => Err(Refusal::new(
-                Code::NotFound,
-                format!("this domain is not in a pool named '{name}'; it belongs to {}", names()),
-            )),
+            [] if pools.is_empty() => Err(Refusal::new(Code::NotFound, "this domain is not in any pool")),
+            [] => {
+                let names: Vec<&str> = pools.iter().map(|pool| pool.name.as_str()).collect();
+                let text = format!("this domain is not in a pool named '{name}'; it belongs to {}", names.join(", "));
+                Err(Refusal::new(Code::NotFound, text))
+            }
             _ => {
                 let text =
                     format!("this domain is in several pools named '{name}': use an id from `tombolo federation show`");
@@ -142,33 +166,40 @@ impl Manager {
         self.pools.pool_of_token(token)
     }
 
-    /// Returns the domains that partners have named and that are not partners of this domain.
+    /// Returns the domains that partners have introduced, and that are not partners of this domain.
     pub fn introduced_domains(&self) -> Vec<IntroducedDomain> {
-        let own = self.own_domain.key();
-        let named = self.interconnect().links().flat_map(|(_, link)| {
-            let named = link.partner_statement().and_then(|theirs| theirs.get(NAMED)).unwrap_or_default();
-            named.into_iter().map(|(domain, at)| IntroducedDomain { domain, at, via: link.name().to_owned() })
-        });
-        let is_new = |named: &IntroducedDomain| {
-            Some(named.domain.key) != own
-                && self.partners.get_live(&named.domain.key).is_none()
-                && named.at.addresses.len() <= MAX_ADDRESSES
-        };
-        named.filter(is_new).collect()
+        let own_key = self.own_domain.key();
+        let mut introduced = Vec::new();
+        for (_, link) in self.interconnect().links() {
+            let Some(statement) = link.partner_statement() else { continue };
+            for (domain, at) in statement.get(NAMED).unwrap_or_default() {
+                let is_new = Some(domain.key) != own_key && self.partners.get_live(&domain.key).is_none();
+                if is_new && at.addresses.len() <= MAX_ADDRESSES {
+                    introduced.push(IntroducedDomain { domain, at, via: link.name().to_owned() });
+                }
+            }
+        }
+        introduced
     }
 
-    /// Returns the partner behind a sale of this node that was stored without it; `None` if the buyer is no partner's supernode.
+    /// Works out the customer of a sale that this node has stored without one.
+    ///
+    /// Returns `None` if the buyer is not a partner's supernode.
     pub fn customer_behind(&self, buyer: &NodeId, contract: Option<ContractId>) -> Option<Customer> {
         let (partner, _) = self.partners.live().find(|(_, partner)| partner.lists(buyer))?;
-        let is_meant = |zone: &&ZoneId| match contract {
-            Some(contract) => self.zones.quota_uses().of(*partner, zone).any(|(id, _)| id == contract),
-            None => zone.as_str() == loan_zone(&self.me),
+
+        // A contract belongs to the zone whose quota it uses. Without a contract, assume the zone that lends this
+        // machine.
+        let mut zones = self.interconnect().zones().map(|(id, _)| id);
+        let zone = match contract {
+            Some(contract) => {
+                zones.find(|zone| self.zones.quota_uses().of(*partner, zone).any(|(id, _)| id == contract))
+            }
+            None => zones.find(|zone| zone.as_str() == loan_zone(&self.me)),
         };
-        let zone = self.interconnect().zones().map(|(id, _)| id).find(is_meant);
-        Some(
-            zone.and_then(|zone| self.zones.share_of(&self.federations, *partner, zone))
-                .map_or(Customer::Foreign, Customer::Partner),
-        )
+
+        let share = zone.and_then(|zone| self.zones.share_of(&self.federations, *partner, zone));
+        Some(share.map_or(Customer::Foreign, Customer::Partner))
     }
 
     /// Returns the known members by node id, without this node.
@@ -189,11 +220,24 @@ impl Manager {
     pub fn status(&self, now: Time) -> Option<Status> {
         let trust = self.own_domain.trust()?;
         let own = &self.own_domain.own_certificate()?;
-        let membership = self.own_domain.removal().or_else(|| self.peers.duplicate(now).map(Duplicate::advice));
-        let membership = membership.or_else(|| self.own_domain.certificate_warning(now, trust, own));
-        let clock = self.peers.clock_trouble().as_ref().map(ClockProblem::advice);
-        let warnings = membership.into_iter().chain(clock).chain(self.zones.replication_warning(&self.own_domain, now));
-        let warnings = warnings.chain(self.federations.proposal_warnings(now)).collect();
+
+        // Of the problems with this node's membership, only the most serious is shown.
+        let mut warnings = Vec::new();
+        if let Some(removal) = self.own_domain.removal() {
+            warnings.push(removal);
+        } else if let Some(duplicate) = self.peers.duplicate(now) {
+            warnings.push(duplicate.advice());
+        } else if let Some(expiry) = self.own_domain.certificate_warning(now, trust, own) {
+            warnings.push(expiry);
+        }
+        if let Some(problem) = self.peers.clock_trouble() {
+            warnings.push(problem.advice());
+        }
+        if let Some(warning) = self.zones.replication_warning(&self.own_domain, now) {
+            warnings.push(warning);
+        }
+        warnings.extend(self.federations.proposal_warnings(now));
+
         Some(Status {
             domain: trust.domain().clone(),
             node: self.me,
@@ -212,13 +256,14 @@ impl Manager {
         self.federations.governance()
     }
 
-    /// Records the time of a message from a partner; the agent calls this for each of them.
+    /// Records when a partner was last heard from. The agent calls this for each message from a partner.
     pub fn record_contact(&mut self, now: Time, node: &NodeId) {
         self.partners.record_contact(now, node);
     }
 
-    /// Returns the guarantees in all zones of the domain, and the capacity that `offers` supply there. `but` names a
-    /// partner and a zone whose guarantee is left out.
+    /// Returns the guarantees in all zones of the domain, and the capacity that `offers` supply in those zones.
+    ///
+    /// `but` names a partner and a zone whose guarantee is left out.
     pub fn guarantees<'a>(
         &self,
         offers: impl Iterator<Item = &'a Arc<Flavour>>,
@@ -232,12 +277,14 @@ impl Manager {
         self.zones.short_zones(view!(self), offers)
     }
 
-    /// Returns the partners that allow this domain to name them, each with a supernode; `None` if it makes no introductions.
+    /// Returns the partners that allow this domain to introduce them to others, each with one of its supernodes.
+    ///
+    /// Returns `None` if this domain makes no introductions.
     pub fn introducible(&self) -> Option<impl Iterator<Item = (Domain, Party)>> {
         self.zones.introducible(view!(self))
     }
 
-    /// Returns the supernodes of other domains that share a pool with this one; `None` if there have never been any.
+    /// Returns the supernodes of other domains that share a pool with this domain; `None` if there have never been any.
     pub const fn pool_peers(&self) -> Option<&Arc<BTreeSet<NodeId>>> {
         self.pools.peers()
     }
@@ -247,12 +294,12 @@ impl Manager {
         self.replicas.zones()
     }
 
-    /// Returns the name of the borrower that had this key before it was replaced.
+    /// Returns the name of the borrower that had this key, if the operator has replaced the key.
     pub fn replaced_borrower(&self, key: &DomainKey) -> Option<&str> {
         self.successions.replaced_borrower(key)
     }
 
-    /// Returns the keys that a borrower's loans had before, even if no new key has joined yet.
+    /// Returns the earlier keys of the borrower with this name, even if no new key has joined yet.
     pub fn predecessors(&self, name: &str) -> BTreeSet<DomainKey> {
         self.successions.predecessors(self.zones.interconnect(), name)
     }

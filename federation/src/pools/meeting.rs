@@ -1,6 +1,8 @@
-//! The members of a pool become partners: a sponsor introduces them, and each asks the other with an ACCEPT without a secret.
+//! Makes the members of a pool partners of each other, which is called a *meeting*.
 //!
-//! Both ask, since perhaps only one of them can be reached. A partner that the operator has suspended or removed stays so.
+//! The *sponsor*, the member that has proposed the admission of one of two members, introduces them to each other. Each
+//! then sends the other an ACCEPT without a secret. Both ask, because it may be that only one of them can be reached. A
+//! partner that the operator has suspended or removed stays that way.
 
 use std::collections::btree_map::Entry;
 
@@ -20,13 +22,15 @@ use crate::{
     view::DomainView,
 };
 
-/// The first pauses are short, because the other member may only be a moment late in learning of the admission.
+/// The pauses between attempts. The first pauses are short, because the other member may only be a moment late in
+/// learning of the admission.
 const RETRY_BACKOFF: Backoff = Backoff { first: Span::secs(1), longest: Span::secs(60) };
 
-/// The head start of the smaller key, so that usually only one of the two asks.
+/// How long the domain with the larger key waits before it asks, so that usually only one of the two domains asks.
 const HEAD_START: Span = Span::secs(2);
 
 impl Pools {
+    /// Schedules a first attempt for each introduced member that has never been a partner, and isn't being asked yet.
     pub(crate) fn plan_meetings(
         &mut self,
         env: &mut Env,
@@ -34,17 +38,17 @@ impl Pools {
         interconnect: &Interconnect,
         now: Time,
     ) {
-        let me = view.own_domain.key();
+        let own_key = view.own_domain.key();
         for key in view.federations.unmet_members(view.own_domain, interconnect, view.partners).into_keys() {
             if let Entry::Vacant(failures) = self.meetings.entry(key) {
                 failures.insert(0);
-                let pause = if me < Some(key) { Span::ZERO } else { HEAD_START };
+                let pause = if own_key < Some(key) { Span::ZERO } else { HEAD_START };
                 env.timers.set(Timer::Meet(key), now + pause);
             }
         }
     }
 
-    /// Asks a member to become a partner, unless that has become unnecessary. Retries take turns among its supernodes.
+    /// Asks a member to become a partner, unless that has become unnecessary.
     pub(crate) fn meet(
         &mut self,
         cx: &mut Context<'_>,
@@ -53,24 +57,24 @@ impl Pools {
         interconnect: &Interconnect,
         key: DomainKey,
     ) {
+        let mut unmet = view.federations.unmet_members(view.own_domain, interconnect, view.partners);
+        let supernodes = unmet.remove(&key).unwrap_or_default();
+        // Each retry goes to the member's next supernode.
         let failures = self.meetings.get(&key).map_or(0, |failures| *failures as usize);
-        let supernodes = view
-            .federations
-            .unmet_members(view.own_domain, interconnect, view.partners)
-            .remove(&key)
-            .unwrap_or_default();
-        let to = supernodes.get(failures % supernodes.len().max(1)).cloned();
-        let (Some(to), Some((id, pool, _)), Ok(mut accept)) =
-            (to, view.federations.common_pool(interconnect, &key), view.own_domain.accept_request(NO_SECRET))
-        else {
-            self.meetings.remove(&key);
-            return;
-        };
-        accept.set(accept::POOL, &(id, pool.name.clone()));
-        // The operator of an earlier version approves the request by hand.
-        accept.set(accept::MESSAGE, &format!("a member of pool {}", pool.name));
-        let deadline = self.config.accept_deadline;
-        env.send_request_within(cx, PendingRequest::Meet(key), to, Request::Accept(accept), deadline);
+
+        if let Some(to) = supernodes.get(failures % supernodes.len().max(1))
+            && let Some((id, pool, _)) = view.federations.common_pool(interconnect, &key)
+            && let Ok(mut accept) = view.own_domain.accept_request(NO_SECRET)
+        {
+            accept.set(accept::POOL, &(id, pool.name.clone()));
+            // A member that runs an earlier version shows this message to its operator, who approves the request by
+            // hand.
+            accept.set(accept::MESSAGE, &format!("a member of pool {}", pool.name));
+            let deadline = self.config.accept_deadline;
+            env.send_request_within(cx, PendingRequest::Meet(key), to.clone(), Request::Accept(accept), deadline);
+        } else {
+            self.end_meeting(key);
+        }
     }
 
     pub(crate) fn end_meeting(&mut self, key: DomainKey) {

@@ -1,4 +1,7 @@
-//! Operator commands at a supernode, for zones and partner links.
+//! The operator's commands for zones and partner links, at a supernode.
+//!
+//! The argument `ours` is the list of contracts that this node has bought from partners. Such contracts block the
+//! commands that would take their zone away.
 
 use kernel::{ContractId, Digest, DomainKey};
 use rear_proto::{
@@ -22,22 +25,26 @@ use crate::{
     view::DomainView,
 };
 
-/// Contracts in zones. Contract and Discovery report those in partners' zones; the use of quotas shows those in this
-/// domain's.
+/// The contracts in the zones of both sides.
 struct RunningContracts<'a> {
+    /// This domain's contracts in partners' zones, as Contract and Discovery have reported them.
     ours: OwnContracts,
+    /// The use of quotas, which shows the partners' contracts in this domain's zones.
     quota_uses: &'a QuotaTable,
 }
 
 impl ContractLookup for RunningContracts<'_> {
     fn contracts(&self, partner: &DomainKey, by: Side, zone: &ZoneId) -> Vec<ContractId> {
         match by {
-            // A contract whose zone is unknown may be in this one.
             Side::Ours => {
-                let here = |used: &&(DomainKey, Option<ZoneId>, ContractId)| {
-                    used.0 == *partner && used.1.as_ref().is_none_or(|context| context == zone)
-                };
-                self.ours.iter().filter(here).map(|(.., contract)| *contract).collect()
+                let mut contracts = Vec::new();
+                for (seller, known_zone, contract) in &self.ours {
+                    // A contract whose zone is unknown may be in this zone, so count it.
+                    if seller == partner && known_zone.as_ref().is_none_or(|known_zone| known_zone == zone) {
+                        contracts.push(*contract);
+                    }
+                }
+                contracts
             }
             Side::Theirs => self.quota_uses.of(*partner, zone).map(|(contract, _)| contract).collect(),
         }
@@ -46,15 +53,15 @@ impl ContractLookup for RunningContracts<'_> {
 
 /// How a command continues.
 pub(crate) enum NextStep {
-    /// It is finished.
+    /// The command is finished.
     Done(CommandResult),
-    /// The operator waits for the partner.
+    /// The operator waits until this event has happened in the link to this partner.
     Wait(DomainKey, AwaitedEvent),
     /// The operator gets the result when the other nodes have responded.
     Meet,
-    /// It is finished, and has created an invitation.
+    /// The command is finished, and has created an invitation.
     Invited(Box<PartnerToken>),
-    /// It is finished, with this response.
+    /// The command is finished, with this response.
     Respond(Box<CommandResponse>),
 }
 
@@ -98,9 +105,10 @@ impl Zones {
         ours: OwnContracts,
     ) -> Result<NextStep, Refusal> {
         let partner = self.managed_partner(view, &name)?;
-        if self.edge_phase(&partner, None) != Phase::Deregistering {
-            let Self { interconnect, quota_uses, .. } = self;
-            interconnect.deregister(&partner, &RunningContracts { ours, quota_uses })?;
+        // If the partner has not confirmed an earlier deregistration yet, the operator waits for that one.
+        if self.access_phase(&partner) != Phase::Deregistering {
+            let contracts = RunningContracts { ours, quota_uses: &self.quota_uses };
+            self.interconnect.deregister(&partner, &contracts)?;
             self.link_changed(cx, env, view, partner);
         }
         Ok(NextStep::Wait(partner, AwaitedEvent::Deregistered))
@@ -114,8 +122,8 @@ impl Zones {
         ours: OwnContracts,
     ) -> Result<NextStep, Refusal> {
         let partner = self.managed_partner(view, &name)?;
-        let Self { interconnect, quota_uses, .. } = self;
-        let plan = interconnect.removal_blockers(&partner, &RunningContracts { ours, quota_uses })?;
+        let contracts = RunningContracts { ours, quota_uses: &self.quota_uses };
+        let plan = self.interconnect.removal_blockers(&partner, &contracts)?;
         Ok(NextStep::Done(CommandResult::Plan(plan)))
     }
 
@@ -129,8 +137,9 @@ impl Zones {
         ours: OwnContracts,
     ) -> Result<NextStep, Refusal> {
         let partner = self.managed_partner(view, &partner)?;
-        let Self { interconnect, quota_uses, .. } = self;
-        let result = interconnect.unshare_all(&partner, &RunningContracts { ours, quota_uses });
+        let contracts = RunningContracts { ours, quota_uses: &self.quota_uses };
+        let result = self.interconnect.unshare_all(&partner, &contracts);
+        // The link changes even if the command is refused, because the unused zones are unshared anyway.
         self.link_changed(cx, env, view, partner);
         result?;
         self.send_zone_change(cx, env, view, partner)
@@ -147,8 +156,8 @@ impl Zones {
         ours: OwnContracts,
     ) -> Result<NextStep, Refusal> {
         let partner = self.managed_partner(view, &partner)?;
-        let Self { interconnect, quota_uses, .. } = self;
-        interconnect.unshare(&zone, &partner, &RunningContracts { ours, quota_uses })?;
+        let contracts = RunningContracts { ours, quota_uses: &self.quota_uses };
+        self.interconnect.unshare(&zone, &partner, &contracts)?;
         self.send_zone_change(cx, env, view, partner)
     }
 
@@ -163,7 +172,8 @@ impl Zones {
         request: ZoneRequestNumber,
     ) -> Result<NextStep, Refusal> {
         let partner = self.managed_partner(view, &partner)?;
-        if self.edge_phase(&partner, Some(&zone)) != Phase::Registering {
+        // If the partner has not answered an earlier request yet, the operator waits for that one.
+        if self.zone_phase(&partner, &zone) != Phase::Registering {
             self.interconnect.register_zone(&zone, &partner, request)?;
             self.link_changed(cx, env, view, partner);
         }
@@ -181,9 +191,9 @@ impl Zones {
         ours: OwnContracts,
     ) -> Result<NextStep, Refusal> {
         let partner = self.managed_partner(view, &partner)?;
-        if self.edge_phase(&partner, Some(&zone)) != Phase::Deregistering {
-            let Self { interconnect, quota_uses, .. } = self;
-            interconnect.deregister_zone(&zone, &partner, &RunningContracts { ours, quota_uses })?;
+        if self.zone_phase(&partner, &zone) != Phase::Deregistering {
+            let contracts = RunningContracts { ours, quota_uses: &self.quota_uses };
+            self.interconnect.deregister_zone(&zone, &partner, &contracts)?;
             self.link_changed(cx, env, view, partner);
         }
         Ok(NextStep::Wait(partner, AwaitedEvent::NoZone(zone)))
@@ -203,7 +213,7 @@ impl Zones {
         Ok(())
     }
 
-    /// Creates the secret with which planned domains connect to this one.
+    /// Creates the secret with which planned domains connect to this domain. Only the secret's digest is stored.
     pub(crate) fn make_secret(&mut self, cx: &mut Context<'_>, env: &mut Env) -> Result<NextStep, Refusal> {
         if self.interconnect.federator().is_none() {
             return Err(Refusal::new(
@@ -217,7 +227,7 @@ impl Zones {
         Ok(NextStep::Done(CommandResult::Secret(secret)))
     }
 
-    /// Creates a zone that no partner has.
+    /// Creates a zone, without sharing it with any partner.
     pub(crate) fn create_zone(
         &mut self,
         cx: &mut Context<'_>,
@@ -233,6 +243,7 @@ impl Zones {
         if self.interconnect.zones().count() >= MAX_ZONES {
             return Err(Refusal::new(Code::TooLarge, format!("too many zones: the limit is {MAX_ZONES}")));
         }
+
         self.interconnect.create_zone(zone.clone())?;
         cx.emit(Effect::Keep(record::zone(&zone.info.id, Some(zone))));
         self.schedule_update(env, view, cx.now, None);
@@ -271,6 +282,7 @@ impl Zones {
         }
         view.partners.check_name(view.own_domain, &self.interconnect, &local_name(name), Some(&domain))?;
         view.replicas.check_home(view.own_domain, &self.interconnect, &domain)?;
+
         self.interconnect.plan(domain, name, run_number(cx.now))?;
         self.interconnect.dial(&domain, Some(dial))?;
         self.link_changed(cx, env, view, domain);
@@ -290,6 +302,7 @@ impl Zones {
         view.partners.check_name(view.own_domain, &self.interconnect, &local_name(name), Some(&domain))?;
         self.interconnect.plan(domain, name, run_number(cx.now))?;
         if let Err(error) = self.interconnect.web(&domain, web) {
+            // Undo the plan, so that a refused command leaves no link behind.
             self.interconnect.drop_link(&domain);
             return Err(error.into());
         }
@@ -297,17 +310,19 @@ impl Zones {
         Ok(())
     }
 
-    /// Changes how to reach a planned domain. The caller must report the changed link.
+    /// Changes how to reach a planned domain. The caller must call `link_changed` afterwards.
     pub(crate) fn set_contact(&mut self, domain: DomainKey, contact: PartnerContact) -> Result<(), CommandError> {
         self.interconnect.dial(&domain, Some(contact))
     }
 
-    /// The same for a domain that uses HTTP.
+    /// Changes how to reach an HTTP partner. The caller must call `link_changed` afterwards.
     pub(crate) fn set_http_contact(&mut self, domain: DomainKey, web: HttpPartner) -> Result<(), CommandError> {
         self.interconnect.web(&domain, web)
     }
 
-    /// Requests access to a partner's zones. Returns whether the two domains have yet to become partners.
+    /// Requests access to a partner's zones.
+    ///
+    /// Returns `true` if the other domain is only planned, so that the caller must first make it a partner.
     pub(crate) fn request_access(
         &mut self,
         cx: &mut Context<'_>,
@@ -317,14 +332,14 @@ impl Zones {
         name: &str,
         request: ZoneRequestNumber,
     ) -> Result<bool, Refusal> {
-        let is_met = view.partners.get_live(&partner).is_some();
+        let is_partner = view.partners.get_live(&partner).is_some();
         let dial = self.interconnect.link(&partner).and_then(|link| link.dial().cloned());
         if dial.as_ref().is_some_and(|dial| dial.secret == NO_SECRET) {
             let text = format!("{name} has not approved the partnership request yet");
             return Err(Refusal::new(Code::Unavailable, text));
         }
         let uses_http = self.interconnect.uses_http(&partner);
-        if dial.is_none() && !is_met && !uses_http {
+        if dial.is_none() && !is_partner && !uses_http {
             // Addresses and secrets of planned domains are not replicated between supernodes.
             let text = format!(
                 "this supernode has taken over partner {name} but doesn't know the partner's address: remove the partner with \
@@ -332,15 +347,18 @@ impl Zones {
             );
             return Err(Refusal::new(Code::Unavailable, text));
         }
+
         // If the partner has not confirmed an earlier request yet, the operator waits for that one.
-        if self.edge_phase(&partner, None) != Phase::Registering {
+        if self.access_phase(&partner) != Phase::Registering {
             self.interconnect.register(&partner, request)?;
             self.link_changed(cx, env, view, partner);
         }
-        Ok(dial.is_some() && !is_met)
+        Ok(dial.is_some() && !is_partner)
     }
 
-    /// Changes how to reach an HTTP partner. `what` names the changed part, for the refusal if it uses no HTTP.
+    /// Changes how to reach an HTTP partner.
+    ///
+    /// `what` names the changed detail, for the refusal in case the partner doesn't use HTTP.
     pub(crate) fn change_http_partner(
         &mut self,
         cx: &mut Context<'_>,
@@ -356,12 +374,15 @@ impl Zones {
             return Err(Refusal::new(Code::Malformed, text));
         };
         self.interconnect.web(&partner, change(web))?;
+
+        // The change may have fixed the cause of earlier failures, so try again without the usual pause.
         self.reset_failures(&partner);
         self.forget_connection_trouble(&partner);
         self.link_changed(cx, env, view, partner);
         Ok(DONE)
     }
 
+    /// Sets this domain's description of itself, and sends the description to all partners.
     pub(crate) fn describe_self(
         &mut self,
         cx: &mut Context<'_>,
@@ -377,6 +398,7 @@ impl Zones {
                 format!("the description has the wrong id: the federation id of this domain is {}", own.key),
             ));
         }
+
         self.interconnect.describe(federator);
         self.keep_federator(cx);
         let partners: Vec<DomainKey> = self.interconnect.links().map(|(partner, _)| *partner).collect();
@@ -386,6 +408,7 @@ impl Zones {
         Ok(DONE)
     }
 
+    /// Stores this domain's description and the digest of its secret, or deletes the row if there is no description.
     pub(super) fn keep_federator(&self, cx: &mut Context<'_>) {
         let secret = self.secret;
         let federator = self.interconnect.federator().cloned();
@@ -393,7 +416,9 @@ impl Zones {
         cx.emit(Effect::Keep(record::interconnect(record::FEDERATOR, b"", record.as_ref())));
     }
 
-    /// Sends the change after a zone was shared or unshared. A planned domain receives it once the two are partners.
+    /// Sends a partner the change after a zone was shared or unshared.
+    ///
+    /// A planned domain only receives the change once it has become a partner, so the operator doesn't wait for it.
     pub(crate) fn send_zone_change(
         &mut self,
         cx: &mut Context<'_>,
@@ -402,27 +427,31 @@ impl Zones {
         partner: DomainKey,
     ) -> Result<NextStep, Refusal> {
         self.link_changed(cx, env, view, partner);
-        let uses_http = self.interconnect.uses_http(&partner);
-        let is_met = view.partners.get_live(&partner).is_some() || uses_http;
-        Ok(if is_met { NextStep::Wait(partner, AwaitedEvent::Acknowledged) } else { DONE })
+        let can_be_told = view.partners.get_live(&partner).is_some() || self.interconnect.uses_http(&partner);
+        if can_be_told { Ok(NextStep::Wait(partner, AwaitedEvent::Acknowledged)) } else { Ok(DONE) }
     }
 
-    /// Returns the phase of this domain's access to a partner, or to one of its zones.
-    fn edge_phase(&self, partner: &DomainKey, zone: Option<&ZoneId>) -> Phase {
-        self.interconnect.link(partner).map_or(Phase::Planned, |link| match zone {
-            Some(zone) => link.registration(Role::Consumer, zone),
-            None => link.federation(Role::Consumer),
-        })
+    /// Returns the phase of this domain's access to a partner's zones.
+    fn access_phase(&self, partner: &DomainKey) -> Phase {
+        self.interconnect.link(partner).map_or(Phase::Planned, |link| link.federation(Role::Consumer))
+    }
+
+    /// Returns the phase of this domain's registration of a partner's zone.
+    fn zone_phase(&self, partner: &DomainKey, zone: &ZoneId) -> Phase {
+        self.interconnect.link(partner).map_or(Phase::Planned, |link| link.registration(Role::Consumer, zone))
     }
 
     /// Returns the partner with this name, if the two domains have connected over the protocol between nodes.
     pub(crate) fn connected_partner(&self, partners: &Partners, name: &str) -> Result<DomainKey, Refusal> {
-        let planned = self.interconnect.named(name).filter(|domain| partners.get_live(domain).is_none());
-        let Some(link) = planned.and_then(|domain| self.interconnect.link(&domain)) else {
-            return partners.find(name);
-        };
-        let why = if link.web().is_some() { "uses HTTP and has no nodes" } else { "has not connected yet" };
-        Err(Refusal::new(Code::Unavailable, format!("partner {name} {why}")))
+        // `find` doesn't know the partners that only have a link, and would claim that they don't exist.
+        if let Some(domain) = self.interconnect.named(name)
+            && partners.get_live(&domain).is_none()
+            && let Some(link) = self.interconnect.link(&domain)
+        {
+            let why = if link.web().is_some() { "uses HTTP and has no nodes" } else { "has not connected yet" };
+            return Err(Refusal::new(Code::Unavailable, format!("partner {name} {why}")));
+        }
+        partners.find(name)
     }
 
     /// Returns the partner with this local name or key, if this supernode manages it.

@@ -1,4 +1,6 @@
-//! Shares zones with federations: each member that is a partner has them for as long as both domains are members.
+//! Shares zones with whole federations.
+//!
+//! Each member that is a partner has such a zone for as long as both domains are members of the federation.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +39,7 @@ impl Zones {
         federation: FederationId,
         limit: Option<Resources>,
     ) -> Result<(), Refusal> {
-        if self.interconnect.zones().all(|(known, _)| *known != zone) {
+        if self.interconnect.zone(&zone).is_none() {
             return Err(Refusal::new(Code::NotFound, format!("this supernode has no zone {zone}")));
         }
         if !view.federations.takes_part(&federation) {
@@ -45,10 +47,13 @@ impl Zones {
                 federation is activated once the vote on creating it has passed";
             return Err(Refusal::new(Code::Closed, text));
         }
+
         let mut shares = self.federation_shares.clone();
-        let known = shares.entry((zone, federation)).or_insert_with(|| Quota::whole().limit);
-        *known = limit.unwrap_or(*known);
-        // The domain's other supernodes receive all of them in one extension.
+        let member_limit = shares.entry((zone, federation)).or_insert_with(|| Quota::whole().limit);
+        if let Some(limit) = limit {
+            *member_limit = limit;
+        }
+        // The domain's other supernodes receive all shares in one extension, so the shares must fit into it.
         if codec::size(&shares) > MAX_EXTENSION {
             let text = format!(
                 "this supernode has reached its limit of {} zones shared with federations: unshare one first",
@@ -68,9 +73,9 @@ impl Zones {
         zone: ZoneId,
         federation: FederationId,
     ) -> Result<(), Refusal> {
-        let (mut shares, key) = (self.federation_shares.clone(), (zone, federation));
-        if shares.remove(&key).is_none() {
-            return Err(Refusal::new(Code::NotFound, format!("zone {} is not shared with this federation", key.0)));
+        let mut shares = self.federation_shares.clone();
+        if shares.remove(&(zone.clone(), federation)).is_none() {
+            return Err(Refusal::new(Code::NotFound, format!("zone {zone} is not shared with this federation")));
         }
         self.set_federation_shares(cx, env, view, shares);
         Ok(())
@@ -85,12 +90,16 @@ impl Zones {
         shares: FederationShares,
     ) {
         for ((zone, federation), limit) in shares {
-            // A refused one is missing in the list of zones, and the operator gets the reason when repeating it.
+            // The operator sees that a refused share is missing from the list of zones, and gets the reason by sharing
+            // the zone again.
             let _ = self.share_with_federation(cx, env, view, zone, federation, Some(limit));
         }
     }
 
-    /// Handles a decision: the shares with a federation end with this domain's membership, and partners gain or lose zones.
+    /// Updates the shares after the members of a federation may have changed.
+    ///
+    /// The shares with a federation end when this domain leaves it, and partners gain or lose zones as they join or
+    /// leave.
     pub(crate) fn follow_memberships(&mut self, cx: &mut Context<'_>, env: &mut Env, view: DomainView<'_>) {
         let mut shares = self.federation_shares.clone();
         shares.retain(|(_, federation), _| view.federations.takes_part(federation));
@@ -109,34 +118,38 @@ impl Zones {
         if shares == self.federation_shares {
             return;
         }
-        let record = (!shares.is_empty()).then(|| FederationSharesRecord { shares: shares.clone() });
-        cx.emit(Effect::Keep(record::interconnect(record::FEDERATION_SHARES, b"", record.as_ref())));
+        keep_shares(cx, record::FEDERATION_SHARES, &shares);
+        let replaced = std::mem::replace(&mut self.federation_shares, shares);
+
+        // Remember the limit of each share that has ended, for as long as its zone exists.
         let mut former = self.former_shares.clone();
-        former.extend(std::mem::replace(&mut self.federation_shares, shares));
-        let has_zone = |zone: &ZoneId| self.interconnect.zones().any(|(id, _)| id == zone);
-        former.retain(|key, _| !self.federation_shares.contains_key(key) && has_zone(&key.0));
+        former.extend(replaced);
+        former.retain(|key @ (zone, _), _| {
+            !self.federation_shares.contains_key(key) && self.interconnect.zone(zone).is_some()
+        });
         if former != self.former_shares {
-            let record = (!former.is_empty()).then(|| FederationSharesRecord { shares: former.clone() });
-            cx.emit(Effect::Keep(record::interconnect(record::FORMER_SHARES, b"", record.as_ref())));
+            keep_shares(cx, record::FORMER_SHARES, &former);
             self.former_shares = former;
         }
+
         self.schedule_update(env, view, cx.now, None);
         self.update_members_links(cx, env, view);
     }
 
+    /// Applies the shares to the links of all partners, and passes on the links that this changes.
     fn update_members_links(&mut self, cx: &mut Context<'_>, env: &mut Env, view: DomainView<'_>) {
-        let links = self.interconnect.links();
-        let numbers: Vec<_> = links.map(|(partner, link)| (*partner, link.statement().number)).collect();
-        for (partner, before) in numbers {
+        let old_numbers: Vec<_> =
+            self.interconnect.links().map(|(partner, link)| (*partner, link.statement().number)).collect();
+        for (partner, old_number) in old_numbers {
             self.apply_federation_shares(cx, env, view, &partner);
-            if self.interconnect.link(&partner).is_some_and(|link| link.statement().number != before) {
+            if self.interconnect.link(&partner).is_some_and(|link| link.statement().number != old_number) {
                 self.link_changed(cx, env, view, partner);
             }
         }
     }
 
-    /// Brings the link to a partner in line with the federations of both domains: the zones that it gets, and those that
-    /// it offers.
+    /// Brings the link to a partner in line with the federations of both domains: updates the zones that the partner
+    /// gets, and registers or gives up the zones that the partner offers.
     pub(super) fn apply_federation_shares(
         &mut self,
         cx: &mut Context<'_>,
@@ -144,9 +157,12 @@ impl Zones {
         view: DomainView<'_>,
         partner: &DomainKey,
     ) {
-        let (Some(governance), Some(me)) = (view.federations.governance(), view.own_domain.key()) else { return };
-        let is_fellow_member =
-            governance.share_federation(&me, partner) || view.federations.undecided().with(partner).next().is_some();
+        let Some(governance) = view.federations.governance() else { return };
+        let Some(own_key) = view.own_domain.key() else { return };
+        // The founder of a pool and a newcomer already count as fellow members while the admission is undecided.
+        let is_fellow_member = governance.share_federation(&own_key, partner)
+            || view.federations.undecided().with(partner).next().is_some();
+
         let mut limits: BTreeMap<ZoneId, Resources> = BTreeMap::new();
         for ((zone, federation), limit) in &self.federation_shares {
             if view.federations.shares_with(federation, partner) {
@@ -155,14 +171,26 @@ impl Zones {
             }
         }
         let withdrawn = self.interconnect.set_federation_zones(partner, &limits);
-        // In other federations, the contracts of a former member end because it can't renew them.
+
+        // In a pool, a member's contracts end together with its zones. In other federations, the contracts of a former
+        // member end because it can't renew them.
         if !withdrawn.is_empty() && view.federations.is_of_pool(partner) {
-            let uses = withdrawn.iter().flat_map(|zone| self.quota_uses.of(*partner, zone));
-            cx.emit_all(uses.map(|(contract, _)| Effect::Rear(ToRear::EndSale { contract })));
+            for zone in &withdrawn {
+                for (contract, _) in self.quota_uses.of(*partner, zone) {
+                    cx.emit(Effect::Rear(ToRear::EndSale { contract }));
+                }
+            }
         }
+
         let has_left = !is_fellow_member && view.federations.is_of_pool(partner);
         if let Ok(link) = self.interconnect.link_mut(partner) {
             link.follow_federation_zones(is_fellow_member, has_left, || ZoneRequestNumber(env.rng.bytes()));
         }
     }
+}
+
+/// Stores shares in the row `key`, or deletes the row if there are no shares.
+fn keep_shares(cx: &mut Context<'_>, key: &[u8], shares: &FederationShares) {
+    let record = if shares.is_empty() { None } else { Some(FederationSharesRecord { shares: shares.clone() }) };
+    cx.emit(Effect::Keep(record::interconnect(key, b"", record.as_ref())));
 }

@@ -1,4 +1,7 @@
 //! Checks the capacity that is guaranteed to partners against the offers of the zones' nodes.
+//!
+//! A *guarantee* is the part of a partner's quota that other partners can't take. Zones can have nodes in common, so
+//! the checks cover all zones of the domain, including those that other supernodes manage.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,42 +27,53 @@ struct Guarantee<'a> {
 }
 
 impl Zones {
-    /// Returns the guarantees in all zones of the domain, and the capacity that `offers` supply there. `but` names a
-    /// partner and a zone whose guarantee is left out.
+    /// Returns the guarantees in all zones of the domain, and the capacity that `offers` supply in those zones.
+    ///
+    /// `except` names a partner and a zone whose guarantee is left out.
     pub(crate) fn guarantees<'a>(
         &self,
         view: DomainView<'_>,
         offers: impl Iterator<Item = &'a Arc<Flavour>>,
-        but: Option<(&DomainKey, &ZoneId)>,
+        except: Option<(&DomainKey, &ZoneId)>,
     ) -> Guarantees {
-        let (zones, mut all) = (self.all_zones(view.replicas), Guarantees::default());
+        let mut guarantees = Guarantees::default();
         for Guarantee { partner, zone, quota, .. } in self.all_guarantees(view) {
-            if but != Some((&partner, zone)) {
-                all.add_guarantee(zone, &quota.guaranteed);
+            if except != Some((&partner, zone)) {
+                guarantees.add_guarantee(zone, &quota.guaranteed);
             }
         }
+
+        let zones = self.all_zones(view.replicas);
         for offer in offers {
-            let inside = zones.iter().filter(|(_, nodes)| nodes.contain(offer));
-            all.add_node(inside.map(|(zone, _)| (*zone).clone()).collect(), &offer.base);
+            let containing = zones.iter().filter(|(_, nodes)| nodes.contain(offer)).map(|(zone, _)| (*zone).clone());
+            guarantees.add_node(containing.collect(), &offer.base);
         }
-        all
+        guarantees
     }
 
-    /// Returns the zones whose nodes supply less than is guaranteed there, and the missing capacity. Nodes can leave a
-    /// zone, or offer less than before.
+    /// Returns the zones whose nodes supply less than is guaranteed there, each with the missing capacity.
+    ///
+    /// This can happen although each guarantee was checked, because nodes can leave a zone or offer less than before.
     pub(crate) fn short_zones<'a>(
         &self,
         view: DomainView<'_>,
         offers: impl Iterator<Item = &'a Arc<Flavour>>,
     ) -> BTreeMap<ZoneId, Resources> {
-        let promised = self.all_guarantees(view).filter(|promise| !promise.quota.guaranteed.is_zero());
-        let promised: BTreeSet<&ZoneId> = promised.map(|promise| promise.zone).collect();
-        if promised.is_empty() {
+        let guaranteed_zones: BTreeSet<&ZoneId> = self
+            .all_guarantees(view)
+            .filter(|guarantee| !guarantee.quota.guaranteed.is_zero())
+            .map(|guarantee| guarantee.zone)
+            .collect();
+        if guaranteed_zones.is_empty() {
             return BTreeMap::new();
         }
-        let all = self.guarantees(view, offers, None);
-        let missing = promised.into_iter().map(|zone| (zone.clone(), all.missing_in(zone)));
-        missing.filter(|(_, missing)| !missing.is_zero()).collect()
+
+        let guarantees = self.guarantees(view, offers, None);
+        guaranteed_zones
+            .into_iter()
+            .map(|zone| (zone.clone(), guarantees.missing_in(zone)))
+            .filter(|(_, missing)| !missing.is_zero())
+            .collect()
     }
 
     /// Refuses a quota that guarantees more of a zone than its nodes supply in addition to the other guarantees.
@@ -72,46 +86,56 @@ impl Zones {
         quota: &Quota,
         offers: &[Arc<Flavour>],
     ) -> Result<(), Refusal> {
-        let Some((_, own)) = self.interconnect.zones().find(|(id, _)| *id == zone) else { return Ok(()) };
+        let Some(own_zone) = self.interconnect.zone(zone) else { return Ok(()) };
+
+        // Describe the other guarantees that may compete for the zone's nodes.
         let overlapping = self.overlapping_zones(view.replicas, zone);
-        let others: Vec<Guarantee<'_>> =
-            self.all_guarantees(view).filter(|promise| promise.partner != *partner || promise.zone != zone).collect();
-        let others =
-            others.iter().filter(|promise| overlapping.contains(promise.zone) && !promise.quota.guaranteed.is_zero());
-        let others: Vec<String> = others
-            .map(|promise| format!("{} to {} in zone {}", promise.quota.guaranteed, promise.name, promise.zone))
-            .collect();
+        let mut competing = Vec::new();
+        for other in self.all_guarantees(view) {
+            let is_being_replaced = other.partner == *partner && other.zone == zone;
+            if !is_being_replaced && overlapping.contains(other.zone) && !other.quota.guaranteed.is_zero() {
+                competing.push(format!("{} to {} in zone {}", other.quota.guaranteed, other.name, other.zone));
+            }
+        }
         // While the zone's nodes have reported no offers, a single partner can get any guarantee.
-        if others.is_empty() && !offers.iter().any(|offer| own.nodes.contain(offer)) {
+        if competing.is_empty() && !offers.iter().any(|offer| own_zone.nodes.contain(offer)) {
             return Ok(());
         }
-        let link = self.interconnect.link(partner).filter(|link| link.shared().any(|shared| shared == zone));
-        let before = link.map(|link| link.quota(zone).guaranteed).unwrap_or_default();
-        let left = self.guarantees(view, offers.iter(), Some((partner, zone))).available_in(zone);
-        let is_too_much = |resource: &Resource| {
-            let wanted = quota.guaranteed.of(*resource);
-            wanted > left.of(*resource) && wanted > before.of(*resource)
+
+        let old_guarantee = match self.interconnect.link(partner) {
+            Some(link) if link.is_shared(zone) => link.quota(zone).guaranteed,
+            Some(_) | None => Resources::default(),
         };
-        let short: Vec<String> = Resource::ALL
-            .into_iter()
-            .filter(is_too_much)
-            .map(|resource| format!("{resource} {} wanted, {} left", quota.guaranteed.of(resource), left.of(resource)))
-            .collect();
-        if short.is_empty() {
+        let left = self.guarantees(view, offers.iter(), Some((partner, zone))).available_in(zone);
+        let mut shortages = Vec::new();
+        for resource in Resource::ALL {
+            let wanted = quota.guaranteed.of(resource);
+            if wanted > left.of(resource) && wanted > old_guarantee.of(resource) {
+                shortages.push(format!("{resource} {} wanted, {} left", wanted, left.of(resource)));
+            }
+        }
+        if shortages.is_empty() {
             return Ok(());
         }
-        let already =
-            if others.is_empty() { String::new() } else { format!("; already guaranteed: {}", others.join(", ")) };
-        let text = format!("zone {zone} cannot guarantee that much: {}{already}", short.join(", "));
+
+        let already = if competing.is_empty() {
+            String::new()
+        } else {
+            format!("; already guaranteed: {}", competing.join(", "))
+        };
+        let text = format!("zone {zone} cannot guarantee that much: {}{already}", shortages.join(", "));
         Err(Refusal::new(Code::Closed, text))
     }
 
-    /// Returns the zones that may share nodes with a zone, including itself.
+    /// Returns the zones that may have nodes in common with a zone, including that zone itself.
     pub(super) fn overlapping_zones(&self, replicas: &Replicas, zone: &ZoneId) -> BTreeSet<ZoneId> {
-        let all = self.all_zones(replicas);
-        let Some(own) = all.get(zone) else { return BTreeSet::from([zone.clone()]) };
-        let overlapping = all.iter().filter(|(id, nodes)| *id == &zone || may_share(own, nodes));
-        overlapping.map(|(id, _)| (*id).clone()).collect()
+        let zones = self.all_zones(replicas);
+        let Some(own_nodes) = zones.get(zone) else { return BTreeSet::from([zone.clone()]) };
+        zones
+            .iter()
+            .filter(|(id, nodes)| *id == &zone || may_share(own_nodes, nodes))
+            .map(|(id, _)| (*id).clone())
+            .collect()
     }
 
     /// Returns the domain's zones, including those that other supernodes manage.
@@ -120,17 +144,26 @@ impl Zones {
         elsewhere.chain(self.interconnect.zones().map(|(id, zone)| (id, &zone.nodes))).collect()
     }
 
+    /// Returns the quotas in all shared zones, at this supernode and at the others. A quota's guarantee may be zero.
     fn all_guarantees<'a>(&'a self, view: DomainView<'a>) -> impl Iterator<Item = Guarantee<'a>> {
-        let live = self.interconnect.links().filter(|(_, link)| !link.has_left());
-        let own = live.flat_map(|(partner, link)| {
-            let name = link.name();
-            link.shared().map(move |zone| Guarantee { partner: *partner, name, zone, quota: link.quota(zone) })
-        });
-        own.chain(view.replicas.links(view.own_domain).flat_map(|replica| {
-            let shared = replica.quotas.iter().filter(move |(zone, _)| replica.ours.shares.contains_key(*zone));
-            let (partner, name) = (replica.partner, replica.name.as_str());
-            shared.map(move |(zone, quota)| Guarantee { partner, name, zone, quota: quota.clone() })
-        }))
+        let mut guarantees = Vec::new();
+        for (partner, link) in self.interconnect.links().filter(|(_, link)| !link.has_left()) {
+            for zone in link.shared() {
+                guarantees.push(Guarantee { partner: *partner, name: link.name(), zone, quota: link.quota(zone) });
+            }
+        }
+        for replica in view.replicas.links(view.own_domain) {
+            // A link keeps the quota of a zone that is no longer shared.
+            for (zone, quota) in replica.quotas.iter().filter(|(zone, _)| replica.ours.shares.contains_key(*zone)) {
+                guarantees.push(Guarantee {
+                    partner: replica.partner,
+                    name: &replica.name,
+                    zone,
+                    quota: quota.clone(),
+                });
+            }
+        }
+        guarantees.into_iter()
     }
 }
 

@@ -1,4 +1,7 @@
-//! The certificates of partners that use HTTP: stores first and renewed ones, and notices partners with the same names.
+//! The certificates of partners that use HTTP: stores their first and renewed certificates, and detects *namesakes*.
+//!
+//! Namesakes are partners whose certificates have the same names. Only their keys tell them apart, so a renewal must
+//! not change the key of either.
 
 use kernel::DomainKey;
 use rear_proto::{Code, Refusal};
@@ -6,7 +9,7 @@ use rear_proto::{Code, Refusal};
 use super::Zones;
 use crate::{
     env::Env,
-    interconnect::{HttpPartner, PresentedCertificate, RenewalProof},
+    interconnect::{HttpPartner, PartnerLink, PresentedCertificate, RenewalProof},
     messages::Context,
     view::DomainView,
 };
@@ -26,13 +29,15 @@ impl Zones {
         partner: DomainKey,
         first: PresentedCertificate,
     ) {
-        if self.web_mut(&partner).is_some_and(|web| web.learn(first)) {
+        let Some(web) = self.web_mut(&partner) else { return };
+        let is_new = web.learn(first);
+        if is_new {
             self.link_changed(cx, env, view, partner);
             self.mark_namesakes(cx, env, view, partner);
         }
     }
 
-    /// Replaces a partner's certificate by one that the gateway has checked.
+    /// Replaces a partner's certificate by `next`, which the gateway has checked against the certificate `replaces`.
     pub(super) fn renew_partner(
         &mut self,
         cx: &mut Context<'_>,
@@ -44,31 +49,36 @@ impl Zones {
     ) -> Result<(), Refusal> {
         view.own_domain.acting_domain()?;
         match self.interconnect.with_certificate(&next.fingerprint, cx.now) {
-            // Another connection has presented it meanwhile.
+            // Another connection has presented the new certificate meanwhile.
             Some(known) if known == partner => return Ok(()),
             Some(_) => return Err(Refusal::new(Code::Closed, "another partner has this certificate")),
             None => {}
         }
         self.check_message_rate(cx.now, &partner)?;
-        // Another supernode may have met a namesake meanwhile.
+        // Another supernode may have added a namesake since the last check.
         self.mark_namesakes(cx, env, view, partner);
-        let (is_on, until) = (self.config.renewals, cx.now + self.config.renewal_overlap);
-        let web = self.web_mut(&partner);
-        let web = web.filter(|web| web.fingerprint == replaces && web.certificates.may_follow(&next.facts, proof));
-        let Some(web) = web.filter(|_| is_on) else {
+
+        let accepts_renewals = self.config.renewals;
+        let overlap_end = cx.now + self.config.renewal_overlap;
+        // The gateway's check only counts if the certificate that it has compared with is still the current one.
+        let renewable = self.web_mut(&partner).filter(|web| {
+            accepts_renewals && web.fingerprint == replaces && web.certificates.may_follow(&next.facts, proof)
+        });
+        let Some(web) = renewable else {
             return Err(Refusal::new(
                 Code::Closed,
                 "the partner's new certificate cannot be accepted automatically: \
                 confirm its fingerprint with the partner's operator, then run `tombolo partner certificate`",
             ));
         };
-        web.renew(next, proof, until);
+
+        web.renew(next, proof, overlap_end);
         self.try_again(env, cx.now, partner);
         self.link_changed(cx, env, view, partner);
         Ok(())
     }
 
-    /// Marks the partners with the names of this one, if the domain has several: only their keys tell them apart.
+    /// If any supernode of the domain has a namesake of this partner, marks all partners here that have those names.
     pub(crate) fn mark_namesakes(
         &mut self,
         cx: &mut Context<'_>,
@@ -76,16 +86,31 @@ impl Zones {
         view: DomainView<'_>,
         partner: DomainKey,
     ) {
-        let names_of = |web: &HttpPartner| web.certificates.current().map(|current| current.names);
-        let Some(names) = self.interconnect.link(&partner).and_then(|link| names_of(link.web()?)) else { return };
-        let here = self.interconnect.links().filter(|(_, link)| link.web().and_then(names_of) == Some(names));
-        let here: Vec<DomainKey> = here.map(|(key, _)| *key).collect();
-        let elsewhere = view.replicas.links(view.own_domain).filter(|link| link.partner != partner);
-        let mut elsewhere = elsewhere.filter_map(|link| names_of(&HttpPartner::replicated(&link.ours)?));
-        let is_shared = here.len() > 1 || elsewhere.any(|other| other == names);
-        drop(elsewhere);
-        for namesake in here.into_iter().filter(|_| is_shared) {
-            if self.web_mut(&namesake).is_some_and(|web| web.certificates.share_names()) {
+        let Some(web) = self.interconnect.link(&partner).and_then(PartnerLink::web) else { return };
+        let Some(names) = names_of(web) else { return };
+
+        // This list includes the partner itself.
+        let namesakes_here: Vec<DomainKey> = self
+            .interconnect
+            .links()
+            .filter(|(_, link)| link.web().and_then(names_of) == Some(names))
+            .map(|(key, _)| *key)
+            .collect();
+        let has_namesake = namesakes_here.len() > 1
+            || view
+                .replicas
+                .links(view.own_domain)
+                .filter(|link| link.partner != partner)
+                .filter_map(|link| HttpPartner::replicated(&link.ours))
+                .any(|other| names_of(&other) == Some(names));
+        if !has_namesake {
+            return;
+        }
+
+        for namesake in namesakes_here {
+            let Some(web) = self.web_mut(&namesake) else { continue };
+            let is_news = web.certificates.share_names();
+            if is_news {
                 self.link_changed(cx, env, view, namesake);
             }
         }
@@ -94,4 +119,9 @@ impl Zones {
     fn web_mut(&mut self, partner: &DomainKey) -> Option<&mut HttpPartner> {
         self.interconnect.link_mut(partner).ok()?.web.as_mut()
     }
+}
+
+/// Returns the digest of the names in a partner's current certificate, once the partner has presented it.
+fn names_of(web: &HttpPartner) -> Option<[u8; 32]> {
+    web.certificates.current().map(|current| current.names)
 }

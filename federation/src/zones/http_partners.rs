@@ -1,6 +1,7 @@
-//! Partners that use HTTP: decides when the gateway sends them news, and stores its reports.
+//! Partners that use HTTP: decides when the gateway sends them news, and stores the gateway's reports.
 //!
-//! The news follows from the latest statements of both sides, so no queue is stored. Each partner has at most one notification
+//! A *notification* is the series of calls that tells a partner about the changes in this domain's statement. The calls
+//! follow from the latest statements of both sides, so no queue is stored. Each partner has at most one notification
 //! under way.
 
 use kernel::{
@@ -20,7 +21,8 @@ use crate::{
     view::DomainView,
 };
 
-/// Wait before a notification. If the partner's own call caused the news, the partner needs the response to that call first.
+/// The delay before a notification. If the partner's own call has caused the news, the partner must get the response to
+/// that call first.
 const DELAY: Span = Span::millis(250);
 
 /// Pauses after failed notifications.
@@ -32,13 +34,16 @@ const CALLER_SHOWN: Span = Span::secs(86_400);
 /// A notification that the gateway has been asked for.
 #[derive(Debug)]
 pub(super) struct Attempt {
+    /// The number of the statement that the notification delivers.
     number: Epoch,
+    /// The partner's details at the time of the attempt.
     web: HttpPartner,
+    /// Whether the gateway has yet to report the result.
     is_running: bool,
 }
 
 impl Zones {
-    /// Returns the news for a partner, if it uses HTTP and there is any.
+    /// Returns the news for a partner, or `None` if the partner doesn't use HTTP, is only planned, or is up to date.
     fn news_for(&self, partner: DomainKey) -> Option<Notification> {
         let link = self.interconnect.link(&partner).filter(|link| link.has_begun())?;
         Some(Notification {
@@ -56,6 +61,7 @@ impl Zones {
         let Some(news) = self.news_for(partner) else { return };
         let delivery = self.delivery(partner);
         let pause = match &delivery.notification {
+            // `notified` plans the next notification when the running one has ended.
             Some(last) if last.is_running => return,
             Some(last) if last.number == news.ours.number && last.web == news.web && delivery.failures > 0 => {
                 if planted::is(Bug::NotifyOnce) {
@@ -71,7 +77,9 @@ impl Zones {
     /// Sets the timers for the news of all partners.
     pub(super) fn plan_notifications(&mut self, env: &mut Env, now: Time) {
         let partners: Vec<DomainKey> = self.interconnect.links().map(|(partner, _)| *partner).collect();
-        partners.into_iter().for_each(|partner| self.plan_notification(env, now, partner));
+        for partner in partners {
+            self.plan_notification(env, now, partner);
+        }
     }
 
     /// Tells the gateway to send a partner its news.
@@ -92,10 +100,12 @@ impl Zones {
         partner: DomainKey,
         report: GatewayReport,
     ) -> Result<CommandResponse, Refusal> {
+        // A request to become a partner comes from a stranger. All other reports must be about an HTTP partner.
         let is_request = matches!(report, GatewayReport::Requested(_));
         if !is_request && self.interconnect.link_mut(&partner)?.web().is_none() {
             return Err(Code::NotAMember.into());
         }
+
         match report {
             GatewayReport::Called(messages) => {
                 if !messages.is_empty() {
@@ -123,10 +133,12 @@ impl Zones {
         Ok(CommandResponse::Operated(CommandResult::Done))
     }
 
-    /// Returns why the gateway has recently refused a caller with a partner's names. Anybody can cause that.
+    /// Returns why the gateway has recently refused a caller whose certificate had a partner's names.
+    ///
+    /// Anybody can cause such a refusal, so it doesn't prove that the partner has a problem.
     pub fn refused_caller(&self, now: Time, partner: &DomainKey) -> Option<&str> {
-        let (at, why) = self.deliveries.get(partner)?.refused_caller.as_ref()?;
-        (now < *at + CALLER_SHOWN).then_some(why)
+        let (refused_at, why) = self.deliveries.get(partner)?.refused_caller.as_ref()?;
+        if now < *refused_at + CALLER_SHOWN { Some(why) } else { None }
     }
 
     /// Returns whether the last connection to a partner has failed.
@@ -134,13 +146,14 @@ impl Zones {
         self.deliveries.get(partner).is_some_and(|delivery| delivery.connection_failure.is_some())
     }
 
-    /// Forgets the trouble with a partner that is well again, and sends its news without the usual pause.
+    /// Forgets the failures of a partner that works again, and sends the partner its news without the usual pause.
     pub(super) fn try_again(&mut self, env: &mut Env, now: Time, partner: DomainKey) {
         self.reset_failures(&partner);
         self.forget_connection_trouble(&partner);
         self.plan_notification(env, now, partner);
     }
 
+    /// Applies an HTTP partner's messages in order, up to the first one that is refused.
     fn apply_http_messages(
         &mut self,
         cx: &mut Context<'_>,
@@ -150,12 +163,15 @@ impl Zones {
         messages: Vec<HttpMessage>,
     ) -> Result<(), Refusal> {
         view.own_domain.acting_domain()?;
-        // The partner sends all of its zones again, so an earlier error in them is over.
+        // With a grant of access, the partner sends all of its zones again, so an earlier error in them no longer
+        // applies.
         if messages.iter().any(|message| matches!(message, HttpMessage::AccessGrant(_))) {
             self.delivery(partner).invalid_message = None;
         }
+
         let link = self.interconnect.link_mut(&partner)?;
         let applied = messages.into_iter().try_for_each(|message| link.apply_http_message(message));
+        // The messages before a refused one have been applied, so the link may have changed in either case.
         self.link_changed(cx, env, view, partner);
         Ok(applied?)
     }
@@ -171,11 +187,12 @@ impl Zones {
         result: Result<(), String>,
     ) -> Result<(), Refusal> {
         let delivery = self.delivery(partner);
-        // The partner may have been removed and added again meanwhile.
+        // Ignore the result of an unknown attempt: the partner may have been removed and added again meanwhile.
         let Some(attempt) = delivery.notification.as_mut().filter(|attempt| attempt.number == number) else {
             return Ok(());
         };
         attempt.is_running = false;
+
         match result {
             Ok(()) => {
                 self.reset_failures(&partner);

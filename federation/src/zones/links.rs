@@ -1,4 +1,6 @@
-//! Partner links in operation: creates them, and exchanges statements with partners.
+//! Partner links in operation: creates the links, and exchanges statements with partners.
+//!
+//! A statement is repeated until the partner has acknowledged it, either in the response or in a later HELLO.
 
 use kernel::{
     AllocationId, Digest, DomainKey, NodeId, OutgoingRequestId, Time,
@@ -29,17 +31,20 @@ const MAX_PARTNER_MESSAGES: u32 = 400;
 /// Progress of sending a statement to a partner.
 #[derive(Debug, Default)]
 pub(super) struct StatementDelivery {
+    /// The STATEMENT that waits for its response. Each partner has at most one.
     pending: Option<OutgoingRequestId>,
     /// For an HTTP partner: the latest notification.
     pub(super) notification: Option<Attempt>,
+    /// The number of failed attempts in a row.
     pub(super) failures: u32,
     /// Why the last attempt failed.
     pub(super) failure: Option<String>,
     /// The error in an invalid message from the partner.
     pub(super) invalid_message: Option<String>,
-    /// For an HTTP partner: why the last connection to it has failed.
+    /// For an HTTP partner: why the last connection to the partner has failed.
     pub(super) connection_failure: Option<String>,
-    /// For an HTTP partner: when and why the gateway has last refused a caller with its names.
+    /// For an HTTP partner: when and why the gateway has last refused a caller whose certificate had the partner's
+    /// names.
     pub(super) refused_caller: Option<(Time, String)>,
 }
 
@@ -53,14 +58,16 @@ impl Zones {
     /// Resets the failures when a partner has received the current statement.
     pub(super) fn reset_failures(&mut self, partner: &DomainKey) {
         if let Some(delivery) = self.deliveries.get_mut(partner) {
-            (delivery.failures, delivery.failure) = (0, None);
+            delivery.failures = 0;
+            delivery.failure = None;
         }
     }
 
     /// Records a failed delivery to a partner, which is reported to waiting operators at once.
     pub(crate) fn record_failure(&mut self, now: Time, partner: DomainKey, why: String) {
         let delivery = self.delivery(partner);
-        (delivery.failures, delivery.failure) = (delivery.failures.saturating_add(1), Some(why));
+        delivery.failures = delivery.failures.saturating_add(1);
+        delivery.failure = Some(why);
         for waiting in self.waiting.iter_mut().filter(|waiting| waiting.partner == partner) {
             waiting.until = waiting.until.min(now);
         }
@@ -69,13 +76,19 @@ impl Zones {
     /// Forgets the failed connections to and from an HTTP partner.
     pub(super) fn forget_connection_trouble(&mut self, partner: &DomainKey) {
         if let Some(delivery) = self.deliveries.get_mut(partner) {
-            (delivery.connection_failure, delivery.refused_caller) = (None, None);
+            delivery.connection_failure = None;
+            delivery.refused_caller = None;
         }
     }
 
-    /// Returns how often sending the current statement to a partner has failed; `None` if the partner has received it.
+    /// Returns how often sending the current statement to a partner has failed.
+    ///
+    /// Returns `None` if the partner has received the statement, or has no link at this supernode.
     pub fn failed_notifications(&self, partner: &DomainKey) -> Option<u32> {
-        self.interconnect.link(partner)?.pending_statement()?;
+        let is_pending = self.interconnect.link(partner).is_some_and(|link| link.pending_statement().is_some());
+        if !is_pending {
+            return None;
+        }
         Some(self.deliveries.get(partner).map_or(0, |delivery| delivery.failures))
     }
 
@@ -86,8 +99,9 @@ impl Zones {
         [failure, connection_failure, invalid_message].into_iter().find_map(Option::as_deref)
     }
 
-    /// Creates the link to a new partner, unless there is one here or at another supernode. `registers`: whether to
-    /// request access to its zones.
+    /// Creates the link to a new partner, unless this or another supernode has one already.
+    ///
+    /// If `registers` is set, also requests access to the partner's zones.
     pub(crate) fn create_link(
         &mut self,
         cx: &mut Context<'_>,
@@ -97,18 +111,24 @@ impl Zones {
         name: &str,
         registers: bool,
     ) {
-        if view.replicas.check_home(view.own_domain, &self.interconnect, &partner).is_err() {
+        let is_managed_elsewhere = view.replicas.check_home(view.own_domain, &self.interconnect, &partner).is_err();
+        if is_managed_elsewhere {
             return;
         }
+
         let request = env.new_request_number();
-        let interconnect = &mut self.interconnect;
-        if interconnect.link(&partner).is_none() && interconnect.plan(partner, name, run_number(cx.now)).is_err() {
-            return;
+        if self.interconnect.link(&partner).is_none() {
+            let planned = self.interconnect.plan(partner, name, run_number(cx.now));
+            if planned.is_err() {
+                return;
+            }
         }
-        let _ = interconnect.dial(&partner, None);
+
+        // The two domains have connected, so the contact details of a planned domain are no longer needed.
+        let _ = self.interconnect.dial(&partner, None);
         if registers {
-            // It is no error if access was requested before.
-            let _ = interconnect.register(&partner, request);
+            // It is not an error if access was requested before.
+            let _ = self.interconnect.register(&partner, request);
         }
         self.link_changed(cx, env, view, partner);
     }
@@ -122,18 +142,19 @@ impl Zones {
         view: DomainView<'_>,
         partner: DomainKey,
     ) {
+        // First complete this domain's statement with everything that follows automatically from the change.
         self.apply_federation_shares(cx, env, view, &partner);
         if let Ok(link) = self.interconnect.link_mut(&partner) {
             link.follow_zones(|| ZoneRequestNumber(env.rng.bytes()));
         }
         let introductions = self.introductions(view, &partner);
-        let Self { interconnect, quota_uses, .. } = self;
-        if let Ok(link) = interconnect.link_mut(&partner) {
-            let (decide, is_used) = request_rules(self.me, cx.now, link, &partner, quota_uses);
+        if let Ok(link) = self.interconnect.link_mut(&partner) {
+            let (decide, is_used) = request_rules(self.me, cx.now, link, &partner, &self.quota_uses);
             link.set_introductions(introductions);
             link.answer_requests(decide, is_used);
             cx.emit(Effect::Keep(record::partner_link(&partner, Some(link))));
         }
+
         self.announce_loan(cx, view, &partner);
         self.update_visible_zones(cx, view);
         self.send_statement(cx, env, view, partner);
@@ -161,8 +182,7 @@ impl Zones {
         self.update_introductions(cx, env, view, partner);
     }
 
-    /// Sends a partner the current statement, if it has not received it. Retries rotate through the partner's connected
-    /// supernodes, since only one of them manages the link to this domain.
+    /// Sends a partner the current statement, if the partner has not received it yet.
     pub(crate) fn send_statement(
         &mut self,
         cx: &mut Context<'_>,
@@ -180,10 +200,13 @@ impl Zones {
         if delivery.pending.is_some() {
             return;
         }
+
+        // Only one of the partner's supernodes manages the link to this domain, so each retry goes to the next of them.
         let failures = delivery.failures as usize;
         let connected: Vec<NodeId> =
             view.partners.connected_nodes_of(view.peers, &partner).map(|(node, _)| *node).collect();
         let Some(node) = connected.get(failures % connected.len().max(1)).copied() else { return };
+
         env.timers.cancel(&Timer::Statement(partner));
         let to = view.peers.party(node);
         let pending = PendingRequest::Statement(partner, statement.number);
@@ -203,15 +226,18 @@ impl Zones {
     ) {
         let Some(delivery) = self.deliveries.get_mut(&partner) else { return };
         delivery.pending = None;
+
         if matches!(answer, Ok(Response::Noted)) || planted::is(Bug::BelieveHeard) {
-            (delivery.failures, delivery.failure) = (0, None);
+            self.reset_failures(&partner);
             if let Ok(link) = self.interconnect.link_mut(&partner) {
                 link.acknowledged(number);
             }
+            // The statement may have changed again while this request was pending.
             self.send_statement(cx, env, view, partner);
             self.answer_waiting(cx, env);
             return;
         }
+
         let wait = self.config.backoff().wait(delivery.failures);
         delivery.failures = delivery.failures.saturating_add(1);
         delivery.failure = answer.as_ref().err().map(Refusal::text);
@@ -231,9 +257,10 @@ impl Zones {
             return;
         }
         let Ok(link) = self.interconnect.link_mut(&partner) else { return };
-        let before = link.statement().number;
+        let old_number = link.statement().number;
         link.handle_receipt(number, run_number(cx.now));
-        if link.statement().number == before {
+        // The number only changes if this domain turns out to have lost state. The new number must then be stored.
+        if link.statement().number == old_number {
             self.send_statement(cx, env, view, partner);
         } else {
             self.link_changed(cx, env, view, partner);
@@ -248,17 +275,23 @@ impl Zones {
         view: DomainView<'_>,
         partner: DomainKey,
     ) {
-        if self.interconnect.link_mut(&partner).is_ok_and(PartnerLink::handle_leave) {
-            // It has ended all contracts, and no longer sends RELEASE to this domain.
-            let nodes = view.partners.foreign().iter().filter(|(_, foreign)| foreign.domain == partner);
-            cx.emit_all(
-                nodes.map(|(node, _)| Effect::Contract(manager_messages::ToContract::MemberGone { node: *node })),
-            );
-            self.link_changed(cx, env, view, partner);
+        let Ok(link) = self.interconnect.link_mut(&partner) else { return };
+        let is_news = link.handle_leave();
+        if !is_news {
+            return;
         }
+
+        // The partner has ended all contracts without sending RELEASE to this domain, so end those contracts here too.
+        for (node, foreign) in view.partners.foreign() {
+            if foreign.domain == partner {
+                cx.emit(Effect::Contract(manager_messages::ToContract::MemberGone { node: *node }));
+            }
+        }
+        self.link_changed(cx, env, view, partner);
     }
 
-    /// Refuses a message of a partner that sends too many: each message is stored and passed on.
+    /// Counts a partner's message, and refuses it if the partner sends too many. Messages are costly, because each is
+    /// stored and passed on.
     pub(crate) fn check_message_rate(&mut self, now: Time, partner: &DomainKey) -> Result<(), Refusal> {
         let Err(after) = self.partner_messages.check(now, partner, 1, MAX_PARTNER_MESSAGES) else { return Ok(()) };
         let window = self.config.rate_window;
@@ -276,26 +309,28 @@ impl Zones {
         statement: Statement,
     ) -> Result<bool, Refusal> {
         let now = cx.now;
-        let text = "another supernode of this domain manages the partnership with your domain";
-        let elsewhere = || Refusal::new(Code::Unavailable, text);
-        let partner = view.partners.foreign().get(&from).ok_or_else(elsewhere)?.domain;
+        let partner = view.partners.foreign().get(&from).ok_or_else(managed_elsewhere)?.domain;
         self.check_message_rate(now, &partner)?;
-        let Self { interconnect, quota_uses, .. } = self;
-        let link = interconnect.link_mut(&partner).map_err(|_| elsewhere())?;
-        let (decide, is_used) = request_rules(self.me, now, link, &partner, quota_uses);
+        let link = self.interconnect.link_mut(&partner).map_err(|_| managed_elsewhere())?;
+
+        let (decide, is_used) = request_rules(self.me, now, link, &partner, &self.quota_uses);
         let before = link.clone();
         link.apply_statement(statement, decide, is_used);
-        let is_named_anew = may_be_named(link) != may_be_named(&before);
+        let has_consent_changed = may_be_named(link) != may_be_named(&before);
         let has_changed = *link != before;
+
         if has_changed {
             self.link_changed(cx, env, view, partner);
         }
-        if is_named_anew {
+        // The partner has given or withdrawn its consent to being introduced, which affects the other partners'
+        // statements.
+        if has_consent_changed {
             self.update_introductions(cx, env, view, &partner);
         }
         Ok(has_changed)
     }
 
+    /// Restores a row of the table `Interconnect` that belongs to this part.
     pub(crate) fn restore(&mut self, key: &[u8], value: &[u8]) -> Result<(), rear_proto::RecordError> {
         let table = Table::Interconnect;
 
@@ -314,7 +349,7 @@ impl Zones {
             self.interconnect.restore_zone(zone);
         } else if let Some(partner) = key.strip_prefix(record::PARTNER_LINK) {
             let link: PartnerLinkRecord = decode(table, value)?;
-            self.interconnect.restore_edge(DomainKey(record::key32(table, partner)?), link.into_link());
+            self.interconnect.restore_link(DomainKey(record::key32(table, partner)?), link.into_link());
         } else if let Some(order) = key.strip_prefix(record::QUOTA_USE) {
             let order =
                 order.try_into().map_err(|_| record::damaged(table, "the record's key is not an allocation id"))?;
@@ -325,23 +360,28 @@ impl Zones {
         Ok(())
     }
 
-    /// Resumes the partner links at the start. If a partner has no link, the supernode that last decided about the
-    /// partner creates one.
+    /// Resumes the partner links when the node starts.
     pub(crate) fn resume(&mut self, cx: &mut Context<'_>, env: &mut Env, view: DomainView<'_>) {
         if view.own_domain.role() != rear_proto::membership::Role::Supernode {
             return;
         }
-        let me = self.me;
-        let unknown = view
-            .partners
-            .live()
-            .filter(|(domain, partner)| partner.decided.1 == me && self.interconnect.link(domain).is_none())
-            .filter(|(domain, _)| view.replicas.supernode_of(view.own_domain, domain).is_none());
-        let unknown: Vec<(DomainKey, String)> =
-            unknown.map(|(domain, partner)| (*domain, partner.name.clone())).collect();
-        for (domain, name) in unknown {
+
+        // If no supernode has a link to a partner, the supernode that made the last decision about the partner creates
+        // it.
+        let mut without_link = Vec::new();
+        for (domain, partner) in view.partners.live() {
+            let (_, decided_by) = partner.decided;
+            if decided_by == self.me
+                && self.interconnect.link(domain).is_none()
+                && view.replicas.supernode_of(view.own_domain, domain).is_none()
+            {
+                without_link.push((*domain, partner.name.clone()));
+            }
+        }
+        for (domain, name) in without_link {
             self.create_link(cx, env, view, domain, &name, true);
         }
+
         self.plan_notifications(env, cx.now);
         self.update_visible_zones(cx, view);
     }
@@ -354,7 +394,7 @@ impl Zones {
         }
     }
 
-    /// Returns the permanent invitation for a domain that was planned here, if it presents this domain's secret.
+    /// Returns the permanent invitation for a domain that was planned here, if `secret` is this domain's secret.
     pub(crate) fn planned(
         &self,
         partners: &Partners,
@@ -362,10 +402,13 @@ impl Zones {
         domain: &DomainKey,
     ) -> Option<InvitationRecord> {
         let link = self.interconnect.link(domain)?;
-        let is_known = self.secret == Some(Digest::of(secret));
-        let used = partners.get_live(domain).map(|_| *domain);
-        let (name, grant) = (link.name().to_owned(), Grant::Nothing);
-        is_known.then_some(InvitationRecord { name, expires: Time::MAX, used, grant })
+        if self.secret != Some(Digest::of(secret)) {
+            return None;
+        }
+
+        // The invitation counts as used once the domain is a partner.
+        let used = if partners.get_live(domain).is_some() { Some(*domain) } else { None };
+        Some(InvitationRecord { name: link.name().to_owned(), expires: Time::MAX, used, grant: Grant::Nothing })
     }
 
     pub(crate) fn rename_link(
@@ -383,14 +426,19 @@ impl Zones {
     }
 }
 
-/// Returns the run number for a partner link that is created now: the time in seconds, so it is higher than those of
-/// earlier links.
-pub(super) fn run_number(now: Time) -> u32 {
-    u32::try_from(now.0 / 1000).unwrap_or(u32::MAX)
+/// Returns the run number for a partner link that is created now.
+///
+/// The number is the time in seconds, so that it is higher than the run numbers of earlier links.
+pub(super) fn run_number(Time(millis): Time) -> u32 {
+    u32::try_from(millis / 1000).unwrap_or(u32::MAX)
 }
 
-/// Returns the two functions that `PartnerLink::answer_requests` needs: the grant for a zone that the partner wants, and
-/// whether the partner still uses a zone.
+fn managed_elsewhere() -> Refusal {
+    Refusal::new(Code::Unavailable, "another supernode of this domain manages the partnership with your domain")
+}
+
+/// Returns the two functions that `PartnerLink::answer_requests` needs: the grant for a zone that the partner wants,
+/// and whether the partner still uses a zone.
 fn request_rules<'a>(
     supernode: NodeId,
     now: Time,
@@ -398,10 +446,13 @@ fn request_rules<'a>(
     partner: &'a DomainKey,
     quota_uses: &'a QuotaTable,
 ) -> (impl Fn(&ZoneId) -> Result<ZoneGrant, String> + use<>, impl Fn(&ZoneId) -> bool + use<'a>) {
-    let (quotas, epoch) = (link.quotas().clone(), u64::from(run_number(now)));
+    // The quotas are copied, because the link is borrowed mutably while it calls the functions.
+    let quotas = link.quotas().clone();
+    let epoch = u64::from(run_number(now));
     let decide = move |zone: &ZoneId| {
         let quota = quotas.get(zone).cloned().unwrap_or_else(Quota::whole);
         Ok(ZoneGrant { zone: zone.clone(), quota, supernode, epoch })
     };
-    (decide, move |zone: &ZoneId| quota_uses.of(*partner, zone).next().is_some())
+    let is_used = move |zone: &ZoneId| quota_uses.of(*partner, zone).next().is_some();
+    (decide, is_used)
 }

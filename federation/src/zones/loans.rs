@@ -1,4 +1,4 @@
-//! The zones of loans, to single borrowers and to pools.
+//! The zones of loans, which are lent to single borrowers or to pools.
 
 use std::sync::Arc;
 
@@ -22,17 +22,19 @@ impl Zones {
     /// Counts the entries of `buyers` with whom a zone is no longer shared.
     pub fn count_unshared(&self, buyers: &[DomainKey], zone: &ZoneId) -> usize {
         let links = buyers.iter().filter_map(|buyer| self.interconnect.link(buyer));
-        links.filter(|link| link.shared().all(|shared| shared != zone)).count()
+        links.filter(|link| !link.is_shared(zone)).count()
     }
 
-    /// Returns the limit of each member of a pool. The limit of an ended loan applies again.
+    /// Returns the limit that each member of a pool has in a zone.
+    ///
+    /// If the loan to the pool has ended, returns the limit that the loan had, which applies again to a new loan.
     pub fn pool_limit(&self, zone: &ZoneId, pool: FederationId) -> Resources {
         let key = (zone.clone(), pool);
         let known = self.federation_shares.get(&key).or(self.former_shares.get(&key));
         known.copied().unwrap_or(Quota::whole().limit)
     }
 
-    /// Creates the zone of a loan unless it exists. Partners that get all zones don't get this one.
+    /// Creates the zone of a loan unless it exists. The zone is not shared with the partners that get all zones.
     pub(crate) fn provide_loan_zone(
         &mut self,
         cx: &mut Context<'_>,
@@ -65,7 +67,7 @@ impl Zones {
         self.share_with_federation(cx, env, view, zone, pool, Some(limit))
     }
 
-    /// Stops sharing a zone with a borrower, even if it is in use. Returns the borrower's contracts there.
+    /// Stops sharing a zone with a borrower, even if the zone is in use. Returns the borrower's contracts in the zone.
     pub(crate) fn withdraw_loan(
         &mut self,
         cx: &mut Context<'_>,
@@ -74,9 +76,11 @@ impl Zones {
         zone: &ZoneId,
         borrower: String,
     ) -> Result<Vec<Obstacle>, Refusal> {
+        // A borrower that was only invited has no link yet.
         let Some(partner) = self.interconnect.named(&borrower) else { return Ok(Vec::new()) };
         self.interconnect.withdraw(zone, &partner)?;
         self.link_changed(cx, env, view, partner);
+
         let contracts = self.quota_uses.of(partner, zone).map(|(contract, _)| Obstacle::Contract {
             by: Side::Theirs,
             partner: borrower.clone(),
@@ -86,7 +90,7 @@ impl Zones {
         Ok(contracts.collect())
     }
 
-    /// Shares the zone of a loan with a partner. A guarantee stays.
+    /// Shares the zone of a loan with a partner. If the partner has a guarantee in the zone, it keeps that guarantee.
     pub(crate) fn share_loan(
         &mut self,
         cx: &mut Context<'_>,
@@ -96,13 +100,14 @@ impl Zones {
         LoanTerms { zone, limit, .. }: &LoanTerms,
         offers: &[Arc<Flavour>],
     ) -> Result<(), Refusal> {
-        let known = self.interconnect.link(&partner).map_or_else(Quota::whole, |link| link.quota(zone));
-        self.share_zones(view, &[(zone.clone(), Some(Quota { limit: *limit, ..known }))], &partner, offers)?;
+        let old_quota = self.interconnect.link(&partner).map_or_else(Quota::whole, |link| link.quota(zone));
+        let quota = Quota { limit: *limit, ..old_quota };
+        self.share_zones(view, &[(zone.clone(), Some(quota))], &partner, offers)?;
         self.link_changed(cx, env, view, partner);
         Ok(())
     }
 
-    /// Registers all zones that a partner shares, also later ones.
+    /// Registers all zones that a partner shares, including the zones that it shares in future.
     pub(crate) fn borrow_from(
         &mut self,
         cx: &mut Context<'_>,
@@ -115,38 +120,59 @@ impl Zones {
         Ok(())
     }
 
-    /// Returns the name of the pool through which a partner has a zone, unless the zone is also shared with it by name.
+    /// Returns the name of the pool through which a partner has a zone, unless the zone is also shared with the partner
+    /// by name.
     pub(crate) fn pool_behind(&self, federations: &Federations, partner: &DomainKey, zone: &ZoneId) -> Option<String> {
-        self.interconnect.link(partner).filter(|link| link.has_only_as_member(zone))?;
-        let mut common =
-            self.federations_with(zone).map(|(id, _)| id).filter(|id| federations.shares_with(id, partner));
-        common.find_map(|id| {
-            let joining = || federations.undecided().joining.get(&id).map(|joining| joining.name.clone());
-            federations.pool(&id).map(|pool| pool.name.clone()).or_else(joining)
-        })
+        if !self.interconnect.link(partner)?.has_only_as_member(zone) {
+            return None;
+        }
+
+        for (id, _) in self.federations_with(zone) {
+            if !federations.shares_with(&id, partner) {
+                continue;
+            }
+            if let Some(pool) = federations.pool(&id) {
+                return Some(pool.name.clone());
+            }
+            if let Some(joining) = federations.undecided().joining.get(&id) {
+                return Some(joining.name.clone());
+            }
+        }
+        None
     }
 
-    /// Refuses a command if another supernode of this domain has founded or joined a pool. Only that one deals with the members.
+    /// Refuses a command if another supernode of this domain has founded or joined the pool.
+    ///
+    /// That supernode is the pool's *home*, and is the only one that deals with the pool's members.
     pub(crate) fn check_pool_home(&self, view: DomainView<'_>, id: &FederationId) -> Result<(), Refusal> {
-        let (Some(me), Some(pool), Some(governance)) =
-            (view.own_domain.key(), view.federations.pool(id), view.federations.governance())
-        else {
-            return Ok(());
-        };
-        let home = if pool.founder().is_some_and(|founder| founder.key == me) {
-            let creation = governance.chronicle(id)?.decision(&Digest(id.0));
-            creation
-                .and_then(|decision| Some(decision.claimed()?.proposal.claimed()?.teller))
-                .filter(|node| view.peers.is_announced(node))
-        } else {
-            None
-        };
-        let is_here = pool.members.keys().any(|key| self.interconnect.link(key).is_some());
-        let elsewhere = || {
-            pool.members.keys().find_map(|key| view.replicas.supernode_of(view.own_domain, key)).filter(|_| !is_here)
-        };
-        let Some(node) = home.or_else(elsewhere) else { return Ok(()) };
-        let (name, own) = (view.own_domain.name(&node).map_or_else(|| node.to_string(), str::to_owned), self.me);
+        let Some(own_key) = view.own_domain.key() else { return Ok(()) };
+        let Some(pool) = view.federations.pool(id) else { return Ok(()) };
+        let Some(governance) = view.federations.governance() else { return Ok(()) };
+
+        // If this domain is the founder, the home is the node that counted the votes on the pool's creation. The pool's
+        // id is the digest of that proposal. This node is never its own peer, so only another connected node is found
+        // here.
+        let mut home = None;
+        if pool.founder().is_some_and(|founder| founder.key == own_key) {
+            let FederationId(creation) = *id;
+            if let Some(decision) = governance.chronicle(id)?.decision(&Digest(creation))
+                && let Some(decision) = decision.claimed()
+                && let Some(proposal) = decision.proposal.claimed()
+                && view.peers.is_announced(&proposal.teller)
+            {
+                home = Some(proposal.teller);
+            }
+        }
+
+        // Otherwise, the home is the supernode that manages the links to the members.
+        let manages_members = pool.members.keys().any(|key| self.interconnect.link(key).is_some());
+        if home.is_none() && !manages_members {
+            home = pool.members.keys().find_map(|key| view.replicas.supernode_of(view.own_domain, key));
+        }
+        let Some(home) = home else { return Ok(()) };
+
+        let name = view.own_domain.name(&home).map_or_else(|| home.to_string(), str::to_owned);
+        let own = self.me;
         let text = format!(
             "supernode {name} manages pool {} for this domain, so run the command there; to lend this machine, add --node {own}",
             pool.name

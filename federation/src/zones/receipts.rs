@@ -1,10 +1,11 @@
-//! Exchanges signed monthly sums with the supernodes of partners, and stores the receipts.
+//! Exchanges signed monthly usage sums with the supernodes of partners, and stores the receipts.
 //!
 //! ```text
 //!  timer or operator ──► Contract's sums ──► HELLO{signed sums} ──► the partner's sums for the same months ──► response
 //! ```
-//! Each two supernodes sign for the contracts between them, so a domain with several supernodes needs no common sum. Both statements of
-//! a receipt are made within one round trip, and therefore cover the same time. Nothing waits for a receipt.
+//! Each pair of supernodes signs for the contracts between those two, so a domain with several supernodes needs no
+//! common sum. Both statements of a receipt are made within one round trip, and therefore cover the same time. No
+//! contract or workload waits for a receipt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,10 +34,10 @@ use crate::{
 
 pub(crate) const USAGE: Extension<Hello, Statements> = hello::USAGE.typed();
 
-/// The most use that is unsigned if a partner disappears.
+/// The time between two rounds of signing, and therefore the most usage that stays unsigned if a partner disappears.
 const SIGNING_INTERVAL: Span = Span::secs(3600);
 
-/// The pause before signing with a partner that has come back. It may be about to leave again.
+/// The pause before signing with a partner that has come back. It is short, because the partner may soon leave again.
 const RETURN_PAUSE: Span = Span::secs(10);
 
 type Statements = Vec<Signed<UsageStatement>>;
@@ -44,23 +45,24 @@ type Statements = Vec<Signed<UsageStatement>>;
 /// The receipts, and the progress of signing new ones.
 #[derive(Debug, Default)]
 pub struct Receipts {
+    /// The receipts, by the partner's supernode and the month.
     stored: BTreeMap<(NodeId, Month), MonthRecord>,
     /// The work that waits for Contract's sums.
     tasks: Vec<Task>,
     /// This node's statements that wait for a response.
     sent: BTreeMap<NodeId, (Statements, Credentials)>,
-    /// Operators who wait for all those responses.
+    /// The operators who wait until all statements in `sent` have been answered.
     waiting: Vec<Ticket>,
     /// The nodes that have not signed the latest sums.
     unsigned: BTreeSet<NodeId>,
-    /// Those of them that were not connected.
+    /// The nodes in `unsigned` that could not be asked, because they were not connected as partners.
     absent: BTreeSet<NodeId>,
 }
 
 /// Work that needs Contract's sums.
 #[derive(Debug)]
 pub(crate) enum Task {
-    /// Sign with all partners.
+    /// Sign with all partners. The ticket is that of the operator who has asked for it, if any.
     Sign(Option<Ticket>),
     /// Add this node's sums to a response.
     Respond(Box<HeldResponse>),
@@ -74,7 +76,7 @@ pub(crate) struct HeldResponse {
     response: Hello,
 }
 
-/// The statements in a HELLO.
+/// The signed sums that a partner's supernode offers in a HELLO, with the credentials that prove its signature.
 #[derive(Debug)]
 pub(crate) struct Offer {
     from: NodeId,
@@ -83,13 +85,26 @@ pub(crate) struct Offer {
 }
 
 impl Offer {
+    /// Returns the sums that a request offers, if it is a HELLO with any.
     pub(crate) fn of(from: NodeId, request: &FederationRequest) -> Option<Self> {
         let FederationRequest::Hello(hello) = request else { return None };
         Self::read(from, hello)
     }
 
     fn read(from: NodeId, hello: &Hello) -> Option<Self> {
-        Some(Self { from, statements: hello.get(USAGE)?, credentials: hello.credentials.clone()? })
+        let statements = hello.get(USAGE)?;
+        let credentials = hello.credentials.clone()?;
+        Some(Self { from, statements, credentials })
+    }
+
+    /// Combines one of this node's statements with the offered statement for the same month.
+    ///
+    /// Returns the month and the receipt, or `None` if there is no such statement, or if the receipt would be invalid.
+    fn receipt_with(&self, own: &Signed<UsageStatement>, credentials: &Credentials) -> Option<(Month, Receipt)> {
+        let month = month_of(own)?;
+        let theirs = self.statements.iter().find(|theirs| month_of(theirs) == Some(month))?;
+        let receipt = Receipt([(own.clone(), credentials.clone()), (theirs.clone(), self.credentials.clone())]);
+        if receipt.verify().is_ok() { Some((month, receipt)) } else { None }
     }
 }
 
@@ -97,7 +112,8 @@ impl Offer {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct MonthRecord {
     latest: Receipt,
-    /// An earlier one with a higher agreed figure. A partner can't take back what it has signed by counting less later.
+    /// An earlier receipt with a higher agreed figure. It is kept so that a partner can't take back what it has signed
+    /// by counting less later.
     higher: Option<Receipt>,
 }
 
@@ -106,18 +122,19 @@ impl Record for MonthRecord {}
 impl Receipts {
     pub(crate) fn restore(&mut self, record: MonthRecord) {
         if let Some(own) = record.latest.own() {
-            self.stored.insert((own.with.1, own.month), record);
+            let (_, partner_node) = own.with;
+            self.stored.insert((partner_node, own.month), record);
         }
     }
 
-    /// Returns the latest receipt of each month and supernode, after an earlier one if that has agreed on notably more.
+    /// Returns the latest receipt of each month and supernode.
+    ///
+    /// If an earlier receipt has agreed on notably more than the latest one, it is returned too, just before the
+    /// latest.
     pub fn latest(&self) -> impl Iterator<Item = &Receipt> {
         self.stored.values().flat_map(|MonthRecord { latest, higher }| {
-            let is_notable = |receipt: &&Receipt| {
-                let (before, now) = (receipt.agreed(), latest.agreed());
-                exceeds(&before.lent, &now.lent) || exceeds(&before.borrowed, &now.borrowed)
-            };
-            higher.iter().filter(is_notable).chain([latest])
+            let notable = higher.as_ref().filter(|earlier| agrees_on_notably_more(earlier, latest));
+            notable.into_iter().chain([latest])
         })
     }
 
@@ -126,17 +143,19 @@ impl Receipts {
         self.unsigned.iter()
     }
 
+    /// Makes sure that a round of signing starts within [`SIGNING_INTERVAL`].
     pub(crate) fn plan_signing(&self, env: &mut Env, now: Time) {
         env.timers.set_earlier(Timer::Sign, now + SIGNING_INTERVAL);
     }
 
+    /// Brings the next round forward if a partner's supernode that missed the last round has connected.
     pub(crate) fn signer_connected(&mut self, env: &mut Env, now: Time, node: &NodeId) {
         if self.absent.remove(node) {
             env.timers.set_earlier(Timer::Sign, now + RETURN_PAUSE);
         }
     }
 
-    /// Signs the sums that have changed with all connected partners.
+    /// Starts a round of signing: the sums that have changed are signed with all connected partners.
     pub(crate) fn sign_usage(&mut self, cx: &mut Context<'_>, ticket: Option<Ticket>) {
         self.await_sums(cx, Task::Sign(ticket));
     }
@@ -150,8 +169,8 @@ impl Receipts {
         offer: Option<Offer>,
         answer: Response,
     ) {
-        match (offer.filter(|offer| may_sign(view, cx.now, &offer.from)), answer) {
-            (Some(offer), Response::Hello(hello)) => {
+        match (offer, answer) {
+            (Some(offer), Response::Hello(hello)) if may_sign(view, cx.now, &offer.from) => {
                 self.await_sums(cx, Task::Respond(Box::new(HeldResponse { ticket, offer, response: hello })));
             }
             (_, answer) => cx.emit(Effect::Reply { ticket, answer }),
@@ -159,6 +178,7 @@ impl Receipts {
     }
 
     fn await_sums(&mut self, cx: &mut Context<'_>, task: Task) {
+        // If other tasks are waiting, Contract has already been asked, and its response will serve this task too.
         if self.tasks.is_empty() {
             cx.emit(Effect::Contract(ToContract::SumUsage));
         }
@@ -179,11 +199,11 @@ impl Receipts {
         usage: &PartnerUsage,
     ) {
         let HeldResponse { ticket, offer, mut response } = held;
-        let months = offer.statements.iter().filter_map(|theirs| Some(theirs.claimed()?.month));
-        let own = self.statements(view, cx.now, offer.from, months.collect(), usage);
+        let months = offer.statements.iter().filter_map(month_of).collect();
+        let own = self.sign_months(view, cx.now, offer.from, months, usage);
         response.set(USAGE, &own);
         if let Some(credentials) = &response.credentials {
-            self.keep_receipts(cx, (&own, credentials), &offer);
+            self.keep_receipts(cx, &own, credentials, &offer);
         }
         cx.emit(Effect::Reply { ticket, answer: Response::Hello(response) });
     }
@@ -196,24 +216,34 @@ impl Receipts {
         ticket: Option<Ticket>,
         usage: &PartnerUsage,
     ) -> Vec<(NodeId, Statements)> {
-        self.waiting.extend(ticket);
+        if let Some(ticket) = ticket {
+            self.waiting.push(ticket);
+        }
+
         let mut changed = BTreeMap::<NodeId, BTreeSet<Month>>::new();
-        for (key, used) in usage.sums.iter().filter(|((_, month), _)| usage.months.contains(month)) {
-            if self.stored.get(key).and_then(|stored| stored.latest.own()).is_none_or(|own| own.used != *used) {
-                changed.entry(key.0).or_default().insert(key.1);
+        for (&(node, month), used) in usage.sums.iter().filter(|((_, month), _)| usage.months.contains(month)) {
+            let last_signed = self.stored.get(&(node, month)).and_then(|stored| stored.latest.own());
+            if last_signed.is_none_or(|statement| statement.used != *used) {
+                changed.entry(node).or_default().insert(month);
             }
         }
         self.unsigned = changed.keys().copied().collect();
         self.absent.clear();
+
         let mut signed = Vec::new();
         for (node, months) in changed {
             if !may_sign(view, now, &node) || !view.peers.is_announced(&node) {
                 self.absent.insert(node);
-            } else if let Some(credentials) = view.own_domain.credentials().filter(|_| !self.sent.contains_key(&node)) {
-                let own = self.statements(view, now, node, months, usage);
-                self.sent.insert(node, (own.clone(), credentials));
-                signed.push((node, own));
+                continue;
             }
+            // The response to an earlier round has to be paired with that round's statements, so don't replace them.
+            if self.sent.contains_key(&node) {
+                continue;
+            }
+            let Some(credentials) = view.own_domain.credentials() else { continue };
+            let own = self.sign_months(view, now, node, months, usage);
+            self.sent.insert(node, (own.clone(), credentials));
+            signed.push((node, own));
         }
         signed
     }
@@ -226,8 +256,8 @@ impl Receipts {
         self.answer_signers(cx);
     }
 
-    /// Signs the sums of some months, as many as fit into a message.
-    fn statements(
+    /// Signs the sums of some months with a partner's supernode, as many as fit into a message.
+    fn sign_months(
         &self,
         view: DomainView<'_>,
         now: Time,
@@ -235,71 +265,83 @@ impl Receipts {
         months: BTreeSet<Month>,
         usage: &PartnerUsage,
     ) -> Statements {
-        let (Some(me), Some(partner)) = (view.own_domain.key(), view.partners.foreign().get(&node)) else {
-            return Vec::new();
-        };
-        let months =
-            months.into_iter().filter(|month| usage.months.contains(month) && (1..=12).contains(&month.number));
-        let sign = |month| {
-            let used = usage.sums.get(&(node, month)).cloned().unwrap_or_default();
-            let (by, with) = ((me, view.own_domain.me()), (partner.domain, node));
-            Signed::new(
-                UsageStatement { month, at: now, by, with, used, extensions: Extensions::new() },
-                view.own_domain.signer(),
-            )
-        };
-        let mut statements: Statements = months.map(sign).collect();
-        while codec::size(&statements) > MAX_EXTENSION && statements.pop().is_some() {}
+        let Some(own_key) = view.own_domain.key() else { return Vec::new() };
+        let Some(partner) = view.partners.foreign().get(&node) else { return Vec::new() };
+
+        let mut statements = Statements::new();
+        for month in months {
+            // The partner may have chosen the months, so only sign real months that the sums cover.
+            if !usage.months.contains(&month) || !(1..=12).contains(&month.number) {
+                continue;
+            }
+            let statement = UsageStatement {
+                month,
+                at: now,
+                by: (own_key, view.own_domain.me()),
+                with: (partner.domain, node),
+                used: usage.sums.get(&(node, month)).cloned().unwrap_or_default(),
+                extensions: Extensions::new(),
+            };
+            statements.push(Signed::new(statement, view.own_domain.signer()));
+        }
+
+        while !statements.is_empty() && codec::size(&statements) > MAX_EXTENSION {
+            statements.pop();
+        }
         statements
     }
 
+    /// Handles a partner's response to this node's signed sums, or the failure to get a response.
     pub(crate) fn handle_usage_response(
         &mut self,
         cx: &mut Context<'_>,
         from: NodeId,
         answer: Result<Response, Refusal>,
     ) {
-        if let (Some((own, credentials)), Ok(Response::Hello(hello))) = (self.sent.remove(&from), answer)
+        let sent = self.sent.remove(&from);
+        if let Some((own, credentials)) = sent
+            && let Ok(Response::Hello(hello)) = answer
             && let Some(offer) = Offer::read(from, &hello)
-            && self.keep_receipts(cx, (&own, &credentials), &offer)
         {
-            self.unsigned.remove(&from);
+            let is_complete = self.keep_receipts(cx, &own, &credentials, &offer);
+            if is_complete {
+                self.unsigned.remove(&from);
+            }
         }
         self.answer_signers(cx);
     }
 
+    /// Responds to the operators who have asked for a round of signing, once no statement waits for a response.
     fn answer_signers(&mut self, cx: &mut Context<'_>) {
-        if self.sent.is_empty() {
-            let result = || Ok(CommandResponse::Operated(CommandResult::Done));
-            cx.emit_all(self.waiting.drain(..).map(|ticket| Effect::Respond { ticket, result: result() }));
+        if !self.sent.is_empty() {
+            return;
+        }
+        for ticket in self.waiting.drain(..) {
+            cx.emit(Effect::Respond { ticket, result: Ok(CommandResponse::Operated(CommandResult::Done)) });
         }
     }
 
-    /// Stores the valid receipts of this node's statements and a partner's. Returns whether each own statement has one.
+    /// Combines this node's statements with a partner's, and stores the valid receipts.
+    ///
+    /// Returns whether each of this node's statements has led to a receipt.
     fn keep_receipts(
         &mut self,
         cx: &mut Context<'_>,
-        (own, credentials): (&Statements, &Credentials),
+        own: &Statements,
+        credentials: &Credentials,
         offer: &Offer,
     ) -> bool {
-        let month_of = |signed: &Signed<UsageStatement>| signed.claimed().map(|statement| statement.month);
-        let pair = |own: &Signed<UsageStatement>| {
-            let theirs = offer.statements.iter().find(|theirs| month_of(theirs) == month_of(own))?;
-            let receipt = Receipt([(own.clone(), credentials.clone()), (theirs.clone(), offer.credentials.clone())]);
-            receipt.verify().is_ok().then_some((month_of(own)?, receipt))
-        };
-        let receipts: Vec<_> = own.iter().filter_map(pair).collect();
+        let receipts: Vec<_> = own.iter().filter_map(|statement| offer.receipt_with(statement, credentials)).collect();
         let is_complete = receipts.len() == own.len();
+
         for (month, latest) in receipts {
-            let now = latest.agreed();
-            let is_higher = |receipt: &Receipt| {
-                let before = receipt.agreed();
-                before.lent.least(&now.lent) != before.lent || before.borrowed.least(&now.borrowed) != before.borrowed
+            let higher = match self.stored.remove(&(offer.from, month)) {
+                Some(MonthRecord { higher: Some(earlier), .. }) if agrees_on_more(&earlier, &latest) => Some(earlier),
+                Some(MonthRecord { latest: earlier, .. }) if agrees_on_more(&earlier, &latest) => Some(earlier),
+                Some(_) | None => None,
             };
-            let earlier = self.stored.remove(&(offer.from, month));
-            let higher = earlier.and_then(|earlier| earlier.higher.into_iter().chain([earlier.latest]).find(is_higher));
-            let (record, key) =
-                (MonthRecord { latest, higher }, [offer.from.as_bytes(), month.to_string().as_bytes()].concat());
+            let record = MonthRecord { latest, higher };
+            let key = [offer.from.as_bytes(), month.to_string().as_bytes()].concat();
             cx.emit(Effect::Keep(record::interconnect(record::RECEIPTS, &key, Some(&record))));
             self.restore(record);
         }
@@ -307,6 +349,26 @@ impl Receipts {
     }
 }
 
+/// Returns whether this node signs receipts with a node. It does so with partners, even while they are suspended.
 fn may_sign(view: DomainView<'_>, now: Time, node: &NodeId) -> bool {
-    matches!(view.caller(now, node).0, Caller::Partner { .. })
+    let (caller, _) = view.caller(now, node);
+    matches!(caller, Caller::Partner { .. })
+}
+
+fn month_of(signed: &Signed<UsageStatement>) -> Option<Month> {
+    signed.claimed().map(|statement| statement.month)
+}
+
+/// Returns whether any agreed figure is higher in an earlier receipt than in the latest one.
+fn agrees_on_more(earlier: &Receipt, latest: &Receipt) -> bool {
+    let earlier = earlier.agreed();
+    let latest = latest.agreed();
+    earlier.lent.least(&latest.lent) != earlier.lent || earlier.borrowed.least(&latest.borrowed) != earlier.borrowed
+}
+
+/// Like [`agrees_on_more`], but ignores the small differences that are normal between two counts.
+fn agrees_on_notably_more(earlier: &Receipt, latest: &Receipt) -> bool {
+    let earlier = earlier.agreed();
+    let latest = latest.agreed();
+    exceeds(&earlier.lent, &latest.lent) || exceeds(&earlier.borrowed, &latest.borrowed)
 }

@@ -1,4 +1,6 @@
 //! Sends this supernode's zones and partner links to the domain's other supernodes, which keep them as replicas.
+//!
+//! Each update (KEEPING) contains all zones and the list of all partners, but only the links that have changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +12,7 @@ use rear_proto::{
         keeping::{FEDERATION_SHARES, WRITTEN_NAMES},
     },
     limits::MAX_EXTENSION,
-    operator::{ManagedState, Zone, ZoneId},
+    operator::{ManagedState, ZoneId},
     wire::codec,
 };
 
@@ -30,6 +32,7 @@ use crate::{
 /// The progress of replicating this node's zones and partner links.
 #[derive(Debug, Default)]
 pub(super) struct Replication {
+    /// The number of changes in this run, by which receivers order the updates.
     changes: u64,
     /// Changed partner links that each supernode has not received yet.
     unsent: BTreeMap<NodeId, BTreeSet<DomainKey>>,
@@ -39,6 +42,8 @@ pub(super) struct Replication {
 
 impl Zones {
     /// Schedules an update to the domain's other connected supernodes, after a change to this node's zones or partners.
+    ///
+    /// `partner` names the link that has changed, if there is one.
     pub(super) fn schedule_update(
         &mut self,
         env: &mut Env,
@@ -48,7 +53,10 @@ impl Zones {
     ) {
         self.replication.changes += 1;
         for node in view.own_domain.other_supernodes(view.peers, now) {
-            self.replication.unsent.entry(node).or_default().extend(partner);
+            let unsent = self.replication.unsent.entry(node).or_default();
+            if let Some(partner) = partner {
+                unsent.insert(partner);
+            }
             env.timers.set_earlier(Timer::Replicate(node), now + self.config.spread_every);
         }
     }
@@ -65,18 +73,58 @@ impl Zones {
         env.timers.set_earlier(Timer::Replicate(node), now + self.config.spread_every);
     }
 
-    /// Sends another supernode the changes that it has not received, as many as fit; the rest follows after its
-    /// response.
+    /// Sends another supernode the changes that it has not received, as many as fit into one message.
+    ///
+    /// The rest follows after the supernode's response.
     pub(crate) fn send_update(&mut self, cx: &mut Context<'_>, env: &mut Env, view: DomainView<'_>, node: NodeId) {
         if !view.own_domain.other_supernodes(view.peers, cx.now).contains(&node) {
             return;
         }
         let mut unsent = self.replication.unsent.remove(&node).unwrap_or_default();
-        // There may be more room for them now.
+        // Try the oversized links again, because the zones may leave more room for them than before.
         unsent.extend(&self.replication.oversized);
+
+        let mut state = self.state_without_links(env.run);
+        let room = MAX_CONTENT.saturating_sub(codec::size(&state));
+        let mut used = 0;
+        let mut postponed = BTreeSet::new();
+        let mut no_longer_oversized = Vec::new();
+        for partner in unsent {
+            let Some(link) = self.interconnect.link(&partner) else { continue };
+            let replica = link.replica(partner);
+            let size = codec::size(&replica);
+            if size > room {
+                self.replication.oversized.insert(partner);
+                continue;
+            }
+            if self.replication.oversized.remove(&partner) {
+                no_longer_oversized.push(partner);
+            }
+            if used + size <= room {
+                used += size;
+                state.dealings.push(replica);
+            } else {
+                postponed.insert(partner);
+            }
+        }
+        if !postponed.is_empty() {
+            self.replication.unsent.insert(node, postponed);
+        }
+
+        let to = view.peers.party(node);
+        env.send_request(cx, PendingRequest::Keeping, to, Request::Keeping(Box::new(state)));
+
+        // All the other supernodes lack the links that used to be too large, too.
+        for partner in no_longer_oversized {
+            self.schedule_update(env, view, cx.now, Some(partner));
+        }
+    }
+
+    /// Returns the part of an update that is always sent, which is everything except the partner links.
+    fn state_without_links(&self, run: u32) -> ManagedState {
         let interconnect = &self.interconnect;
         let mut state = ManagedState {
-            number: Epoch { starts: env.run, changes: self.replication.changes },
+            number: Epoch { starts: run, changes: self.replication.changes },
             federator: interconnect.federator().cloned(),
             zones: interconnect.zones().map(|(_, zone)| zone.clone()).collect(),
             partners: interconnect.links().map(|(partner, _)| *partner).collect(),
@@ -90,36 +138,10 @@ impl Zones {
         if !self.federation_shares.is_empty() {
             state.set(FEDERATION_SHARES, &self.federation_shares);
         }
-        let free = MAX_CONTENT.saturating_sub(codec::size(&state));
-        let (mut bytes, mut left, mut fit_again) = (0, BTreeSet::new(), Vec::new());
-        for partner in unsent {
-            let Some(link) = interconnect.link(&partner).map(|link| link.replica(partner)) else { continue };
-            let size = codec::size(&link);
-            if size > free {
-                self.replication.oversized.insert(partner);
-                continue;
-            }
-            if self.replication.oversized.remove(&partner) {
-                fit_again.push(partner);
-            }
-            if bytes + size <= free {
-                bytes += size;
-                state.dealings.push(link);
-            } else {
-                left.insert(partner);
-            }
-        }
-        if !left.is_empty() {
-            self.replication.unsent.insert(node, left);
-        }
-        let to = view.peers.party(node);
-        env.send_request(cx, PendingRequest::Keeping, to, Request::Keeping(Box::new(state)));
-        // The other supernodes lack them, too.
-        for partner in fit_again {
-            self.schedule_update(env, view, cx.now, Some(partner));
-        }
+        state
     }
 
+    /// Handles another supernode's response to an update, or the failure to get a response.
     pub(crate) fn handle_keeping_response(
         &mut self,
         env: &mut Env,
@@ -129,6 +151,7 @@ impl Zones {
         answer: &Result<Response, Refusal>,
     ) {
         if !matches!(answer, Ok(Response::Noted)) {
+            // The links in the failed update are no longer marked as unsent, so send all links again after a pause.
             self.schedule_full_update(env, view, now, node);
             env.timers.set_later(Timer::Replicate(node), now, now + self.config.hello_retry.times(8));
         } else if self.replication.unsent.contains_key(&node) {
@@ -139,10 +162,12 @@ impl Zones {
     /// Returns the warning that a partner link is too large to replicate to another supernode of the domain.
     pub(crate) fn replication_warning(&self, own_domain: &OwnDomain, now: Time) -> Option<Warning> {
         let link = self.replication.oversized.iter().find_map(|partner| self.interconnect.link(partner))?;
-        let is_other = |node: &NodeId| *node != self.me && own_domain.is_own_supernode(now, node);
-        if !own_domain.members().iter().any(|(node, _)| is_other(node)) {
+        let has_other_supernode =
+            own_domain.members().iter().any(|(node, _)| *node != self.me && own_domain.is_own_supernode(now, node));
+        if !has_other_supernode {
             return None;
         }
+
         let text = format!(
             "the record of partner {} is too large to copy to this domain's other supernodes (the limit is {} \
              KiB, including all zones), so a supernode that replaces this node would lack the latest changes",
@@ -156,7 +181,7 @@ impl Zones {
         ))
     }
 
-    /// Manages the zones and partners of a removed supernode from now on.
+    /// Takes over the zones and partner links in the replica of a removed supernode.
     pub(crate) fn adopt_replica(
         &mut self,
         cx: &mut Context<'_>,
@@ -165,45 +190,57 @@ impl Zones {
         Replica { state, links }: Replica,
     ) {
         let shares = state.get(FEDERATION_SHARES).unwrap_or_default();
-        let mut names = state.get(WRITTEN_NAMES).unwrap_or_default();
-        // Another supernode may have taken its place before.
-        let free = |zone: &Zone| view.replicas.supernode_of_zone(view.own_domain, &zone.info.id).is_none();
-        let earlier: Vec<ZoneId> = self.interconnect.zones().map(|(zone, _)| zone.clone()).collect();
-        let zones: Vec<Zone> = state.zones.into_iter().filter(free).collect();
-        let later: Vec<ZoneId> = zones.iter().map(|zone| zone.info.id.clone()).collect();
-        for zone in zones {
+        let mut written_names = state.get(WRITTEN_NAMES).unwrap_or_default();
+        let own_zones: Vec<ZoneId> = self.interconnect.zones().map(|(zone, _)| zone.clone()).collect();
+
+        let mut adopted_zones = Vec::new();
+        for zone in state.zones {
+            // Another supernode may have taken over the zone first.
+            if view.replicas.supernode_of_zone(view.own_domain, &zone.info.id).is_some() {
+                continue;
+            }
+            adopted_zones.push(zone.info.id.clone());
             cx.emit(Effect::Keep(record::zone(&zone.info.id, Some(&zone))));
             self.interconnect.restore_zone(zone);
         }
-        if let Some(federator) = state.federator.filter(|_| self.interconnect.federator().is_none()) {
+
+        if let Some(federator) = state.federator
+            && self.interconnect.federator().is_none()
+        {
             self.interconnect.restore_federator(federator);
             self.keep_federator(cx);
+            // HTTP partners can't be notified without a description, so their news may have been waiting.
             self.plan_notifications(env, cx.now);
         }
-        self.share_new_zones(cx, env, view, &later);
+
+        // This supernode's partners that get all zones also get the adopted zones.
+        self.share_new_zones(cx, env, view, &adopted_zones);
         self.adopt_federation_shares(cx, env, view, shares);
-        for (partner, link) in links {
-            if self.interconnect.link(&partner).is_none()
-                && view.replicas.supernode_of(view.own_domain, &partner).is_none()
-            {
-                let mut link = PartnerLink::from_replica(link, run_number(cx.now), self.me);
-                link.written_name = names.remove(&partner).filter(|written| local_name(written) == link.name());
-                self.interconnect.restore_edge(partner, link);
-                self.share_if_all(view, &earlier, &partner);
-                self.link_changed(cx, env, view, partner);
+
+        for (partner, replica) in links {
+            let is_managed = self.interconnect.link(&partner).is_some()
+                || view.replicas.supernode_of(view.own_domain, &partner).is_some();
+            if is_managed {
+                continue;
             }
+            let mut link = PartnerLink::from_replica(replica, run_number(cx.now), self.me);
+            link.written_name = written_names.remove(&partner).filter(|written| local_name(written) == link.name());
+            self.interconnect.restore_link(partner, link);
+            // Likewise, an adopted partner that gets all zones also gets the zones that this supernode had before.
+            self.share_if_all(view, &own_zones, &partner);
+            self.link_changed(cx, env, view, partner);
         }
     }
 }
 
-/// Returns the partners' written names, as many as fit into an extension.
+/// Returns the partners' names as the operator has written them, as many as fit into an extension.
 fn written_names(interconnect: &Interconnect) -> BTreeMap<DomainKey, String> {
-    let written = interconnect.links().filter_map(|(partner, link)| Some((*partner, link.written_name.clone()?)));
     let mut names = BTreeMap::new();
-    for (partner, name) in written {
-        names.insert(partner, name);
+    for (partner, link) in interconnect.links() {
+        let Some(name) = &link.written_name else { continue };
+        names.insert(*partner, name.clone());
         if codec::size(&names) > MAX_EXTENSION {
-            names.remove(&partner);
+            names.remove(partner);
             break;
         }
     }

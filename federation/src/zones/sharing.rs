@@ -1,4 +1,4 @@
-//! Shares zones with partners: single ones, or all, also those that are created later.
+//! Shares zones with partners: either single zones, or all zones including those that are created later.
 
 use std::sync::Arc;
 
@@ -12,8 +12,10 @@ use super::Zones;
 use crate::{env::Env, interconnect::PartnerLink, messages::Context, view::DomainView};
 
 impl Zones {
-    /// Shares zones with a partner, each with its quota, all of them or none. Without a quota the previous one of the zone
-    /// applies, even if it was unshared in between.
+    /// Shares zones with a partner, each with its quota. If any of the quotas is refused, no zone is shared.
+    ///
+    /// A zone without a quota gets the quota that the partner had there before, even if the zone was unshared in
+    /// between.
     pub(crate) fn share_zones(
         &mut self,
         view: DomainView<'_>,
@@ -29,9 +31,13 @@ impl Zones {
                      partner may use",
                 ));
             }
-            let wanted = quota.clone().or_else(|| Some(self.interconnect.link(partner)?.quota(zone)));
-            wanted.map_or(Ok(()), |wanted| self.check_guarantee(view, zone, partner, &wanted, offers))?;
+            if let Some(quota) = quota {
+                self.check_guarantee(view, zone, partner, quota, offers)?;
+            } else if let Some(link) = self.interconnect.link(partner) {
+                self.check_guarantee(view, zone, partner, &link.quota(zone), offers)?;
+            }
         }
+
         for (zone, quota) in zones {
             self.interconnect.share(zone, partner)?;
             if let Some(quota) = quota {
@@ -41,8 +47,9 @@ impl Zones {
         Ok(())
     }
 
-    /// Shares all zones with a partner, also later ones, each up to the limit; by default the previous one of the zone.
-    /// Guarantees stay.
+    /// Shares all zones with a partner, including future zones, each up to `limit`.
+    ///
+    /// Without a limit, each zone keeps the limit that it had before. The partner keeps its guarantees in either case.
     pub(crate) fn share_all_zones(
         &mut self,
         view: DomainView<'_>,
@@ -51,17 +58,22 @@ impl Zones {
         offers: &[Arc<Flavour>],
     ) -> Result<(), Refusal> {
         let link = self.interconnect.link_mut(partner)?.clone();
-        let quota = |zone: &ZoneId| limit.map(|limit| Quota { limit: *limit, ..link.quota(zone) });
-        let zones = self.interconnect.zones();
-        let zones: Vec<_> = zones.map(|(zone, _)| (zone.clone(), quota(zone))).collect();
+        let mut zones = Vec::new();
+        for (zone, _) in self.interconnect.zones() {
+            let quota = limit.map(|limit| Quota { limit: *limit, ..link.quota(zone) });
+            zones.push((zone.clone(), quota));
+        }
         self.share_zones(view, &zones, partner, offers)?;
-        let later = limit.map(|limit| Quota { limit: *limit, ..Quota::whole() });
-        let later = later.or_else(|| link.shares_all()).unwrap_or_else(Quota::whole);
-        self.interconnect.link_mut(partner)?.set_shares_all(Some(&later));
+
+        let future_quota = match limit {
+            Some(limit) => Quota { limit: *limit, ..Quota::whole() },
+            None => link.shares_all().unwrap_or_else(Quota::whole),
+        };
+        self.interconnect.link_mut(partner)?.set_shares_all(Some(&future_quota));
         Ok(())
     }
 
-    /// Shares new zones with the partners that get all of them.
+    /// Shares new zones with the partners that get all zones.
     pub(crate) fn share_new_zones(
         &mut self,
         cx: &mut Context<'_>,
@@ -77,12 +89,12 @@ impl Zones {
         }
     }
 
-    /// Shares zones with a partner if it gets all of them; returns whether it does.
+    /// Shares zones with a partner if that partner gets all zones. Returns whether the zones were shared.
     pub(super) fn share_if_all(&mut self, view: DomainView<'_>, zones: &[ZoneId], partner: &DomainKey) -> bool {
-        let quota = self.interconnect.link(partner).and_then(PartnerLink::shares_all);
-        let Some(quota) = quota else { return false };
+        let Some(quota) = self.interconnect.link(partner).and_then(PartnerLink::shares_all) else { return false };
         let zones: Vec<_> = zones.iter().map(|zone| (zone.clone(), Some(quota.clone()))).collect();
-        // Without a guarantee, nothing can refuse this.
+        // The quota for future zones has no guarantee, so it can't be refused, and needs no offers to be checked
+        // against.
         self.share_zones(view, &zones, partner, &[]).is_ok()
     }
 }

@@ -1,8 +1,10 @@
-//! Moves a borrower's loans to a new key, for example after its laptop was stolen.
+//! Moves a borrower's loans to a new key, for example after the borrower's laptop was stolen.
 //!
-//! The old key stops being a partner at once. The next domain that accepts a loan under the same name is its heir: it gets the
-//! same zones and limits, and Contract leads its orders to the old key's data. The old key can't become a partner again, unless the
-//! operator ends those loans before an heir has joined.
+//! The old key stops being a partner at once. The next domain that accepts a loan under the same name is the old key's
+//! *heir*: it gets the same zones and limits, and Contract leads its orders to the old key's data. The old key can't
+//! become a partner again, unless the operator ends those loans before an heir has joined.
+//!
+//! An heir can be replaced in turn. The whole chain of keys is a *succession*, which is identified by its first key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,13 +30,13 @@ pub(crate) struct Successions {
 pub(crate) struct Succession {
     /// The borrower's local name.
     name: String,
-    /// Oldest first.
+    /// The keys that were replaced, oldest first.
     replaced: Vec<DomainKey>,
-    /// `None` until a new key has joined.
+    /// The key that has the loans; `None` until a new key has joined.
     heir: Option<DomainKey>,
     /// The zones that were shared with the last replaced key, each with its limit.
     pub(crate) limits: BTreeMap<ZoneId, Resources>,
-    /// Those of them that the heir gets. The operator has ended the other loans.
+    /// The zones in `limits` that the heir gets. The operator has ended the loans of the other zones.
     lent: BTreeSet<ZoneId>,
 }
 
@@ -48,32 +50,52 @@ impl Succession {
         limits
     }
 
-    /// Returns whether the operator has taken back the replacement of this key.
+    /// Returns whether the succession waits for a new key to join under this name.
+    fn awaits_heir(&self, name: &str) -> bool {
+        self.name == name && self.heir.is_none()
+    }
+
+    /// Returns whether the operator has undone the replacement of this key, by ending all loans before an heir joined.
     fn is_undone_for(&self, key: &DomainKey) -> bool {
         self.heir.is_none() && self.lent.is_empty() && self.replaced.last() == Some(key)
     }
 }
 
 impl Successions {
-    /// Returns the name of the borrower that had this key before it was replaced.
+    /// Returns the name of the borrower that had this key, if the operator has replaced the key.
     pub(crate) fn replaced_borrower(&self, key: &DomainKey) -> Option<&str> {
-        self.by_first_key.values().find(|entry| entry.replaced.contains(key)).map(|entry| entry.name.as_str())
+        let succession = self.by_first_key.values().find(|succession| succession.replaced.contains(key))?;
+        Some(&succession.name)
     }
 
-    /// Returns the keys that a borrower's loans had before, even if no new key has joined yet.
+    /// Returns the earlier keys of the borrower with this name, even if no new key has joined yet.
     pub(crate) fn predecessors(&self, interconnect: &Interconnect, name: &str) -> BTreeSet<DomainKey> {
-        let present = interconnect.named(name);
-        let own = self.by_first_key.values().filter(|entry| entry.name == name && entry.heir == present);
-        own.flat_map(|entry| entry.replaced.iter().copied()).collect()
+        let current_key = interconnect.named(name);
+        self.by_first_key
+            .values()
+            .filter(|succession| succession.name == name && succession.heir == current_key)
+            .flat_map(|succession| succession.replaced.iter().copied())
+            .collect()
     }
 
+    /// Returns the succession that waits for a new key to join under this name, if there is one.
     pub(crate) fn awaited_heir(&self, name: &str) -> Option<&Succession> {
-        self.by_first_key.values().find(|entry| entry.name == name && entry.heir.is_none())
+        self.by_first_key.values().find(|succession| succession.awaits_heir(name))
+    }
+
+    /// Returns the first key and a copy of the first succession that matches, for the caller to change and `store`.
+    fn find_copy(&self, matches: impl Fn(&Succession) -> bool) -> Option<(DomainKey, Succession)> {
+        let (first, succession) = self.by_first_key.iter().find(|(_, succession)| matches(succession))?;
+        Some((*first, succession.clone()))
     }
 
     /// Refuses a key that was replaced. Its orders would lead to the data that now belongs to its heir.
     pub(crate) fn check_not_replaced(&self, key: &DomainKey) -> Result<(), Refusal> {
-        if self.by_first_key.values().any(|entry| entry.replaced.contains(key) && !entry.is_undone_for(key)) {
+        let is_replaced = self
+            .by_first_key
+            .values()
+            .any(|succession| succession.replaced.contains(key) && !succession.is_undone_for(key));
+        if is_replaced {
             let text = "the provider has revoked the borrower's key with `tombolo lend --replace`. The borrower must \
                 join again with a new key: run `tombolo join` on a new node, with an empty data directory";
             return Err(Refusal::new(Code::Closed, text));
@@ -81,16 +103,15 @@ impl Successions {
         Ok(())
     }
 
-    /// Ends the succession of a key that becomes a partner again.
+    /// Makes a key its own heir when it becomes a partner again, if the operator has undone its replacement.
     pub(crate) fn reinstate(&mut self, cx: &mut Context<'_>, key: DomainKey, name: &str) {
-        let undone = self.by_first_key.iter().find(|(_, entry)| entry.is_undone_for(&key));
-        if let Some((first, mut succession)) = undone.map(|(first, entry)| (*first, entry.clone())) {
-            (succession.heir, succession.name) = (succession.replaced.pop(), name.to_owned());
-            self.store(cx, first, succession);
-        }
+        let Some((first, mut succession)) = self.find_copy(|succession| succession.is_undone_for(&key)) else { return };
+        succession.heir = succession.replaced.pop();
+        name.clone_into(&mut succession.name);
+        self.store(cx, first, succession);
     }
 
-    /// Keeps the loans of a replaced key for the next one that joins under its name.
+    /// Keeps the loans of the replaced key `old` for the next key that joins under its name.
     pub(crate) fn await_heir(
         &mut self,
         cx: &mut Context<'_>,
@@ -98,10 +119,12 @@ impl Successions {
         name: String,
         limits: BTreeMap<ZoneId, Resources>,
     ) {
-        let first =
-            self.by_first_key.iter().find(|(_, entry)| entry.heir == Some(old)).map_or(old, |(first, _)| *first);
+        // If the old key was an heir itself, its succession continues. Otherwise, a new succession starts with it.
+        let continued = self.by_first_key.iter().find(|(_, succession)| succession.heir == Some(old));
+        let first = continued.map_or(old, |(first, _)| *first);
         let lent = limits.keys().cloned().collect();
-        let mut replaced = self.by_first_key.get(&first).map(|entry| entry.replaced.clone()).unwrap_or_default();
+        let mut replaced =
+            self.by_first_key.get(&first).map(|succession| succession.replaced.clone()).unwrap_or_default();
         replaced.push(old);
         self.store(cx, first, Succession { name, replaced, heir: None, limits, lent });
     }
@@ -110,17 +133,17 @@ impl Successions {
         self.by_first_key.insert(first, succession);
     }
 
-    /// Records the key that has joined in place of a replaced one.
+    /// Records the key that has joined in place of a replaced key.
+    ///
+    /// `invited` is the name in the heir's invitation, and `name` is the heir's name as a partner.
     pub(crate) fn name_heir(&mut self, cx: &mut Context<'_>, heir: DomainKey, invited: &str, name: String) {
-        let awaiting = self.by_first_key.iter().find(|(_, entry)| entry.name == invited && entry.heir.is_none());
-        let Some((first, succession)) = awaiting.map(|(first, entry)| (*first, entry.clone())) else { return };
+        let Some((first, succession)) = self.find_copy(|succession| succession.awaits_heir(invited)) else { return };
         self.store(cx, first, Succession { heir: Some(heir), name, ..succession });
     }
 
-    /// Keeps a loan from moving to the new key, after the operator has ended it.
+    /// Prevents a loan that the operator has ended from moving to the heir. Returns whether it was waiting for an heir.
     pub(crate) fn disinherit(&mut self, cx: &mut Context<'_>, name: &str, zone: &ZoneId) -> bool {
-        let awaiting = self.by_first_key.iter().find(|(_, entry)| entry.name == name && entry.heir.is_none());
-        let Some((first, mut succession)) = awaiting.map(|(first, entry)| (*first, entry.clone())) else {
+        let Some((first, mut succession)) = self.find_copy(|succession| succession.awaits_heir(name)) else {
             return false;
         };
         let was_lent = succession.lent.remove(zone);
@@ -134,10 +157,14 @@ impl Successions {
         self.send_lineages(cx);
     }
 
-    /// Sends Contract the first key of each heir's loans, if there are any.
+    /// Sends Contract the first key of each heir's succession, if there are any heirs.
     pub(crate) fn send_lineages(&self, cx: &mut Context<'_>) {
-        let lineages: BTreeMap<_, _> =
-            self.by_first_key.iter().filter_map(|(first, entry)| Some((entry.heir?, *first))).collect();
+        let mut lineages = BTreeMap::new();
+        for (first, succession) in &self.by_first_key {
+            if let Some(heir) = succession.heir {
+                lineages.insert(heir, *first);
+            }
+        }
         if !lineages.is_empty() {
             cx.emit(Effect::Contract(ToContract::Lineages(lineages)));
         }

@@ -1,4 +1,7 @@
-//! The terms of partners that a provider enforces: the limits of storage and CPU, and whether a zone is a loan.
+//! Tells the other managers about partners and their *terms*.
+//!
+//! The terms are the part of a shared zone that a provider enforces: the limits of storage and CPU, and whether the
+//! zone is a loan.
 
 use std::sync::Arc;
 
@@ -18,87 +21,92 @@ use crate::{
 };
 
 impl Zones {
-    /// Returns the phase of a partner's loans, whichever supernode manages them. The quota of an ended loan stays.
+    /// Returns the phase of a partner's loans, whichever supernode manages them, or `None` if it has never had a loan.
     fn loan_phase(&self, replicas: &Replicas, partner: &DomainKey) -> Option<LoanPhase> {
-        let phase = |zone: &Zone, is_shared: bool, has_quota: bool| {
-            let phase = if is_shared { Some(LoanPhase::Active) } else { has_quota.then_some(LoanPhase::Ended) };
-            phase.filter(|_| is_machine(zone))
-        };
-        let here = self.interconnect.link(partner).into_iter().flat_map(|link| {
-            let zones = self.interconnect.zones();
-            zones.map(move |(id, zone)| {
-                phase(zone, link.shared().any(|shared| shared == id), link.quotas().contains_key(id))
-            })
-        });
-        // A removed supernode's loans count until another one takes its place.
-        let links = replicas.all().filter_map(|replica| Some((&replica.state.zones, replica.links.get(partner)?)));
-        let elsewhere = links.flat_map(|(zones, link)| {
-            zones.iter().map(move |zone| {
-                phase(zone, link.ours.shares.contains_key(&zone.info.id), link.quotas.contains_key(&zone.info.id))
-            })
-        });
-        here.chain(elsewhere).max().flatten()
+        // `None` is less than `Ended`, which is less than `Active`, so one active loan outweighs all that have ended.
+        let mut phase = None;
+        if let Some(link) = self.interconnect.link(partner) {
+            for (id, zone) in self.interconnect.zones() {
+                phase = phase.max(zone_loan_phase(zone, link.is_shared(id), link.quotas().contains_key(id)));
+            }
+        }
+
+        // This includes the loans of a removed supernode, which count until another supernode takes its place.
+        for replica in replicas.all() {
+            let Some(link) = replica.links.get(partner) else { continue };
+            for zone in &replica.state.zones {
+                let id = &zone.info.id;
+                phase =
+                    phase.max(zone_loan_phase(zone, link.ours.shares.contains_key(id), link.quotas.contains_key(id)));
+            }
+        }
+        phase
     }
 
-    pub(crate) fn share_of(&self, federations: &Federations, partner: DomainKey, zone: &ZoneId) -> Option<Share> {
+    /// Returns a partner's terms in a zone, or `None` if this supernode doesn't manage both the partner and the zone.
+    pub(crate) fn share_of(&self, federations: &Federations, partner: DomainKey, id: &ZoneId) -> Option<Share> {
         let link = self.interconnect.link(&partner)?;
-        let (_, known) = self.interconnect.zones().find(|(id, _)| *id == zone)?;
-        let is_loan = is_machine(known)
-            && (!link.has_only_as_member(zone) || self.pool_behind(federations, &partner, zone).is_some());
-        let quota = link.quota(zone);
+        let zone = self.interconnect.zone(id)?;
+        // A machine's zone is a loan if the partner has it by name or through a pool, but not through another
+        // federation.
+        let is_loan = is_loan_zone(zone)
+            && (!link.has_only_as_member(id) || self.pool_behind(federations, &partner, id).is_some());
+        let limit = link.quota(id).limit;
         Some(Share {
             partner,
-            zone: zone.clone(),
-            storage: quota.limit.storage.to_units(),
+            zone: id.clone(),
+            storage: limit.storage.to_units(),
             is_loan,
-            cpu: burst_limit(known, &quota.limit),
+            cpu: burst_limit(zone, &limit),
         })
     }
 
     /// Sends REAR and Contract the terms of all partners, if a share or its limit has changed.
     pub(super) fn update_shares(&mut self, cx: &mut Context<'_>, federations: &Federations) {
-        let shared =
-            || self.interconnect.links().flat_map(|(key, link)| link.shared().map(move |zone| (*key, zone, link)));
-        let limits = shared().filter_map(|(partner, id, link)| {
-            let ((_, zone), limit) = (self.interconnect.zones().find(|(known, _)| *known == id)?, link.quota(id).limit);
-            Some((partner, id, limit.storage.to_units(), burst_limit(zone, &limit)))
-        });
-        if limits.eq(self.shares.iter().map(|sent| (sent.partner, &sent.zone, sent.storage, sent.cpu))) {
+        let mut limits = Vec::new();
+        for (partner, link) in self.interconnect.links() {
+            for id in link.shared() {
+                let Some(zone) = self.interconnect.zone(id) else { continue };
+                let limit = link.quota(id).limit;
+                limits.push((*partner, id, limit.storage.to_units(), burst_limit(zone, &limit)));
+            }
+        }
+        let sent_limits = self.shares.iter().map(|sent| (sent.partner, &sent.zone, sent.storage, sent.cpu));
+        if limits.iter().copied().eq(sent_limits) {
             return;
         }
-        self.shares = shared().filter_map(|(partner, zone, _)| self.share_of(federations, partner, zone)).collect();
+
+        self.shares =
+            limits.into_iter().filter_map(|(partner, zone, ..)| self.share_of(federations, partner, zone)).collect();
         cx.emit(Effect::Rear(ToRear::Shares(self.shares.clone())));
         cx.emit(Effect::Contract(ToContract::Shares(self.shares.clone())));
     }
 
-    /// Sends the partners to the other managers, if the loans of one have begun or ended.
+    /// Sends the partners to the other managers, if the loans of the partner `domain` have begun or ended.
     pub(super) fn announce_loan(&mut self, cx: &mut Context<'_>, view: DomainView<'_>, domain: &DomainKey) {
-        let known = self.announced.iter().flat_map(|all| all.iter()).find(|partner| partner.domain.key == *domain);
-        if known.is_some_and(|known| known.loan != self.loan_phase(view.replicas, domain)) {
+        let announced = self.announced.as_deref().unwrap_or_default();
+        let Some(partner) = announced.iter().find(|partner| partner.domain.key == *domain) else { return };
+        if partner.loan != self.loan_phase(view.replicas, domain) {
             self.announce_partners(cx, view);
         }
     }
 
     /// Sends the partners to the other managers, if anything has changed.
     pub(crate) fn announce_partners(&mut self, cx: &mut Context<'_>, view: DomainView<'_>) {
-        let partners = view
-            .partners
-            .live()
-            .map(|(domain, partner)| manager_messages::Partner {
+        let mut partners = Vec::new();
+        for (domain, partner) in view.partners.live() {
+            let supernodes = view.partners.supernodes_of(view.own_domain, domain, partner);
+            partners.push(manager_messages::Partner {
                 domain: partner.trust.domain().clone(),
                 name: partner.name.clone(),
                 on: partner.is_on() && view.federations.business_ban(view.partners, domain).is_none(),
                 is_suspended: !partner.is_on(),
                 is_of_pool: view.federations.is_of_pool(domain),
                 loan: self.loan_phase(view.replicas, domain),
-                supernodes: view
-                    .partners
-                    .supernodes_of(view.own_domain, domain, partner)
-                    .into_iter()
-                    .map(|party| party.node)
-                    .collect(),
-            })
-            .collect();
+                supernodes: supernodes.into_iter().map(|party| party.node).collect(),
+            });
+        }
+
         let partners = alike::slice(partners);
         if self.announced.as_ref() != Some(&partners) {
             self.announced = Some(Arc::clone(&partners));
@@ -107,16 +115,38 @@ impl Zones {
     }
 }
 
-/// Returns the name of the zone in which a machine is lent. Borrowers see it, and must not learn the member's id.
+/// Returns the name of the zone in which a machine is lent.
+///
+/// The name contains a digest of the node's id, because borrowers see the name, and must not learn the id itself.
 pub fn loan_zone(node: &NodeId) -> String {
     format!("machine-{}", &Digest::of(node.as_bytes()).to_string()[..8])
 }
 
-fn is_machine(zone: &Zone) -> bool {
-    matches!(&zone.nodes, Nodes::Listed(nodes) if nodes.first().is_some_and(|node| loan_zone(node) == zone.info.id.as_str()))
+/// Returns whether a zone is one in which a machine is lent.
+fn is_loan_zone(zone: &Zone) -> bool {
+    match &zone.nodes {
+        Nodes::Listed(nodes) => nodes.first().is_some_and(|node| loan_zone(node) == zone.info.id.as_str()),
+        Nodes::Labelled { .. } => false,
+    }
 }
 
-/// A provider doesn't know what the other machines of a zone use, so it can't enforce a limit that they share.
+/// Returns the phase of a partner's loan of one zone, or `None` if the zone has never been a loan to the partner.
+fn zone_loan_phase(zone: &Zone, is_shared: bool, has_quota: bool) -> Option<LoanPhase> {
+    let phase = if is_shared {
+        LoanPhase::Active
+    } else if has_quota {
+        // A link keeps the quota of a loan that has ended.
+        LoanPhase::Ended
+    } else {
+        return None;
+    };
+    if is_loan_zone(zone) { Some(phase) } else { None }
+}
+
+/// Returns the thousandths of a core up to which a partner's workloads may burst together on one machine of a zone.
+///
+/// Returns 0 for a limit that several machines share. A provider can't enforce such a limit, because it doesn't know
+/// what the partner uses on the other machines.
 fn burst_limit(zone: &Zone, limit: &Resources) -> u64 {
     let is_single = matches!(&zone.nodes, Nodes::Listed(nodes) if nodes.len() == 1);
     if is_single || limit.cpu >= Quota::UNLIMITED { limit.cpu.to_millis() } else { 0 }

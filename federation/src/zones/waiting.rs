@@ -18,6 +18,7 @@ use crate::{
 pub(super) struct WaitingOperator {
     pub(super) ticket: Ticket,
     pub(super) partner: DomainKey,
+    /// When the operator gets a response even if the event has not happened.
     pub(super) until: Time,
     pub(super) what: AwaitedEvent,
 }
@@ -40,9 +41,9 @@ pub(crate) enum AwaitedEvent {
 }
 
 impl AwaitedEvent {
-    /// Returns the result, if the event has happened.
+    /// Returns the result for the operator, or `None` if the event has not happened yet.
     fn outcome(&self, link: &PartnerLink) -> Option<Result<(), Refusal>> {
-        let is_so = match self {
+        let has_happened = match self {
             Self::Acknowledged => link.pending_statement().is_none(),
             Self::Registered => link.federation(Role::Consumer) == Phase::Registered,
             Self::Deregistered => link.federation(Role::Consumer) == Phase::Planned,
@@ -53,7 +54,7 @@ impl AwaitedEvent {
             },
             Self::NoZone(zone) => link.registration(Role::Consumer, zone) == Phase::Planned,
         };
-        is_so.then_some(Ok(()))
+        if has_happened { Some(Ok(())) } else { None }
     }
 }
 
@@ -68,41 +69,46 @@ impl Zones {
         partner: DomainKey,
         what: AwaitedEvent,
     ) {
-        let is_here = view.partners.connected_nodes_of(view.peers, &partner).next().is_some();
+        let is_connected = view.partners.connected_nodes_of(view.peers, &partner).next().is_some()
+            && view.partners.get_live(&partner).is_some();
         let is_notified = self.interconnect.link(&partner).is_some_and(|link| link.web().is_some() && link.has_begun());
-        let is_here = is_here && view.partners.get_live(&partner).is_some() || is_notified;
-        let until = if is_here { cx.now + self.config.accept_deadline } else { cx.now };
+        // There is no point in waiting for a partner that can't hear of the change, so respond at once in that case.
+        let until = if is_connected || is_notified { cx.now + self.config.accept_deadline } else { cx.now };
         self.waiting.push(WaitingOperator { ticket, partner, until, what });
         self.answer_waiting(cx, env);
     }
 
-    /// Responds to operators whose event has happened, or whose time is over.
+    /// Responds to the operators whose event has happened, or whose time is over.
     pub(crate) fn answer_waiting(&mut self, cx: &mut Context<'_>, env: &mut Env) {
-        let now = cx.now;
-        let mut waiting = std::mem::take(&mut self.waiting);
-        let (interconnect, deliveries) = (&self.interconnect, &self.deliveries);
-        waiting.retain(|operator| {
-            let outcome = match interconnect.link(&operator.partner) {
-                Some(link) => operator.what.outcome(link),
-                // Without a partner link nothing is left to wait for.
-                None => Some(Ok(())),
-            };
-            let result = match outcome {
-                Some(Ok(())) => Ok(CommandResponse::Operated(CommandResult::Done)),
-                Some(Err(refusal)) => Err(refusal),
-                None if operator.until <= now => {
-                    let why = deliveries.get(&operator.partner).and_then(|delivery| delivery.failure.clone());
-                    Ok(CommandResponse::Operated(why.map_or(CommandResult::Pending, CommandResult::SendFailed)))
-                }
-                None => return true,
-            };
-            cx.emit(Effect::Respond { ticket: operator.ticket, result });
-            false
-        });
-        match waiting.iter().map(|operator| operator.until).min() {
+        for operator in std::mem::take(&mut self.waiting) {
+            match self.result_for(&operator, cx.now) {
+                Some(result) => cx.emit(Effect::Respond { ticket: operator.ticket, result }),
+                None => self.waiting.push(operator),
+            }
+        }
+
+        match self.waiting.iter().map(|operator| operator.until).min() {
             Some(until) => env.timers.set(Timer::Waiting, until),
             None => env.timers.cancel(&Timer::Waiting),
         }
-        self.waiting = waiting;
+    }
+
+    /// Returns the response for a waiting operator, or `None` if the operator has to keep waiting.
+    fn result_for(&self, operator: &WaitingOperator, now: Time) -> Option<Result<CommandResponse, Refusal>> {
+        let outcome = match self.interconnect.link(&operator.partner) {
+            Some(link) => operator.what.outcome(link),
+            // Without a partner link, nothing is left to wait for.
+            None => Some(Ok(())),
+        };
+        let result = match outcome {
+            Some(Ok(())) => CommandResult::Done,
+            Some(Err(refusal)) => return Some(Err(refusal)),
+            None if operator.until <= now => {
+                let failure = self.deliveries.get(&operator.partner).and_then(|delivery| delivery.failure.clone());
+                failure.map_or(CommandResult::Pending, CommandResult::SendFailed)
+            }
+            None => return None,
+        };
+        Some(Ok(CommandResponse::Operated(result)))
     }
 }
