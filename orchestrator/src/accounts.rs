@@ -34,26 +34,32 @@ impl Accounts {
         if set.intent().uses.is_empty() && self.account_requests.is_empty() {
             return;
         }
-        let mut open = std::collections::BTreeMap::new();
+
+        // Building a new map forgets the accounts that are no longer missing.
+        let mut retries = BTreeMap::new();
         for (request, on, workload) in missing_accounts(set) {
-            let earlier = self.account_requests.get(&request).copied().filter(|again| *again > cx.now);
-            let again = earlier.unwrap_or_else(|| {
-                cx.emit(Effect::FetchAccount(AccountRequest { request, on, workload, deadline: ACCOUNT_TIMEOUT }));
-                cx.now + ACCOUNT_TIMEOUT + ACCOUNT_RETRY_PAUSE
-            });
-            open.insert(request, again);
+            let retry_at = match self.account_requests.get(&request) {
+                Some(&retry_at) if retry_at > cx.now => retry_at,
+                _ => {
+                    cx.emit(Effect::FetchAccount(AccountRequest { request, on, workload, deadline: ACCOUNT_TIMEOUT }));
+                    cx.now + ACCOUNT_TIMEOUT + ACCOUNT_RETRY_PAUSE
+                }
+            };
+            retries.insert(request, retry_at);
         }
-        match open.values().min() {
-            Some(again) => cx.set_timer(TimerKind::Accounts, *again),
+
+        match retries.values().min() {
+            Some(earliest) => cx.set_timer(TimerKind::Accounts, *earliest),
             None => cx.cancel_timer(TimerKind::Accounts),
         }
-        self.account_requests = open;
+        self.account_requests = retries;
     }
 
     /// Notes that a seller has not sent an account.
     pub(crate) fn account_failed(&mut self, now: Time, request: RequestId) {
-        if let Some(again) = self.account_requests.get_mut(&request) {
-            *again = now + if planted::is(Bug::FetchOnce) { Span::secs(86_400) } else { ACCOUNT_RETRY_PAUSE };
+        if let Some(retry_at) = self.account_requests.get_mut(&request) {
+            let pause = if planted::is(Bug::FetchOnce) { Span::secs(86_400) } else { ACCOUNT_RETRY_PAUSE };
+            *retry_at = now + pause;
         }
     }
 }
@@ -63,6 +69,10 @@ fn missing_accounts(set: &ReplicaSet) -> impl Iterator<Item = (RequestId, Placem
     set.replicas.used_services().filter_map(|replica| {
         let (on, run) = replica.sold()?;
         let is_missing = run.status == Status::Running && run.ports.is_none();
-        is_missing.then_some((replica.request()?, on, replica.workload().name.clone()))
+        if !is_missing {
+            return None;
+        }
+        let request = replica.request()?;
+        Some((request, on, replica.workload().name.clone()))
     })
 }

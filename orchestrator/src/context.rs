@@ -1,4 +1,7 @@
 //! Context for handling one event: the time, request numbers, timers, and the list of effects.
+//!
+//! A *request* is one attempt to get capacity from REAR, and its number identifies that capacity in all later messages.
+//! The *story* of a request is the list of the steps that the managers have taken for it.
 
 use std::collections::BTreeMap;
 
@@ -19,9 +22,9 @@ pub(crate) struct Context<'a> {
     pub(crate) out: &'a mut Vec<Effect>,
     /// The intent that handles the event.
     pub(crate) intent: IntentId,
-    /// Whether its row on disk is out of date.
+    /// Whether the intent's row on disk is out of date.
     pub(crate) is_dirty: bool,
-    /// Whether its watchers must be told of a change.
+    /// Whether the intent's watchers must be told of a change.
     pub(crate) changed: bool,
 }
 
@@ -63,7 +66,7 @@ pub(crate) enum TimerKind {
     Replica(usize),
     /// This replica may have run long enough to count as stable again.
     Stable(usize),
-    /// The time of idle data is over, or another order for it is due.
+    /// Data that no replica uses has expired, or its provider must be asked again to keep it.
     IdleData,
     /// A move needs another order, or has waited for too long.
     Move,
@@ -73,11 +76,11 @@ pub(crate) enum TimerKind {
     Visits,
     /// The providers have not said in time whether they can grant a change.
     Proposal,
-    /// A run of one of its schedules may have to start, or to be deleted.
+    /// A run of one of the intent's schedules may have to start, or to be deleted.
     Schedules,
     /// Time to ask a seller for an account again.
     Accounts,
-    /// The workers of a job may need new plans, or its time is over.
+    /// The workers of a job may need new plans, or the job's results have expired.
     Job,
     /// A slot may have waited for too long.
     Slots,
@@ -92,6 +95,7 @@ pub(crate) enum TimerKind {
 /// Requests that may still receive messages.
 #[derive(Debug)]
 pub(crate) struct Requests {
+    /// The number of the latest request.
     last: u64,
     /// The number of the latest attempt to copy volumes.
     last_copy: u64,
@@ -104,6 +108,7 @@ kernel::rebase!(Requests: open);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Owner {
     pub(crate) intent: IntentId,
+    /// Index of the replica; `usize::MAX` for a request that belongs to no replica, such as a probe.
     pub(crate) replica: usize,
     /// Number of the replica's attempt.
     pub(crate) attempt: u32,
@@ -125,6 +130,7 @@ impl Requests {
         RequestId(self.last)
     }
 
+    /// Allocates a number for a new attempt to copy volumes.
     pub(crate) const fn next_copy(&mut self) -> u64 {
         self.last_copy += 1;
         self.last_copy
@@ -134,10 +140,14 @@ impl Requests {
         self.open.get(&request).copied()
     }
 
-    /// Returns when a request's story began, computed from the first recorded step.
+    /// Returns when a request's story began. The first call for a request fixes that time, from a step that was taken
+    /// `now`, and `since` after the beginning.
     pub(crate) fn began(&mut self, request: RequestId, now: Time, since: Span) -> Time {
         let began = now - since;
-        self.open.get_mut(&request).map_or(began, |owner| *owner.began.get_or_insert(began))
+        match self.open.get_mut(&request) {
+            Some(owner) => *owner.began.get_or_insert(began),
+            None => began,
+        }
     }
 
     /// Records that a request left this node.
@@ -165,7 +175,7 @@ impl Requests {
 }
 
 impl Context<'_> {
-    /// Has the intent stored, and its watchers told.
+    /// Notes that the intent must be stored, and its watchers told, at the end of the event.
     pub(crate) const fn mark_changed(&mut self) {
         self.is_dirty = true;
         self.changed = true;
@@ -193,7 +203,7 @@ impl Context<'_> {
         request
     }
 
-    /// Gives back whatever a request has got, and ignores further news of it.
+    /// Gives back any capacity that a request has got, and ignores further messages about the request.
     pub(crate) fn release(&mut self, request: RequestId) {
         self.emit(Effect::Rear(ToRear::Release { request }));
         self.requests.close(request);
@@ -203,13 +213,13 @@ impl Context<'_> {
         self.out.push(effect);
     }
 
-    /// Reports a step of the orchestrator; it returns as [`Input::Recorded`](crate::Input::Recorded).
+    /// Reports a step of the orchestrator. The step comes back as [`Input::Recorded`](crate::Input::Recorded).
     pub(crate) fn record_step(&mut self, request: RequestId, action: Action) {
         self.emit(Effect::StepDone(trace(request), action));
     }
 }
 
-/// Returns the story of a request.
+/// Returns the identifier of a request's story.
 pub(crate) const fn trace(request: RequestId) -> Trace {
     Trace::Own(request.0)
 }

@@ -1,5 +1,7 @@
-//! Where an intent that needs all ports runs: on machines, or within one cluster. Only a container engine can pass every port on
-//! to another node.
+//! The *home* of an intent whose services reach each other on all ports: either machines, or one cluster.
+//!
+//! Only a container engine can pass every port on to another node. The containers of such an intent must therefore all
+//! run outside clusters, or all within the same cluster.
 
 use manager_messages::{CLUSTER_PROPERTY, ClusterId};
 use rear_proto::{
@@ -21,7 +23,7 @@ impl Home {
         cluster.map_or(Self::Machines, Self::Cluster)
     }
 
-    /// Leaves out all other offers.
+    /// Restricts a selector to the offers of this home.
     pub(crate) fn narrow(self, selector: &mut Selector) {
         selector.filters.push(match self {
             Self::Machines => Ability::AllPorts.required(),

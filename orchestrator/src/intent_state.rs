@@ -24,7 +24,7 @@ use crate::{
     view::Phase,
 };
 
-/// The parts of an intent. Each owns its state, and gets the others that it needs as arguments.
+/// The parts of an intent. Each part owns its state, and gets the other parts that it needs as arguments.
 #[derive(Debug)]
 pub(crate) struct IntentState {
     pub(crate) set: ReplicaSet,
@@ -35,9 +35,12 @@ pub(crate) struct IntentState {
     pub(crate) accounts: Accounts,
     pub(crate) schedules: ScheduleTimes,
     pub(crate) submissions: Submissions,
+    /// A change that waits for providers to confirm that they have room for it.
     pub(crate) proposal: Option<Box<Proposal>>,
+    /// A change that waits for volumes to be copied to new places, or restored from a backup.
     pub(crate) volume_move: Option<Box<VolumeMove>>,
     copies: Copies,
+    /// Why the latest move has failed, as a sentence for the user.
     pub(crate) move_failure: Option<String>,
 }
 
@@ -58,7 +61,7 @@ impl IntentState {
         }
     }
 
-    /// Writes and reports the changes made while handling one event.
+    /// Finishes the handling of one event: lets each part react to the changes, then writes and reports them.
     pub(crate) fn close(&mut self, cx: &mut Context<'_>) {
         self.tend_move(cx);
         self.placer.follow_order(cx, &mut self.set);
@@ -74,6 +77,7 @@ impl IntentState {
         if self.phase() == Phase::Deleted {
             self.set.reasons.clear();
         }
+
         if !self.is_over()
             && let Some(batch) = &mut self.batch
         {
@@ -88,6 +92,7 @@ impl IntentState {
                 self.set.replicas.save_exits(cx);
             }
         }
+
         self.accounts.request_accounts(cx, &self.set);
         if std::mem::take(&mut cx.changed) {
             self.check_schedules_now(cx);
@@ -104,9 +109,11 @@ impl IntentState {
         self.set.intent()
     }
 
-    /// Returns the versions whose images and files must stay available.
+    /// Returns the versions of the intent whose images and files must stay available: the current version, and the
+    /// version that a move will switch to.
     pub(crate) fn versions(&self) -> impl Iterator<Item = &Intent> {
-        std::iter::once(self.set.full_intent()).chain(self.volume_move.as_ref().map(|it| &it.intent))
+        let next = self.volume_move.as_ref().map(|volume_move| &volume_move.intent);
+        std::iter::once(self.set.full_intent()).chain(next)
     }
 
     pub(crate) fn follow_clock(&mut self, cx: &mut Context<'_>, correction: &ClockCorrection) {
@@ -114,7 +121,9 @@ impl IntentState {
         self.placer.queue.rebase(correction);
         self.placer.visits.rebase(correction);
         self.batch.rebase(correction);
-        self.volume_move.iter_mut().for_each(|it| it.rebase(correction));
+        if let Some(volume_move) = &mut self.volume_move {
+            volume_move.rebase(correction);
+        }
         self.copies.rebase(correction);
         self.accounts.rebase(correction);
     }
@@ -142,7 +151,8 @@ impl IntentState {
         self.placer.abandon_data(cx, &mut self.set, phase)
     }
 
-    /// Handles the timer of the job: removes one whose results have expired, and renews the shares of a running one.
+    /// Handles the job's timer: deletes an ended job whose results have expired, and otherwise updates the plans of
+    /// the job's workers.
     pub(crate) fn job_due(&mut self, cx: &mut Context<'_>) {
         match &mut self.batch {
             Some(batch) if batch.has_expired(cx.now) && self.set.has_ended() => self.delete(cx, false),
@@ -157,12 +167,13 @@ impl IntentState {
     /// If the intent has no tasks, or is deleted.
     pub(crate) fn job_parts(&mut self) -> Result<(&mut Batch, &mut ReplicaSet, &mut Placer), Refusal> {
         let name = &self.set.intent().name;
-        let text = match &mut self.batch {
-            _ if self.set.is_deleting() => format!("job '{name}' has been deleted"),
-            None => format!("workload '{name}' has no tasks"),
-            Some(batch) => return Ok((batch, &mut self.set, &mut self.placer)),
+        if self.set.is_deleting() {
+            return Err(Refusal::new(Code::NotFound, format!("job '{name}' has been deleted")));
+        }
+        let Some(batch) = &mut self.batch else {
+            return Err(Refusal::new(Code::NotFound, format!("workload '{name}' has no tasks")));
         };
-        Err(Refusal::new(Code::NotFound, text))
+        Ok((batch, &mut self.set, &mut self.placer))
     }
 
     pub(crate) fn retry_job(&mut self, cx: &mut Context<'_>, repair: Repair) -> Result<(), Refusal> {
@@ -173,7 +184,8 @@ impl IntentState {
         Ok(())
     }
 
-    /// Makes the manager check the schedules of this intent, or those that have started it if it has ended or is being deleted.
+    /// Makes the manager check this intent's schedules. If this intent is itself a run of a schedule, and has ended or
+    /// is being deleted, the manager checks the schedules of the intent that started the run instead.
     pub(crate) fn check_schedules_now(&self, cx: &mut Context<'_>) {
         let intent = match &self.set.intent().run {
             Some(run) if self.phase().has_ended() || self.set.is_deleting() => run.of,

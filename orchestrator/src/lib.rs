@@ -10,16 +10,37 @@
 //!      └──────────────────────── ended, or no capacity for now ◄───────────────────────────┘
 //! ```
 //!
+//! A replica's *place* is the capacity that it runs on: an allocation on this node, or a contract with another node.
+//!
 //! Replicas of one intent are placed all or nothing: the orchestrator purchases nothing before REAR holds capacity for
 //! every replica, and deploys nothing before every purchase succeeded. If one replica finds no capacity, the
-//! orchestrator releases everything and retries later (`replica/search/waiting.rs`). A provider that limits the orders of one
-//! buyer gets them in portions. Once all replicas have had a place, the orchestrator replaces lost ones individually.
-//! It doesn't replace replicas that ended by themselves: it releases their capacity and keeps their exit status with
-//! the intent (`replica/lifecycle/finished.rs`).
+//! orchestrator releases everything and retries later (`replica/search/waiting.rs`). If a provider limits the orders of
+//! one buyer, the orchestrator sends its orders in portions. Once all replicas have had a place, the orchestrator
+//! replaces lost replicas individually. It doesn't replace replicas that ended by themselves: it releases their
+//! capacity and keeps their exit status with the intent (`replica/lifecycle/finished.rs`).
+//!
+//! # Its part in the protocol
+//!
+//! The orchestrator sends no message to another node. It performs the buyer's first and last steps: it decides when a
+//! replica needs capacity, and deploys the replica once the capacity has been bought. The manager `rear` does the steps
+//! in between. Its responses arrive at `Manager::handle_message` in `manager.rs`.
+//!
+//! - **LIST_FLAVOURS** is sent by the crate `discovery`, when `rear` needs offers. `Placer::request_capacity` in
+//!   `replica/search/placing.rs` first asks `rear` for room on this node. If there is none, `Placer::looked_up` in
+//!   `replica/search/responses.rs` goes on to `ReplicaSet::request_remote` in `replica/search/placing.rs`. That
+//!   function emits `ToRear::Acquire`, with the selector that the offers must match.
+//! - **RESERVE_FLAVOUR** is sent by the crate `contract`, for the offer that `rear` has chosen. The mode in the same
+//!   `ToRear::Acquire` says whether the provider should agree to a contract at once, or only hold the capacity.
+//!   `Placer::held` in `replica/search/responses.rs` notes each hold, and `Placer::advance` in
+//!   `replica/search/placing.rs` emits `ToRear::Purchase` once all replicas have one. The signed contract arrives at
+//!   `Placer::acquired` in `replica/search/responses.rs`, and `ReplicaSet::deploy` in `replica/search/placing.rs` hands
+//!   the workload to `vfabric`.
+//!
+//! # Modules
 //!
 //! | module | state | subject |
 //! |---|---|---|
-//! | `manager` | `Manager` | all intents; passes each input to one of them; queries |
+//! | `manager` | `Manager` | all intents; passes each input to the intent that it concerns; queries |
 //! | `intent_state` | `IntentState` | holds the parts below, and handles the events that concern several of them |
 //! | `replica` | `Replica`, `ReplicaSet` and its parts, `Placer` | placement, deployment, failover, data and endings |
 //! | `rollout` | `Rollout`, `Submissions` | updates, scaling, stopping and starting |

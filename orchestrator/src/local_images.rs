@@ -1,7 +1,8 @@
 //! Decides whether an image on the user's machine reaches its providers through the library.
 
-use kernel::{IntentId, Time};
+use kernel::{IntentId, Resources, Time};
 use rear_proto::{
+    Selector,
     flavour::Kind,
     library::{IMAGES, REGISTRY},
     selector::Filter,
@@ -10,7 +11,7 @@ use rear_proto::{
 pub use crate::intent::image_source::*;
 use crate::{
     Manager,
-    intent::{Component, Intent, LocalBuild, selector::selector},
+    intent::{Intent, LocalBuild, selector::selector},
     survey::{Offer, Provider},
 };
 
@@ -21,21 +22,31 @@ pub enum Route {
     Name,
     /// Only this node can use the image, so the workload is pinned to the [`LocalBuild`] in its engine.
     OwnEngine,
+    /// The image is imported into the library, from which providers get it.
     Library,
 }
 
 /// Returns the route that the user's `image` took when an intent was submitted.
 fn route_of(intent: &Intent, image: &str) -> Option<Route> {
-    let imported = format!("{REGISTRY}/{IMPORTED}{}@", library_name(image).0);
-    let references: Vec<_> = intent.all_workloads().flat_map(|it| it.image.references()).collect();
-    if references.iter().copied().filter_map(LocalBuild::parse).any(|it| library_name(&it.name) == library_name(image))
-    {
+    let (repository, _) = library_name(image);
+    let imported = format!("{REGISTRY}/{IMPORTED}{repository}@");
+    let references: Vec<_> = intent.all_workloads().flat_map(|workload| workload.image.references()).collect();
+
+    let mut local_builds = references.iter().copied().filter_map(LocalBuild::parse);
+    if local_builds.any(|build| library_name(&build.name) == library_name(image)) {
         Some(Route::OwnEngine)
     } else if references.contains(&image) {
         Some(Route::Name)
+    } else if references.iter().any(|name| name.starts_with(&imported)) {
+        Some(Route::Library)
     } else {
-        references.iter().any(|name| name.starts_with(&imported)).then_some(Route::Library)
+        None
     }
+}
+
+/// Returns the number of replicas and the resources of each of an intent's workloads.
+fn sizes(intent: &Intent) -> impl Iterator<Item = (u16, Resources)> {
+    intent.workloads.iter().map(|component| (component.replicas, component.workload.resources))
 }
 
 impl Manager {
@@ -44,18 +55,20 @@ impl Manager {
         route_of(self.known_intent(id)?.intent(), image)
     }
 
-    /// Returns the route for an update, given the `fresh` one that a new intent would get. Providers that come and go don't change a
-    /// running application.
+    /// Returns the route for an update, given the `fresh` route that a new intent would get. The current route usually
+    /// stays, so that providers that come and go don't change a running application.
     pub fn updated_route(&self, id: &IntentId, update: &Intent, image: &str, fresh: Route, now: Time) -> Route {
-        let Some((state, current)) = self.known_intent(id).zip(self.current_route(id, image)) else { return fresh };
+        let Some(state) = self.known_intent(id) else { return fresh };
         let live = state.intent();
+        let Some(current) = route_of(live, image) else { return fresh };
+
         // An image in this node's engine is of no use to the replicas that a larger application places elsewhere.
-        let size = |it: &Component| (it.replicas, it.workload.resources);
-        let is_in_engine =
-            current == Route::OwnEngine || live.users_of_image(|name| name == image).any(|it| it.images.is_some());
-        let may_outgrow = is_in_engine && !live.workloads.iter().map(size).eq(update.workloads.iter().map(size));
-        // If it has never been placed, the missing image may be the reason.
+        let is_in_engine = current == Route::OwnEngine
+            || live.users_of_image(|name| name == image).any(|workload| workload.images.is_some());
+        let may_outgrow = is_in_engine && !sizes(live).eq(sizes(update));
+        // If the intent has never been placed, the missing image may be the reason.
         let is_unplaced = state.placer.queue.remaining_wait(&state.set, now).is_some();
+
         match fresh {
             Route::Library if is_unplaced || may_outgrow || live.place != update.place => fresh,
             Route::OwnEngine if is_unplaced && current == Route::Name => fresh,
@@ -67,13 +80,10 @@ impl Manager {
 /// Chooses the route for a new use of an image. `others` are all providers except this node.
 pub fn route(intent: &Intent, image: &str, all: &[Provider], others: &[Provider]) -> Route {
     let users = intent.users_of_image(|name| name == image);
-    let selectors: Vec<_> = users.map(|it| selector(&it.clone().into(), &intent.place, &[])).collect();
-    let suits = |offer: &&Offer| {
-        let mut failed = selectors.iter().map(|selector| selector.failed(&offer.flavour, offer.round_trip_ms));
-        failed.any(|filters| filters.iter().all(|filter| matches!(filter, Filter::Amount(..))))
-    };
-    let takes_images = |offer: &Offer| matches!(&offer.flavour.kind, Kind::K8Slice(slice) if slice.runtimes.iter().any(|it| it == IMAGES));
-    let [all, others] = [all, others].map(|it| it.iter().flat_map(|it| &it.offers).filter(suits).collect::<Vec<_>>());
+    let selectors: Vec<_> = users.map(|workload| selector(&workload.clone().into(), &intent.place, &[])).collect();
+    let all = suitable_offers(all, &selectors);
+    let others = suitable_offers(others, &selectors);
+
     if all.is_empty() || others.into_iter().any(takes_images) {
         Route::Library
     } else if all.into_iter().any(takes_images) {
@@ -81,6 +91,23 @@ pub fn route(intent: &Intent, image: &str, all: &[Provider], others: &[Provider]
     } else {
         Route::Name
     }
+}
+
+/// Returns the offers that match any of the selectors, regardless of how much capacity they have.
+fn suitable_offers<'a>(providers: &'a [Provider], selectors: &[Selector]) -> Vec<&'a Offer> {
+    let offers = providers.iter().flat_map(|provider| &provider.offers);
+    offers.filter(|offer| selectors.iter().any(|selector| suits_apart_from_amounts(offer, selector))).collect()
+}
+
+fn suits_apart_from_amounts(offer: &Offer, selector: &Selector) -> bool {
+    let failed = selector.failed(&offer.flavour, offer.round_trip_ms);
+    failed.iter().all(|filter| matches!(filter, Filter::Amount(..)))
+}
+
+/// Returns whether the provider of an offer accepts images from the library.
+fn takes_images(offer: &Offer) -> bool {
+    let Kind::K8Slice(slice) = &offer.flavour.kind else { return false };
+    slice.runtimes.iter().any(|runtime| runtime == IMAGES)
 }
 
 #[cfg(test)]

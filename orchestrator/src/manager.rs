@@ -51,10 +51,11 @@ pub struct Manager {
     timers: Timers<Timer>,
     revisions: Revisions,
     line: Line,
-    /// The number of the latest submission.
+    /// The number of the latest submission. These numbers order the intents in the queue.
     submissions: u64,
-    /// The time of the start, or of the latest correction of the clock.
+    /// The time of this node's start, or of the latest correction of its clock.
     pub(crate) clock_since: Time,
+    /// The reason why schedules may not start runs at present, if there is one.
     pub(crate) run_refusal: Option<Refusal>,
 }
 
@@ -83,8 +84,11 @@ impl Manager {
     pub fn restore(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
         if table == Table::Ended {
             let (id, replica) = replica_of(key)?;
-            // The intent's own row is read first. Without it, this row means nothing.
-            return self.intents.get_mut(&id).map_or(Ok(()), |state| state.set.replicas.restore_exit(replica, value));
+            // Intents are restored before the exits of their replicas, so an exit without an intent can be ignored.
+            return match self.intents.get_mut(&id) {
+                Some(state) => state.set.replicas.restore_exit(replica, value),
+                None => Ok(()),
+            };
         }
         if table == Table::Tasks {
             let (id, number) = task_row_of(key)?;
@@ -97,6 +101,7 @@ impl Manager {
             let why = "the orchestrator does not use this table".to_owned();
             return Err(RecordError { table: table.name(), why });
         }
+
         let id = IntentId(key.try_into().map_err(|_| RecordError {
             table: table.name(),
             why: format!("a database key of {} bytes is not an intent id", key.len()),
@@ -111,23 +116,30 @@ impl Manager {
     pub fn start(&mut self, now: Time, _starts: u32, out: &mut Vec<Effect>) {
         self.clock_since = now;
         let cx = &mut kernel::Context::new(now, out);
-        // An intent that resumes early must leave room for those that were running.
+
+        // Count what every intent holds before any intent resumes. Otherwise, an intent that resumes early could take
+        // the part of its user's limit that running intents still use.
         for IntentState { set, .. } in self.intents.values() {
             self.line.shares.set(set.id(), set.intent().user, held(set));
         }
-        for rank in self.intents.values().map(|state| rank(&state.set)).collect::<BTreeSet<_>>() {
+
+        let ranks: BTreeSet<_> = self.intents.values().map(|state| rank(&state.set)).collect();
+        for rank in ranks {
             self.with(cx, rank.intent, IntentState::resume);
             self.with(cx, rank.intent, |state, _| state.placer.queue.rejoin_line(&state.set));
         }
+
+        // An intent that no longer exists can't report on its capacity, so tell the intents that run within it.
         let bought: BTreeSet<_> = self.intents.values().filter_map(|state| state.intent().within).collect();
         let gone: Vec<_> = bought.into_iter().filter(|capacity| !self.intents.contains_key(capacity)).collect();
         for capacity in gone {
             self.report_capacity(cx, capacity, &CapacityState::Gone);
         }
+
         self.move_line(cx);
     }
 
-    /// Runs `act` on one intent, then writes and reports its changes.
+    /// Runs `act` on one intent, then writes and reports its changes. Does nothing if the intent doesn't exist.
     pub(crate) fn with(
         &mut self,
         cx: &mut kernel::Context<'_, Effect>,
@@ -149,34 +161,52 @@ impl Manager {
             is_dirty: false,
             changed: false,
         };
-        let before = state.set.buys_capacity().then(|| state.set.capacity());
+
+        let old_capacity = if state.set.buys_capacity() { Some(state.set.capacity()) } else { None };
         act(state, &mut context);
         state.close(&mut context);
         state.set.watch_starts(&mut context);
-        let capacity = before.and_then(|before| Some(state.set.capacity()).filter(|capacity| *capacity != before));
-        if state.is_over() {
-            deleted.extend(intents.remove(&id).map(|state| state.view(me)));
-            while deleted.len() > config.deleted_shown {
-                deleted.pop_front().iter().for_each(|gone| revisions.forget(&gone.id));
+
+        let mut changed_capacity = None;
+        if let Some(old_capacity) = old_capacity {
+            let capacity = state.set.capacity();
+            if capacity != old_capacity {
+                changed_capacity = Some(capacity);
             }
         }
-        if let Some(capacity) = capacity {
+
+        // Of a deleted intent, only a view remains, so that users can still look it up for a while.
+        if state.is_over() {
+            if let Some(state) = intents.remove(&id) {
+                deleted.push_back(state.view(me));
+            }
+            while deleted.len() > config.deleted_shown {
+                if let Some(oldest) = deleted.pop_front() {
+                    revisions.forget(&oldest.id);
+                }
+            }
+        }
+
+        if let Some(capacity) = changed_capacity {
             self.report_capacity(cx, id, &capacity);
         }
+
+        // Requests that exceed a user's limit never reach REAR, but fail in the same way as if REAR had refused them.
         for (request, refusal) in std::mem::take(&mut self.line.over_limit) {
             self.handle_message(cx, ToOrchestrator::Failed { request, refusal });
         }
     }
 
-    /// Tells the intents that use the capacity of `id` about its new state.
+    /// Reports the new state of the capacity that intent `id` buys to the intents that run within that capacity.
     fn report_capacity(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, capacity: &CapacityState) {
-        let inside = self.intents.iter().filter(|(_, state)| state.intent().within == Some(id));
-        for inside in inside.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.with(cx, inside, |state, cx| state.placer.follow_capacity(cx, &mut state.set, capacity));
+        let inner_intents: Vec<_> = self.inside(id).collect();
+        for inner in inner_intents {
+            self.with(cx, inner, |state, cx| state.placer.follow_capacity(cx, &mut state.set, capacity));
         }
     }
 
-    /// Runs `act` on the intent of a request, if the replica still depends on this request.
+    /// Runs `act` on the intent that made a request, with the index of the request's replica. Does nothing if the
+    /// replica no longer depends on this request.
     fn with_replica(
         &mut self,
         cx: &mut kernel::Context<'_, Effect>,
@@ -191,11 +221,13 @@ impl Manager {
         });
     }
 
-    /// Makes waiting intents retry earlier because capacity may have become available. Skips `but`, the intent that
+    /// Makes waiting intents retry earlier because capacity may have become available. Skips `except`, the intent that
     /// caused the event.
-    fn retry_sooner(&mut self, cx: &mut kernel::Context<'_, Effect>, but: Option<IntentId>) {
-        for id in self.line.heads().into_iter().filter(|id| Some(*id) != but) {
-            self.with(cx, id, |state, cx| state.placer.retry_sooner(cx, &mut state.set));
+    fn retry_sooner(&mut self, cx: &mut kernel::Context<'_, Effect>, except: Option<IntentId>) {
+        for id in self.line.heads() {
+            if Some(id) != except {
+                self.with(cx, id, |state, cx| state.placer.retry_sooner(cx, &mut state.set));
+            }
         }
     }
 
@@ -205,32 +237,39 @@ impl Manager {
         if total <= MAX_LOG_BYTES {
             return;
         }
+
         let with_logs = self.intents.iter().filter(|(_, state)| state.set.replicas.log_bytes() > 0);
-        let oldest: BTreeSet<_> = with_logs.map(|(id, state)| (state.set.timeline.arrived(), *id)).collect();
+        let oldest_first: BTreeSet<_> = with_logs.map(|(id, state)| (state.set.timeline.arrived(), *id)).collect();
         for lines in [SHORT_LOG, 0] {
-            for (_, id) in &oldest {
+            for (_, id) in &oldest_first {
                 if total <= MAX_LOG_BYTES {
                     return;
                 }
-                let bytes = |manager: &Self| manager.intents.get(id).map_or(0, |state| state.set.replicas.log_bytes());
-                total -= bytes(self);
+                total -= self.log_bytes(id);
                 self.with(cx, *id, |state, cx| state.set.replicas.shorten_logs(cx, lines));
-                total += bytes(self);
+                total += self.log_bytes(id);
             }
         }
     }
 
+    fn log_bytes(&self, id: &IntentId) -> usize {
+        self.intents.get(id).map_or(0, |state| state.set.replicas.log_bytes())
+    }
+
     /// Handles a message from another manager of this node.
     fn handle_message(&mut self, cx: &mut kernel::Context<'_, Effect>, message: ToOrchestrator) {
-        if self.follow_order(cx, &message).or_else(|| self.follow_probe(cx, &message)).is_some() {
+        // Orders for data and probes are requests that belong to no replica.
+        if self.follow_order(cx, &message) || self.follow_probe(cx, &message) {
             return;
         }
+
         match message {
             ToOrchestrator::LookedUp { request, local } => {
+                // A replica whose image exists only on this node must not go on to search other nodes.
                 if local.is_none()
                     && let Some(owner) = self.requests.owner(request)
-                    && let Some(refusal) =
-                        self.intents.get(&owner.intent).and_then(|it| it.set.refusal_to_leave(owner.replica))
+                    && let Some(state) = self.intents.get(&owner.intent)
+                    && let Some(refusal) = state.set.refusal_to_leave(owner.replica)
                 {
                     return self.handle_message(cx, ToOrchestrator::Failed { request, refusal });
                 }
@@ -295,8 +334,13 @@ impl Manager {
                 let Some(owner) = self.requests.owner(request) else { return };
                 let mut was_used = false;
                 self.with(cx, owner.intent, |state, cx| was_used = state.released(cx, request));
-                // Intents that give back reservations would wake each other without a pause.
-                if was_used { self.line.nudge_all() } else { self.retry_sooner(cx, Some(owner.intent)) }
+                if was_used {
+                    self.line.nudge_all();
+                } else {
+                    // Only a reservation was given back. If that started searches at once, waiting intents would keep
+                    // waking each other without a pause.
+                    self.retry_sooner(cx, Some(owner.intent));
+                }
             }
             ToOrchestrator::Status { request, status } => {
                 self.with_replica(cx, request, |state, cx, index| state.status(cx, index, status));
@@ -355,13 +399,15 @@ impl kernel::Manager for Manager {
         match input {
             Input::Manager(message) => self.handle_message(cx, message),
             Input::Submit { ticket, id, intent, contract } => {
-                respond(ticket, id, self.submit(cx, id, intent, contract, None), cx)
+                let result = self.submit(cx, id, intent, contract, None);
+                respond(ticket, id, result, cx);
             }
             Input::Update { ticket, id, intent } => self.update(cx, ticket, id, intent, false),
             Input::Delete { ticket, id, deletes_data } => respond(ticket, id, self.delete(cx, id, deletes_data), cx),
             Input::DeleteData { ticket, id } => respond(ticket, id, self.delete_data(cx, id), cx),
             Input::Restore { ticket, id } => {
-                respond(ticket, id, self.change_data(cx, id, IntentState::restore_deleted), cx)
+                let result = self.change_data(cx, id, IntentState::restore_deleted);
+                respond(ticket, id, result, cx);
             }
             Input::Control { ticket, id, control: Control::User(command) } => {
                 self.handle_command(cx, ticket, id, command)
@@ -371,7 +417,8 @@ impl kernel::Manager for Manager {
                 respond(ticket, id, Ok(()), cx);
             }
             Input::Control { ticket, id, control: Control::Executor(report) } => {
-                respond(ticket, id, self.try_with(cx, id, |state, cx| state.handle_report(cx, report)), cx)
+                let result = self.try_with(cx, id, |state, cx| state.handle_report(cx, report));
+                respond(ticket, id, result, cx);
             }
             Input::CapacityMayBeAvailable => self.retry_sooner(cx, None),
             Input::NotExposed { request, port, why } => {
@@ -396,20 +443,26 @@ impl kernel::Manager for Manager {
         self.move_line(cx);
     }
 
-    fn clock_set(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {
-        let cx = &mut kernel::Context::new(set.after, out);
-        // The wait may be longer than the clock's error, so its end is computed from the arrival again.
-        self.timers.rebase_except(set, |timer| timer.due == TimerKind::EndOfWait);
-        self.requests.rebase(set);
-        self.line.rebase(set);
-        self.clock_since = set.after;
-        self.deleted.iter_mut().for_each(|view| view.arrived.rebase(set));
-        for id in self.intents.keys().copied().collect::<Vec<_>>() {
-            let waits = self.timers.has(&Timer { intent: id, due: TimerKind::EndOfWait });
+    fn clock_set(&mut self, correction: &ClockCorrection, out: &mut Vec<Effect>) {
+        let cx = &mut kernel::Context::new(correction.after, out);
+
+        // A wait for capacity may be longer than the clock's error, so its timer isn't shifted like the others. The
+        // loop below computes it again from the intent's arrival.
+        self.timers.rebase_except(correction, |timer| timer.due == TimerKind::EndOfWait);
+        self.requests.rebase(correction);
+        self.line.rebase(correction);
+        self.clock_since = correction.after;
+        for view in &mut self.deleted {
+            view.arrived.rebase(correction);
+        }
+
+        let ids: Vec<_> = self.intents.keys().copied().collect();
+        for id in ids {
+            let has_wait_timer = self.timers.has(&Timer { intent: id, due: TimerKind::EndOfWait });
             self.with(cx, id, |state, cx| {
-                state.follow_clock(cx, set);
+                state.follow_clock(cx, correction);
                 state.check_schedules_now(cx);
-                if waits {
+                if has_wait_timer {
                     state.placer.queue.set_wait_timer(cx, &state.set);
                 }
             });
@@ -441,7 +494,7 @@ impl kernel::Manager for Manager {
                     self.with(cx, intent, |state, cx| state.set.clear_restart_reason(cx, replica));
                 }
                 TimerKind::Proposal => self.with(cx, intent, IntentState::probes_overdue),
-                // Closing the event takes the next step.
+                // These need no action of their own: `with` calls `IntentState::close`, which takes their next step.
                 TimerKind::IdleData | TimerKind::Visits | TimerKind::Move | TimerKind::Copies => {
                     self.with(cx, intent, |_, _| {})
                 }

@@ -49,7 +49,7 @@ pub enum Input {
         ticket: Ticket,
         /// Intent to delete.
         id: IntentId,
-        /// Whether its data goes at once.
+        /// Whether providers delete the intent's data at once, instead of keeping it for a while.
         deletes_data: bool,
     },
     /// A user gives up the data for which replicas of an intent wait, or that providers keep after its end.
@@ -185,7 +185,7 @@ pub enum UserCommand {
     Scale(BTreeMap<String, u16>),
     /// Stop these services and schedules, or all of them. Their data and addresses stay.
     Stop(Vec<String>),
-    /// Start these stopped services with those that they depend on, or all of them.
+    /// Start these stopped services and the services that they depend on, or all stopped services.
     Start(Vec<String>),
     /// Move the intent, with its volumes, to the domain with this name.
     Move(String),
@@ -200,7 +200,8 @@ pub enum UserCommand {
 pub enum ExecutorReport {
     /// Note the images that this machine has pulled since this version of the intent was submitted.
     LearnImages(Box<Intent>),
-    /// Note that the stored results of these tasks are gone. A running job repeats them; in any other, they have failed.
+    /// Note that the stored results of these tasks are gone. A running job repeats the tasks. In any other job, they
+    /// count as failed.
     LoseResults(Vec<u32>),
     /// Take news of workers, from the executor of jobs. The response confirms that their results count.
     Workers(Vec<(RequestId, SlotNews)>),
@@ -208,7 +209,7 @@ pub enum ExecutorReport {
     Survey(std::sync::Arc<[crate::survey::Provider]>),
     /// Note the bytes that an [attempt](crate::volumes::CopyAttempt) to copy volumes has done, and their total.
     Copying { attempt: u64, bytes: (u64, u64) },
-    /// Take the result of such an attempt.
+    /// Take the result of an attempt to copy volumes.
     Copied { attempt: u64, result: Result<(), CopyFailure> },
     /// Note that a volume has been deleted at its provider.
     ForgetVolume { place: PlaceId, key: String },
@@ -247,7 +248,7 @@ pub struct Repair {
 /// The state of the transfers between this node and a worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Transfer {
-    /// Nothing holds them up. Long transfers report this at intervals.
+    /// Nothing holds the transfers up. Long transfers report this at intervals.
     #[default]
     Advances,
     /// No data has arrived for a while.
@@ -259,14 +260,14 @@ pub enum Transfer {
 /// News of the worker in a slot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SlotNews {
-    /// The daemon has connected to it.
+    /// The daemon has connected to the worker.
     Connected {
         /// The number of the connection, for the plans that answer this report.
         connection: u64,
-        /// Its tasks.
+        /// The tasks that the worker is running or has finished.
         progress: Progress,
     },
-    /// It has begun or finished tasks.
+    /// The worker has begun or finished tasks.
     Progress(Progress),
     /// The result of an attempt is on this node's disk.
     Ended(TaskEnd),
@@ -274,9 +275,9 @@ pub enum SlotNews {
     Interrupted(Attempt),
     /// Like `Interrupted`, but because the provider's machine ran out of memory.
     MemoryShortage(Attempt),
-    /// Its provider is stopping it, so it will never start the rest of its plan.
+    /// The provider is stopping the worker, which will therefore never start the rest of its plan.
     Leaving,
-    /// The state of its transfers.
+    /// The state of the worker's transfers.
     Transfer(Transfer),
     /// A checkpoint of this task is on this node's disk.
     Checkpoint(u32),
@@ -302,10 +303,10 @@ pub enum JobOrder {
         request: RequestId,
         /// The worker.
         worker: WorkerPlace,
-        /// The settings for it.
+        /// The settings for the worker.
         brief: Brief,
     },
-    /// Send a plan to a worker, unless it has another connection by now.
+    /// Send a plan to a worker, unless the daemon has reconnected to the worker since the plan was made.
     Give {
         /// The request of the slot.
         request: RequestId,
@@ -321,11 +322,11 @@ pub enum JobOrder {
         /// The request of the slot.
         request: RequestId,
     },
-    /// Store an end that no worker has reported.
+    /// Store the end of a task's attempt that no worker has reported.
     Record {
         /// The job.
         intent: IntentId,
-        /// The end.
+        /// How the attempt has ended.
         end: TaskEnd,
         /// The provider, if the task has one.
         node: Option<NodeId>,

@@ -1,7 +1,9 @@
-//! The row of an intent, with its settings and its progress. Each replica that has ended has a row of its own (`replica/exit.rs`).
+//! The row of an intent, with its settings and its progress. Each replica that has ended has a row of its own
+//! (`replica/exit.rs`).
 //!
-//! The row is JSON, so a new field needs no new version. Only the steps of the workflow are binary, because they would make up
-//! most of the text. Open requests are not stored: they start again after a restart, and their old reservations expire.
+//! The row is JSON, so a new field needs no new version. Only the steps of the workflow are binary, because they would
+//! make up most of the text. Open requests are not stored: they start again after a restart, and their old reservations
+//! expire.
 
 pub(crate) mod fields;
 mod legacy;
@@ -25,8 +27,9 @@ impl Record for IntentRow {
 
 impl Serialize for IntentRow {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let json = serde_json::to_string(&self.0).map_err(ser::Error::custom)?;
-        (json, &self.0.progress.steps).serialize(serializer)
+        let Self(record) = self;
+        let json = serde_json::to_string(record).map_err(ser::Error::custom)?;
+        (json, &record.progress.steps).serialize(serializer)
     }
 }
 

@@ -4,18 +4,15 @@ use std::collections::BTreeMap;
 
 use kernel::{Span, Time};
 
-use crate::{
-    context::Context,
-    intent::{Intent, Schedule},
-    record::fields::Progress,
-};
+use crate::{context::Context, intent::Intent, record::fields::Progress};
 
-/// If the clock goes back by more than this, it was wrong, and the times in between come again; cron has the same rule.
+/// If the clock goes back by more than this, it was wrong, and the scheduled times in between get runs again. Cron has
+/// the same rule.
 pub(crate) const LARGEST_STEP: Span = Span::secs(3 * 3600);
 
 #[derive(Debug, Default)]
 pub(crate) struct ScheduleTimes {
-    /// For each schedule, the time of its latest run, or that from which on it applies.
+    /// For each schedule, the time of its latest run. If there has been none, the time from which the schedule applies.
     scheduled: BTreeMap<String, Time>,
     /// Why a run that is due can't start.
     schedule_trouble: Option<String>,
@@ -23,7 +20,8 @@ pub(crate) struct ScheduleTimes {
 
 impl ScheduleTimes {
     pub(crate) fn of(intent: &Intent, since: Time) -> Self {
-        Self { scheduled: intent.schedules.iter().map(|it| (it.name.clone(), since)).collect(), schedule_trouble: None }
+        let scheduled = intent.schedules.iter().map(|schedule| (schedule.name.clone(), since)).collect();
+        Self { scheduled, schedule_trouble: None }
     }
 
     /// Returns the time after which a schedule has to run.
@@ -31,20 +29,22 @@ impl ScheduleTimes {
         self.scheduled.get(name).copied()
     }
 
-    /// Notes a run of a schedule, so that no other one takes its place.
+    /// Notes that a schedule has started its run for the time `at`, so that it starts no second run for that time.
     pub(crate) fn note_run(&mut self, cx: &mut Context<'_>, name: &str, at: Time) {
-        if let Some(latest) =
-            self.scheduled.get_mut(name).filter(|latest| **latest < at || latest.since(at) > LARGEST_STEP)
-        {
+        let Some(latest) = self.scheduled.get_mut(name) else { return };
+        let clock_was_wrong = latest.since(at) > LARGEST_STEP;
+        if *latest < at || clock_was_wrong {
             *latest = at;
             cx.is_dirty = true;
         }
     }
 
-    /// Notes why a run can't start, or that all could.
+    /// Notes why a run can't start. `None` means that all due runs have started.
     pub(crate) fn note_schedule_trouble(&mut self, cx: &mut Context<'_>, trouble: Option<String>) {
-        cx.changed |= self.schedule_trouble != trouble;
-        self.schedule_trouble = trouble;
+        if self.schedule_trouble != trouble {
+            self.schedule_trouble = trouble;
+            cx.changed = true;
+        }
     }
 
     pub(crate) fn restore(&mut self, row: &Progress) {
@@ -55,15 +55,17 @@ impl ScheduleTimes {
         self.scheduled.clone()
     }
 
-    /// Applies new schedules, and those with other times, from `now` on.
+    /// Follows a change of the intent. New schedules, and schedules whose times have changed, apply from `now` on.
     pub(crate) fn follow_update(&mut self, now: Time, old: &Intent, new: &Intent) {
-        let since = |schedule: &Schedule| {
-            let is_same = |it: &Schedule| {
-                it.name == schedule.name && it.times == schedule.times && it.time_zone == schedule.time_zone
-            };
-            self.scheduled(&schedule.name).filter(|_| old.schedules.iter().any(is_same)).unwrap_or(now)
-        };
-        self.scheduled = new.schedules.iter().map(|it| (it.name.clone(), since(it))).collect();
+        let mut scheduled = BTreeMap::new();
+        for schedule in &new.schedules {
+            let is_unchanged = old.schedules.iter().any(|before| {
+                before.name == schedule.name && before.times == schedule.times && before.time_zone == schedule.time_zone
+            });
+            let since = if is_unchanged { self.scheduled(&schedule.name).unwrap_or(now) } else { now };
+            scheduled.insert(schedule.name.clone(), since);
+        }
+        self.scheduled = scheduled;
     }
 
     pub(crate) fn trouble(&self) -> Option<&str> {

@@ -1,6 +1,6 @@
-//! Starts the runs of schedules: submits an intent for each of their times, and deletes old ones.
+//! Starts the runs of schedules: submits an intent, the *run*, for each time of a schedule, and deletes old runs.
 //!
-//! The row of an intent has the time of each schedule's latest run, so a restart of the node repeats none.
+//! The row of an intent has the time of each schedule's latest run, so a restart of the node repeats no run.
 
 use kernel::{
     IntentId, Key, Span, Time,
@@ -25,7 +25,7 @@ const RETRY_PAUSE: Span = Span::secs(10);
 pub struct ScheduleView {
     pub intent: IntentId,
     pub schedule: Schedule,
-    /// The time of its latest run, or that from which on it applies.
+    /// The time of the schedule's latest run. If there has been none, the time from which the schedule applies.
     pub since: Time,
     /// The runs that are known, in any order.
     pub runs: Vec<PastRun>,
@@ -34,16 +34,23 @@ pub struct ScheduleView {
 /// A run of a schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PastRun {
-    /// Its intent.
+    /// The run's own intent.
     pub id: IntentId,
-    /// The time of the schedule at which it started.
+    /// The scheduled time for which the run was started.
     pub at: Time,
-    /// When it was submitted; unlike `at`, this follows corrections of the clock.
+    /// When the run was submitted; unlike `at`, this follows corrections of the clock.
     pub arrived: Time,
-    /// The phase of its intent.
+    /// The phase of the run's intent.
     pub phase: Phase,
-    /// Whether it has yet to start, and is waiting for a lender.
+    /// Whether the run has yet to start, and is waiting for a lender.
     pub awaits_lender: bool,
+}
+
+impl PastRun {
+    /// Returns a key that sorts runs from the oldest to the latest.
+    const fn order(&self) -> (Time, Time) {
+        (self.arrived, self.at)
+    }
 }
 
 /// The actions for a schedule.
@@ -53,7 +60,7 @@ struct Plan {
     delete: Vec<IntentId>,
     /// The time of the run to start.
     start: Option<Time>,
-    /// When to look again.
+    /// When to check the schedule again.
     next: Option<Time>,
 }
 
@@ -61,13 +68,15 @@ impl Manager {
     /// Returns the schedules of an intent, if it is live.
     pub fn schedules(&self, id: IntentId) -> Vec<ScheduleView> {
         let Some(state) = self.known_intent(&id).filter(|state| is_live(state)) else { return Vec::new() };
-        let view = |schedule: &Schedule| ScheduleView {
-            intent: id,
-            schedule: schedule.clone(),
-            since: state.schedules.scheduled(&schedule.name).unwrap_or_default(),
-            runs: self.runs_of(id, &schedule.name),
-        };
-        state.intent().schedules.iter().map(view).collect()
+        let schedules = state.intent().schedules.iter();
+        schedules
+            .map(|schedule| ScheduleView {
+                intent: id,
+                schedule: schedule.clone(),
+                since: state.schedules.scheduled(&schedule.name).unwrap_or_default(),
+                runs: self.runs_of(id, &schedule.name),
+            })
+            .collect()
     }
 
     /// Says where to find the output, if a request for a log refers to a schedule.
@@ -75,21 +84,24 @@ impl Manager {
         let state = self.known_intent(&id)?;
         let has_only_schedules = state.intent().workloads.is_empty();
         let mut schedules = self.schedules(id);
-        schedules.retain(|it| workload.map_or(has_only_schedules, |name| name == it.schedule.name));
-        let name = &schedules.first()?.schedule.name;
+        schedules.retain(|view| match workload {
+            Some(name) => name == view.schedule.name,
+            None => has_only_schedules,
+        });
+
         let runs = schedules.iter().flat_map(|view| view.runs.iter().map(|run| (&view.schedule.name, run)));
-        Some(match runs.max_by_key(|(_, run)| (run.arrived, run.at)) {
-            Some((name, run)) => {
-                format!(
-                    "each run of schedule '{name}' has its own log: `tombolo logs {}` shows the latest",
-                    self.full_name(&run.id)?
-                )
-            }
-            None => format!(
-                "schedule '{name}' has no runs yet, so there is no log: `tombolo intents show {}` shows the next run",
-                state.intent().full_name()
-            ),
-        })
+        if let Some((name, latest)) = runs.max_by_key(|(_, run)| run.order()) {
+            let run_name = self.full_name(&latest.id)?;
+            return Some(format!(
+                "each run of schedule '{name}' has its own log: `tombolo logs {run_name}` shows the latest"
+            ));
+        }
+
+        let name = &schedules.first()?.schedule.name;
+        Some(format!(
+            "schedule '{name}' has no runs yet, so there is no log: `tombolo intents show {}` shows the next run",
+            state.intent().full_name()
+        ))
     }
 
     /// Sets the reason for which this node starts no runs, such as its removal from the domain.
@@ -97,14 +109,17 @@ impl Manager {
         self.run_refusal = refusal;
     }
 
-    /// Starts and deletes the runs that are due, and sets the timer for the next ones.
+    /// Starts and deletes the runs that are due, and sets the timer for the next run.
     pub(crate) fn follow_schedules(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId) {
-        let (mut next, mut trouble) = (Vec::new(), None);
+        let mut next_checks = Vec::new();
+        let mut trouble = None;
         for mut view in self.schedules(id) {
-            // The stored time stays, since the present clock may be the wrong one.
+            // If the latest run lies far in the future, the clock has gone back, and the times in between come again.
+            // Only the view changes. The stored time stays, since the current clock may be the wrong one.
             if view.since.since(cx.now) > LARGEST_STEP {
                 view.since = self.clock_since;
             }
+
             let plan = plan(&view, cx.now);
             for run in plan.delete {
                 self.with(cx, run, |state, cx| state.delete(cx, false));
@@ -113,22 +128,31 @@ impl Manager {
                 && let Err(refusal) = self.start_run(cx, Run { of: id, schedule: view.schedule.name.clone(), at })
             {
                 trouble = Some(format!("schedule '{}' cannot start a run: {}", view.schedule.name, refusal.text()));
-                next.push(cx.now + RETRY_PAUSE);
+                next_checks.push(cx.now + RETRY_PAUSE);
             }
-            next.extend(plan.next);
+            if let Some(next) = plan.next {
+                next_checks.push(next);
+            }
         }
+
         self.with(cx, id, |state, cx| {
             state.schedules.note_schedule_trouble(cx, trouble);
-            if let Some(next) = next.into_iter().min() {
+            if let Some(next) = next_checks.into_iter().min() {
                 cx.timers.set_earlier(Timer { intent: id, due: TimerKind::Schedules }, next);
             }
         });
     }
 
     fn start_run(&mut self, cx: &mut kernel::Context<'_, Effect>, run: Run) -> Result<(), Refusal> {
-        self.run_refusal.clone().map_or(Ok(()), Err)?;
-        let Key(id) = Key::derive("run", &[run.of.as_bytes(), run.schedule.as_bytes(), &run.at.0.to_le_bytes()]);
-        self.run(run).map_or(Ok(()), |intent| self.submit(cx, IntentId(id), intent, None, None))
+        if let Some(refusal) = &self.run_refusal {
+            return Err(refusal.clone());
+        }
+
+        // The id is derived from the schedule and the time, so the same run can't exist twice.
+        let Time(at) = run.at;
+        let Key(id) = Key::derive("run", &[run.of.as_bytes(), run.schedule.as_bytes(), &at.to_le_bytes()]);
+        let Some(intent) = self.run(run) else { return Ok(()) };
+        self.submit(cx, IntentId(id), intent, None, None)
     }
 
     /// Returns the intent for a run; `None` if its schedule is gone.
@@ -156,37 +180,50 @@ fn plan(view: &ScheduleView, now: Time) -> Plan {
     if schedule.suspended {
         return plan;
     }
-    let is_in_time = |at: &Time| schedule.start_within.is_none_or(|limit| now.since(*at) <= limit);
-    // After a correction of the clock, a time may come again.
-    let is_new = |at: &Time| runs.iter().all(|run| run.at != *at);
-    plan.start = calendar.latest(*since, now).filter(is_in_time).filter(is_new);
-    let going: Vec<_> = runs.iter().filter(|run| !run.phase.has_ended()).map(|run| run.id).collect();
-    if plan.start.is_some() && !going.is_empty() {
-        match schedule.overlap {
-            // Each run takes over the volumes of the one before.
-            Overlap::Allow if schedule.workloads.iter().any(|it| it.workload.declares_volumes()) => plan.start = None,
-            // A night's runs would fill the node's table of intents, and then all start at once.
-            Overlap::Allow if runs.iter().any(|run| run.awaits_lender && !run.phase.has_ended()) => plan.start = None,
-            Overlap::Allow => {}
-            Overlap::Forbid if planted::is(Bug::OverlapRuns) => {}
-            // Its end is a change, after which this is decided again.
-            Overlap::Forbid => plan.start = None,
-            Overlap::Replace => plan.delete.extend(going),
+
+    // If several times have passed, only the latest gets a run.
+    if let Some(at) = calendar.latest(*since, now) {
+        let is_in_time = schedule.start_within.is_none_or(|limit| now.since(at) <= limit);
+        // After a correction of the clock, a time may come again.
+        let is_new = runs.iter().all(|run| run.at != at);
+        if is_in_time && is_new {
+            plan.start = Some(at);
         }
     }
+
+    let unended: Vec<_> = runs.iter().filter(|run| !run.phase.has_ended()).collect();
+    if plan.start.is_some() && !unended.is_empty() {
+        match schedule.overlap {
+            Overlap::Allow => {
+                // Runs with volumes can't overlap, since each run takes over the volumes of the previous run.
+                let has_volumes = schedule.workloads.iter().any(|component| component.workload.declares_volumes());
+                // While a lender is closed, a night's runs would fill the node's table of intents, and then all start
+                // at once.
+                let would_pile_up = unended.iter().any(|run| run.awaits_lender);
+                if has_volumes || would_pile_up {
+                    plan.start = None;
+                }
+            }
+            Overlap::Forbid if planted::is(Bug::OverlapRuns) => {}
+            // The run is only postponed: when the previous run ends, the schedule is checked again.
+            Overlap::Forbid => plan.start = None,
+            Overlap::Replace => plan.delete.extend(unended.iter().map(|run| run.id)),
+        }
+    }
+
     plan.next = calendar.next(now);
     plan
 }
 
-/// Returns the ended runs over the limits. The latest run stays, so that its user can read its log.
+/// Returns the ended runs that exceed the numbers that the schedule keeps. The latest run always stays, so that its
+/// user can read its log.
 fn old_runs(schedule: &Schedule, runs: &[PastRun]) -> Vec<IntentId> {
-    let order = |run: &PastRun| (run.arrived, run.at);
-    let latest = runs.iter().map(order).max();
+    let latest = runs.iter().map(PastRun::order).max();
     let mut old = Vec::new();
-    for (phase, most) in [(Phase::Succeeded, schedule.keep_succeeded), (Phase::Failed, schedule.keep_failed)] {
+    for (phase, kept) in [(Phase::Succeeded, schedule.keep_succeeded), (Phase::Failed, schedule.keep_failed)] {
         let mut ended: Vec<_> = runs.iter().filter(|run| run.phase == phase).collect();
-        ended.sort_by_key(|run| std::cmp::Reverse(order(run)));
-        old.extend(ended.into_iter().skip(most.into()).filter(|run| Some(order(run)) != latest).map(|run| run.id));
+        ended.sort_by_key(|run| std::cmp::Reverse(run.order()));
+        old.extend(ended.into_iter().skip(kept.into()).filter(|run| Some(run.order()) != latest).map(|run| run.id));
     }
     old
 }
@@ -269,7 +306,8 @@ mod tests {
         ];
         assert_eq!(planned(&view(Overlap::Allow, &runs), 7 * HOUR + 1), (None, vec![1, 3]));
         let mut none = view(Overlap::Allow, &runs);
-        (none.schedule.keep_succeeded, none.schedule.keep_failed) = (0, 0);
+        none.schedule.keep_succeeded = 0;
+        none.schedule.keep_failed = 0;
         assert_eq!(planned(&none, 7 * HOUR + 1), (None, vec![4, 2, 1, 5, 3]));
     }
 }

@@ -11,17 +11,18 @@ use crate::intent::{Port, Protocol};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceView {
     pub name: String,
-    /// Its listed TCP ports.
+    /// The TCP ports that the service lists.
     pub ports: Vec<PortView>,
     pub udp_ports: Vec<PortView>,
-    /// Set if it has all TCP ports.
+    /// Set if the service can be reached on all TCP ports.
     pub all_ports: Option<AllPorts>,
 }
 
 /// All TCP ports of a name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AllPorts {
-    /// The IPv4 address of the name. It is the same in all pods of the intent, so that programs can announce it to each other.
+    /// The IPv4 address of the name. It is the same in all pods of the intent, so that programs can announce it to each
+    /// other.
     pub address: [u8; 4],
     /// The replicas that accept connections now, each with the port 0.
     pub backends: Vec<Backend>,
@@ -33,16 +34,17 @@ impl ServiceView {
         Self { name, ports, udp_ports: Vec::new(), all_ports: None }
     }
 
-    /// Returns the replicas behind a port; `None` if the service lacks it.
+    /// Returns the replicas behind a port; `None` if the service doesn't have that port.
     pub fn backends(&self, protocol: Protocol, port: u16) -> Option<Vec<Backend>> {
-        let listed = |ports: &[PortView]| Some(ports.iter().find(|listed| listed.port == port)?.backends.clone());
-        match (protocol, &self.all_ports) {
+        let listed_ports = match (protocol, &self.all_ports) {
             (Protocol::Tcp, Some(all)) => {
-                Some(all.backends.iter().map(|backend| Backend { port, ..backend.clone() }).collect())
+                return Some(all.backends.iter().map(|backend| Backend { port, ..backend.clone() }).collect());
             }
-            (Protocol::Tcp, None) => listed(&self.ports),
-            (Protocol::Udp, _) => listed(&self.udp_ports),
-        }
+            (Protocol::Tcp, None) => &self.ports,
+            (Protocol::Udp, _) => &self.udp_ports,
+        };
+        let listed = listed_ports.iter().find(|listed| listed.port == port)?;
+        Some(listed.backends.clone())
     }
 }
 
@@ -58,11 +60,11 @@ pub struct PortView {
 /// A replica that serves a port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backend {
-    /// Where it runs.
+    /// Where the replica runs.
     pub on: Placement,
-    /// Its name there.
+    /// The name under which the replica runs there.
     pub workload: String,
-    /// The port on which it listens.
+    /// The port on which the replica listens.
     pub port: u16,
 }
 
@@ -72,7 +74,7 @@ pub struct SpreadPort {
     pub workload: String,
     pub port: Port,
     pub local: LocalPort,
-    /// The host name of its pages.
+    /// The host name under which browsers open the workload's pages.
     pub host: String,
     /// The replicas that accept connections now.
     pub backends: Vec<Backend>,
@@ -82,21 +84,21 @@ pub struct SpreadPort {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Services {
     pub intent: IntentId,
-    /// The namespace in their full names.
+    /// The namespace in the services' full names.
     pub namespace: String,
     pub services: Vec<ServiceView>,
     /// The networks that the replica uses.
     pub networks: Vec<String>,
-    /// The names in them.
+    /// The names that members share in these networks.
     pub network_names: Vec<NetworkName>,
 }
 
 /// A name that a member shares in a network of a federation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NetworkName {
-    /// With its domain, as `trainer.alpha`.
+    /// The name with its domain, such as `trainer.alpha`.
     pub name: String,
-    /// Each with whether a replica accepts connections there.
+    /// The name's ports, each with whether a replica accepts connections there.
     pub ports: Vec<(u16, bool)>,
 }
 
@@ -110,17 +112,30 @@ pub struct SharedName {
 }
 
 impl Services {
-    /// Adds the names that the daemon has found in the replica's networks. Each name leads to its first meaning, so other
-    /// domains can't take over a name of the intent.
+    /// Adds the names that the daemon has found in the replica's networks. A name that is already in use is left out,
+    /// so that other domains can't take over a name of the intent.
     #[must_use]
     pub fn with_network_names(mut self, names: Vec<NetworkName>) -> Self {
-        let full_names = self.services.iter().map(|service| format!("{}.{}", service.name, self.namespace));
-        let mut taken: BTreeSet<_> = self.services.iter().map(|it| it.name.clone()).chain(full_names).collect();
-        self.network_names = names.into_iter().filter(|it| taken.insert(it.name.clone())).collect();
+        let mut taken = BTreeSet::new();
+        for service in &self.services {
+            taken.insert(service.name.clone());
+            taken.insert(format!("{}.{}", service.name, self.namespace));
+        }
+
+        self.network_names.clear();
+        for network_name in names {
+            let is_new = taken.insert(network_name.name.clone());
+            if is_new {
+                self.network_names.push(network_name);
+            }
+        }
+
         // A provider stops following an empty list, so a network without names appears as a name without ports.
-        if self.services.is_empty() && self.network_names.is_empty() {
-            let placeholder = |network: &String| NetworkName { name: network.clone(), ports: Vec::new() };
-            self.network_names.extend(self.networks.first().map(placeholder));
+        if self.services.is_empty()
+            && self.network_names.is_empty()
+            && let Some(network) = self.networks.first()
+        {
+            self.network_names.push(NetworkName { name: network.clone(), ports: Vec::new() });
         }
         self
     }

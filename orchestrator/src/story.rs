@@ -1,7 +1,10 @@
 //! The story of an intent: the steps taken for it, with their numbers in the story tables.
 //!
-//! Managers report steps without numbers. All steps of one attempt together determine which story it is, and so each
-//! step's number.
+//! A *story* is one of five workflows that place a workload, numbered from 0 to 4 (`story/table.rs`). Managers report
+//! steps without numbers. All steps of one attempt to place a replica together determine which story the attempt
+//! follows, and so each step's number.
+//!
+//! A *border* separates two domains. Nodes behind a border are only known by the letter of their role.
 
 mod attempt;
 mod check;
@@ -21,7 +24,7 @@ pub use check::check_story;
 
 /// Maximum number of steps stored for one intent: five complete stories over a border, which have 46 steps each.
 pub const MAX_STEPS: usize = 256;
-/// Longest role letter of a party behind a border, in characters; those in use have at most two.
+/// Longest role letter of a party behind a border, in characters. The letters in use have at most two.
 const MAX_LETTER: usize = 8;
 
 /// A recorded step.
@@ -39,6 +42,27 @@ pub(crate) struct RecordedStep {
     pub(crate) at: Span,
 }
 
+impl RecordedStep {
+    /// Returns whether another node than `me` has done the step.
+    fn is_elsewhere(&self, me: &NodeId) -> bool {
+        self.node != StepNode::Node(*me)
+    }
+
+    /// Returns whether this is the step with which a node of this domain ends its reply to LIST_FLAVOURS.
+    fn ends_reply(&self) -> bool {
+        self.action == Action::ListAnswered && matches!(self.node, StepNode::Node(_))
+    }
+
+    /// Returns whether the step belongs to the intent's arrival, and so concerns all replicas.
+    const fn is_arrival(&self) -> bool {
+        matches!(self.action, Action::IntentArrived | Action::IntentTranslated)
+    }
+
+    fn is_of(&self, replica: usize) -> bool {
+        usize::from(self.replica) == replica
+    }
+}
+
 /// Steps of one intent.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Steps(Vec<RecordedStep>);
@@ -53,54 +77,52 @@ impl Steps {
     }
 
     /// Adds a step recorded for node `me`, unless [`MAX_STEPS`] is reached.
-    ///
-    /// Steps in one reply arrive in the order in which they were done, one hop after the other. Each hop measures time
-    /// by itself, so this moves a step to the time of its predecessor if it seems earlier.
     pub(crate) fn add_step(&mut self, me: &NodeId, mut recorded: RecordedStep) {
         if self.0.len() >= MAX_STEPS {
             return;
         }
-        let elsewhere = |recorded: &RecordedStep| recorded.node != StepNode::Node(*me);
-        // Nodes of this node's domain end their reply to LIST_FLAVOURS with this step; several are asked at the same
-        // time.
-        let ends_reply = |recorded: &RecordedStep| {
-            recorded.action == Action::ListAnswered && matches!(recorded.node, StepNode::Node(_))
-        };
-        let of_this = |other: &&RecordedStep| (other.replica, other.attempt) == (recorded.replica, recorded.attempt);
-        if let Some(before) = self.0.iter().rev().find(of_this)
-            && elsewhere(before)
-            && elsewhere(&recorded)
-            && !ends_reply(before)
+
+        // Steps in one reply arrive in the order in which they were done, one hop after the other. Each hop measures
+        // time by itself, so move a step to the time of its predecessor if it seems earlier. That doesn't apply across
+        // replies to LIST_FLAVOURS, since several nodes are asked at the same time.
+        let previous =
+            self.0.iter().rfind(|other| other.replica == recorded.replica && other.attempt == recorded.attempt);
+        if let Some(previous) = previous
+            && previous.is_elsewhere(me)
+            && recorded.is_elsewhere(me)
+            && !previous.ends_reply()
         {
-            recorded.at = recorded.at.max(before.at);
+            recorded.at = recorded.at.max(previous.at);
         }
+
+        // The letter comes from another domain, so bound it before it is stored and shown.
         if let StepNode::Behind(letter) = &mut recorded.node {
-            *letter = letter.chars().filter(|c| !c.is_control()).take(MAX_LETTER).collect();
+            *letter = letter.chars().filter(|character| !character.is_control()).take(MAX_LETTER).collect();
         }
         self.0.push(recorded);
     }
 
     /// Marks the recorded steps of an attempt as part of a request that left this node.
     pub(crate) fn mark_remote(&mut self, replica: usize, attempt: u32) {
-        let of_this =
-            |recorded: &&mut RecordedStep| usize::from(recorded.replica) == replica && recorded.attempt == attempt;
-        self.0.iter_mut().filter(of_this).for_each(|recorded| recorded.is_remote = true);
+        for recorded in &mut self.0 {
+            if recorded.is_of(replica) && recorded.attempt == attempt {
+                recorded.is_remote = true;
+            }
+        }
     }
 
-    /// Removes a replica's steps from before this attempt, to make room for the latest.
+    /// Removes a replica's steps from before this attempt, to make room for its latest steps.
     pub(crate) fn remove_before(&mut self, replica: usize, attempt: u32) {
-        self.0.retain(|recorded| usize::from(recorded.replica) != replica || recorded.attempt >= attempt);
+        self.0.retain(|recorded| !recorded.is_of(replica) || recorded.attempt >= attempt);
     }
 
-    /// Removes all steps of a replica except the intent's arrival, which becomes the start of this attempt. So an
-    /// intent that waited for capacity tells the same story as one that found some at once.
+    /// Removes all steps of a replica except the intent's arrival, which becomes the start of this attempt. An intent
+    /// that has waited for capacity then tells the same story as an intent that found capacity at once.
     pub(crate) fn start_over(&mut self, replica: usize, attempt: u32) {
-        let of_this = |recorded: &RecordedStep| usize::from(recorded.replica) == replica;
-        self.0.retain(|recorded| {
-            !of_this(recorded) || matches!(recorded.action, Action::IntentArrived | Action::IntentTranslated)
-        });
-        for recorded in self.0.iter_mut().filter(|recorded| of_this(recorded)) {
-            (recorded.attempt, recorded.is_remote) = (attempt, false);
+        self.0.retain(|recorded| !recorded.is_of(replica) || recorded.is_arrival());
+        for recorded in self.0.iter_mut().filter(|recorded| recorded.is_of(replica)) {
+            recorded.attempt = attempt;
+            recorded.is_remote = false;
         }
     }
 
@@ -113,38 +135,41 @@ impl Steps {
         attempts
     }
 
-    /// Returns the number of the intent's story: that of the latest attempt, and of several replicas the highest one.
+    /// Returns the number of the intent's story: the highest number among the latest attempts of its replicas.
     pub(crate) fn story(&self, me: &NodeId) -> u8 {
-        // A replica's attempts are in order, so `collect` keeps the latest.
-        let attempts = self.attempts(me).into_iter().map(|((replica, _), attempt)| (replica, attempt.story()));
-        attempts.collect::<BTreeMap<_, _>>().into_values().max().unwrap_or(0)
+        let mut stories = BTreeMap::new();
+        // A replica's attempts are in order, so its latest attempt overwrites the earlier ones.
+        for ((replica, _), attempt) in self.attempts(me) {
+            stories.insert(replica, attempt.story());
+        }
+        stories.into_values().max().unwrap_or(0)
     }
 
-    /// Returns the views of all steps by time. Simultaneous steps keep the order in which they were recorded.
+    /// Returns the views of all steps by time. Simultaneous steps keep the order in which they were recorded. `name`
+    /// returns the name of the replica with an index.
     pub(crate) fn views(&self, me: &NodeId, name: impl Fn(usize) -> Option<String>) -> Vec<StepView> {
         let attempts = self.attempts(me);
-        let number = |recorded: &RecordedStep| {
-            let attempt = attempts.get(&(recorded.replica, recorded.attempt));
-            attempt.map_or((0, 0), |attempt| attempt.number(me, recorded.action, &recorded.node))
-        };
         let mut sorted: Vec<_> = self.0.iter().collect();
         sorted.sort_by_key(|recorded| recorded.at);
-        sorted
-            .into_iter()
-            .map(|recorded| (number(recorded), recorded))
-            .map(|((story, step), recorded)| StepView {
+
+        let mut views = Vec::with_capacity(sorted.len());
+        for recorded in sorted {
+            let (story, step) = match attempts.get(&(recorded.replica, recorded.attempt)) {
+                Some(attempt) => attempt.number(me, recorded.action, &recorded.node),
+                None => (0, 0),
+            };
+            let Span(at_ms) = recorded.at;
+            views.push(StepView {
                 step,
                 story,
                 node: recorded.node.to_string(),
                 manager: recorded.action.manager(),
-                at_ms: recorded.at.0,
-                workload: match recorded.action {
-                    Action::IntentArrived | Action::IntentTranslated => None,
-                    _ => name(usize::from(recorded.replica)),
-                },
+                at_ms,
+                workload: if recorded.is_arrival() { None } else { name(usize::from(recorded.replica)) },
                 action: recorded.action,
-            })
-            .collect()
+            });
+        }
+        views
     }
 }
 

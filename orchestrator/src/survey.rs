@@ -1,7 +1,7 @@
 //! Explains why no provider can take a workload, from a survey of all providers.
 //!
-//! A search only returns offers that fit, so it can't tell a full provider from one that is too small, offline, or unable to run
-//! the workload.
+//! A search only returns offers that fit, so it can't tell a full provider from a provider that is too small, offline,
+//! or unable to run the workload. A *survey* lists every provider with all its offers instead.
 
 mod unmet;
 
@@ -29,9 +29,9 @@ pub struct Provider {
     pub is_this_node: bool,
     pub is_of_domain: bool,
     pub access: Access,
-    /// The limit of each zone that it lends to this domain.
+    /// The limit of each zone that the provider lends to this domain.
     pub limits: Vec<Resources>,
-    /// All its offers for workloads, including full ones.
+    /// All the provider's offers for workloads, including offers that are full.
     pub offers: Vec<Offer>,
 }
 
@@ -41,7 +41,7 @@ pub enum Access {
     #[default]
     Open,
     Offline,
-    /// Only known of this node: others just withdraw their offers.
+    /// The provider is this node, and is draining. Other nodes that drain just withdraw their offers.
     Draining,
     /// The partner or a federation forbids new contracts.
     Suspended,
@@ -63,8 +63,11 @@ pub struct Offer {
 /// Why each provider can't take a workload, starting with the most promising.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Diagnosis {
+    /// The providers that the explanation names, each with its obstacle.
     named: Vec<(String, Obstacle)>,
+    /// The number of further providers, which are left out.
     unnamed: usize,
+    /// An image that only this node has, and that so rules out all other providers.
     local_build: Option<LocalBuild>,
     subject: Subject,
 }
@@ -77,28 +80,30 @@ enum Subject {
     Replica,
 }
 
+/// Why one provider or offer can't take a workload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Obstacle {
     Full {
         resource: Resource,
+        /// Whether the limit of the loan may be the cause, rather than the provider's capacity.
         may_be_limit: bool,
     },
-    /// It is a lent machine of this domain, whose storage would not suffice even after a preemption.
+    /// The provider is a lent machine of this domain, whose storage would not suffice even after a preemption.
     StorageInUse,
-    /// It has paused lending or is outside its hours, as this sentence says.
+    /// The provider has paused lending or is outside its lending hours, as this sentence says.
     Closed(String),
     OverLimit(Shortage),
     TooSmall(Shortage),
-    /// The same for a cluster, whose offer grows when its own pods end.
+    /// Like `TooSmall`, but for a cluster, whose offer grows when its own pods end.
     TooSmallNow(Shortage),
     Unmet(Unmet),
-    /// Its rules for dividing an offer allow no such share.
+    /// The provider's rules for dividing an offer allow no share of this size.
     Indivisible,
     NoOffer(Access),
 }
 
 impl Obstacle {
-    /// Returns how little it tells the user, from 0.
+    /// Returns the obstacle's position in an explanation. The obstacles that tell the user most have the rank 0.
     const fn rank(&self) -> u8 {
         match self {
             Self::Full { .. } | Self::StorageInUse | Self::Closed(_) => 0,
@@ -167,31 +172,49 @@ impl Offer {
         self.check_idle(selector).ok()
     }
 
-    /// Returns whether it has guests, and would lack the storage for a workload even if they were preempted.
+    /// Returns whether the offer's machine runs borrowers' workloads, and would lack the storage for a workload even if
+    /// they were preempted.
     pub fn lacks_storage_despite_preemption(&self, selector: &Selector) -> bool {
         LendingTerms::read(&self.flavour.properties).youngest.is_some()
             && self.flavour.without_guests().available.storage < selector.need().storage
     }
 
+    /// Returns the share that a workload would get if nothing else ran there, or why it could not fit even then.
     fn check_idle(&self, selector: &Selector) -> Result<Resources, Obstacle> {
-        self.mismatch(selector).map_or(Ok(()), Err)?;
+        if let Some(obstacle) = self.mismatch(selector) {
+            return Err(obstacle);
+        }
+
         let idle = Flavour { available: self.flavour.base, ..self.flavour.clone() };
         let fit = selector.fit(&idle, self.round_trip_ms);
-        let need = fit.as_ref().map_or_else(|| selector.need(), |fit| fit.partition);
-        self.limit.map_or(Ok(()), |limit| limit.holds(&need)).map_err(Obstacle::OverLimit)?;
+        let need = match &fit {
+            Some(fit) => fit.partition,
+            None => selector.need(),
+        };
+
+        if let Some(limit) = self.limit {
+            limit.holds(&need).map_err(Obstacle::OverLimit)?;
+        }
         let too_small = if idle.properties.is_from_cluster() { Obstacle::TooSmallNow } else { Obstacle::TooSmall };
         idle.base.holds(&need).map_err(too_small)?;
-        fit.map(|_| need).ok_or(Obstacle::Indivisible)
+        // The offer matches and is large enough, so only the rules for dividing it can have prevented a fit.
+        if fit.is_none() {
+            return Err(Obstacle::Indivisible);
+        }
+        Ok(need)
     }
 
+    /// Checks whether the offer can take a workload now.
     fn check(&self, selector: &Selector, provider: &Provider, now: Time) -> Result<(), Obstacle> {
         let need = self.check_idle(selector)?;
-        if let Some(closed) = LendingTerms::read(&self.flavour.properties).closed.filter(|_| !provider.is_of_domain) {
+        if provider.is_of_domain {
+            if self.lacks_storage_despite_preemption(selector) {
+                return Err(Obstacle::StorageInUse);
+            }
+        } else if let Some(closed) = LendingTerms::read(&self.flavour.properties).closed {
             return Err(Obstacle::Closed(closed.sentence(&provider.name, now)));
         }
-        if provider.is_of_domain && self.lacks_storage_despite_preemption(selector) {
-            return Err(Obstacle::StorageInUse);
-        }
+
         self.flavour.available.holds(&need).map_err(|Shortage { resource, .. }| Obstacle::Full {
             resource,
             may_be_limit: self.limit.is_none_or(|limit| limit.of(resource) != Quota::UNLIMITED),
@@ -200,27 +223,62 @@ impl Offer {
 }
 
 impl Provider {
+    /// Returns why the provider can't take a workload now, or `None` if it can.
     fn obstacle(&self, selector: &Selector, now: Time) -> Option<Obstacle> {
-        let obstacles: Vec<_> = if self.offers.is_empty() {
-            let exceeded = |limit: &Resources| limit.holds(&selector.need()).err().map(Obstacle::OverLimit);
-            self.limits.iter().map(exceeded).collect::<Option<_>>().unwrap_or_default()
+        let mut obstacles = Vec::new();
+        if self.offers.is_empty() {
+            // Even without offers, it is certain that a workload is too large if it exceeds the limit of every zone.
+            for limit in &self.limits {
+                match limit.holds(&selector.need()) {
+                    Ok(()) => return Some(Obstacle::NoOffer(self.access)),
+                    Err(shortage) => obstacles.push(Obstacle::OverLimit(shortage)),
+                }
+            }
         } else {
-            self.offers.iter().map(|offer| offer.check(selector, self, now).err()).collect::<Option<_>>()?
-        };
-        Some(obstacles.into_iter().min_by_key(Obstacle::rank).unwrap_or(Obstacle::NoOffer(self.access)))
+            for offer in &self.offers {
+                match offer.check(selector, self, now) {
+                    Ok(()) => return None,
+                    Err(obstacle) => obstacles.push(obstacle),
+                }
+            }
+        }
+        Some(self.most_telling(obstacles))
+    }
+
+    /// Returns why the provider couldn't take a workload even if nothing else ran there, or `None` if it could.
+    fn obstacle_when_idle(&self, selector: &Selector) -> Option<Obstacle> {
+        let mut obstacles = Vec::new();
+        for offer in &self.offers {
+            match offer.check_idle(selector) {
+                Ok(_) => return None,
+                Err(obstacle) => obstacles.push(obstacle),
+            }
+        }
+        Some(self.most_telling(obstacles))
+    }
+
+    /// Chooses the obstacle that stands for the whole provider.
+    fn most_telling(&self, obstacles: Vec<Obstacle>) -> Obstacle {
+        obstacles.into_iter().min_by_key(Obstacle::rank).unwrap_or(Obstacle::NoOffer(self.access))
     }
 }
 
 impl Diagnosis {
-    /// Returns `None` if a provider has capacity for the job, or there are no providers.
+    /// Explains why a job gets no slot. Returns `None` if a provider has capacity for the job, or there are no
+    /// providers.
     pub fn of(intent: &Intent, providers: &[Provider], now: Time) -> Option<Self> {
-        let (selector, local_build) = (slot_selector(intent)?, local_build(intent));
-        let all = eligible(local_build.is_some(), providers)
-            .map(|provider| Some((provider.name.clone(), provider.obstacle(&selector, now)?)));
-        Self::new(all.collect::<Option<_>>()?, local_build, Subject::Job)
+        let selector = slot_selector(intent)?;
+        let local_build = local_build(intent);
+        let mut named = Vec::new();
+        for provider in eligible(local_build.is_some(), providers) {
+            let obstacle = provider.obstacle(&selector, now)?;
+            named.push((provider.name.clone(), obstacle));
+        }
+        Self::new(named, local_build, Subject::Job)
     }
 
-    /// Returns `None` if an offer would suit a selector once it is idle, or if the offers are merely too small.
+    /// Explains why no provider suits a replica. Returns `None` if an offer would suit the selector once it is idle, or
+    /// if the offers are merely too small.
     pub(crate) fn of_unsuitable(
         selector: &Selector,
         local_build: Option<LocalBuild>,
@@ -228,29 +286,24 @@ impl Diagnosis {
     ) -> Option<Self> {
         let mut named = Vec::new();
         for provider in eligible(local_build.is_some(), providers) {
-            let obstacles = provider.offers.iter().map(|offer| offer.check_idle(selector).err());
-            let nearest = obstacles.collect::<Option<Vec<_>>>()?.into_iter().min_by_key(Obstacle::rank);
-            named.push((provider.name.clone(), nearest.unwrap_or(Obstacle::NoOffer(provider.access))));
+            let obstacle = provider.obstacle_when_idle(selector)?;
+            named.push((provider.name.clone(), obstacle));
         }
-        let is_unmet =
-            |(_, obstacle): &(String, Obstacle)| matches!(obstacle, Obstacle::Unmet(_) | Obstacle::OverLimit(_));
-        let is_lender = |name: &String| providers.iter().any(|it| it.name == *name && !it.limits.is_empty());
-        let has_withdrawn =
-            |(name, obstacle): &(String, Obstacle)| *obstacle == Obstacle::NoOffer(Access::Open) && is_lender(name);
-        if !named.iter().any(|it| is_unmet(it) || has_withdrawn(it)) {
+
+        let is_worth_telling = named.iter().any(|(name, obstacle)| {
+            let is_unmet = matches!(obstacle, Obstacle::Unmet(_) | Obstacle::OverLimit(_));
+            let has_withdrawn = *obstacle == Obstacle::NoOffer(Access::Open) && is_lender(name, providers);
+            is_unmet || has_withdrawn
+        });
+        if !is_worth_telling {
             return None;
         }
-        let is_wanted = |name: &String| {
-            selector
-                .filters
-                .iter()
-                .any(|it| matches!(it, Filter::Word(Field::Domain, WordTest::In(names)) if names.contains(name)))
-        };
-        // Most of these have never offered anything.
+
+        // Most providers without offers have never offered anything. Only name such a provider if the user has asked
+        // for it, or if it lends to this domain.
         named.retain(|(name, obstacle)| {
-            is_wanted(name)
-                || is_lender(name)
-                || !matches!(obstacle, Obstacle::NoOffer(Access::Open | Access::Unshared))
+            let offers_nothing = matches!(obstacle, Obstacle::NoOffer(Access::Open | Access::Unshared));
+            !offers_nothing || asks_for_domain(selector, name) || is_lender(name, providers)
         });
         Self::new(named, local_build, Subject::Replica)
     }
@@ -261,28 +314,36 @@ impl Diagnosis {
             // The cause is known, so don't speculate about nodes that may never have offered anything.
             named.retain(|(_, obstacle)| *obstacle != Obstacle::NoOffer(Access::Open));
         }
+        if named.is_empty() {
+            return None;
+        }
+
         let unnamed = named.len().saturating_sub(MAX_NAMED);
         named.truncate(MAX_NAMED);
-        (!named.is_empty()).then_some(Self { named, unnamed, local_build, subject })
+        Some(Self { named, unnamed, local_build, subject })
     }
 
     /// Returns whether waiting won't help unless somebody changes the job or a provider.
     pub fn is_permanent(&self) -> bool {
-        let may_pass = |obstacle: &Obstacle| {
+        let may_pass = self.named.iter().any(|(_, obstacle)| {
             matches!(
                 obstacle,
                 Obstacle::Full { .. } | Obstacle::StorageInUse | Obstacle::Closed(_) | Obstacle::NoOffer(_)
             )
-        };
-        self.unnamed == 0 && !self.named.iter().any(|(_, obstacle)| may_pass(obstacle))
+        });
+        self.unnamed == 0 && !may_pass
     }
 }
 
 impl fmt::Display for Diagnosis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let named = self.named.iter().map(|(name, obstacle)| obstacle.sentence(name, self.subject));
-        let others = (self.unnamed > 0).then(|| format!("{} more of the providers can't run it either", self.unnamed));
-        let obstacles = named.chain(others).collect::<Vec<_>>().join("; ");
+        let mut sentences: Vec<_> =
+            self.named.iter().map(|(name, obstacle)| obstacle.sentence(name, self.subject)).collect();
+        if self.unnamed > 0 {
+            sentences.push(format!("{} more of the providers can't run it either", self.unnamed));
+        }
+
+        let obstacles = sentences.join("; ");
         match &self.local_build {
             Some(build) => f.write_str(&build.explain(obstacles)),
             None => f.write_str(&obstacles),
@@ -294,29 +355,50 @@ impl fmt::Display for Diagnosis {
 pub const WITHOUT_WORKER: &str = "no suitable provider can run Tombolo's task worker (the program that starts a job's tasks at the provider), so \
      each task gets a pod of its own, and new tasks only start while this node is running";
 
-/// Returns the job without its worker, if it needs none and only providers without workers suit it.
+/// Returns the job without its worker, if the job needs no worker and only providers without workers suit it.
 pub fn without_worker(intent: &Intent, providers: &[Provider]) -> Option<Intent> {
-    let has_offer = |intent: &Intent| {
-        let mut offers = eligible(local_build(intent).is_some(), providers).flat_map(|provider| &provider.offers);
-        slot_selector(intent).is_some_and(|selector| offers.any(|offer| offer.mismatch(&selector).is_none()))
-    };
-    let mut plain = (intent.can_do_without_worker() && !has_offer(intent)).then(|| intent.clone())?;
+    if !intent.can_do_without_worker() || has_matching_offer(intent, providers) {
+        return None;
+    }
+    let mut plain = intent.clone();
     plain.drop_worker();
-    Some(plain).filter(has_offer)
+    if has_matching_offer(&plain, providers) { Some(plain) } else { None }
 }
 
+/// Returns whether any offer meets the conditions of a job's slots, whatever its size.
+fn has_matching_offer(intent: &Intent, providers: &[Provider]) -> bool {
+    let Some(selector) = slot_selector(intent) else { return false };
+    let mut offers = eligible(local_build(intent).is_some(), providers).flat_map(|provider| &provider.offers);
+    offers.any(|offer| offer.mismatch(&selector).is_none())
+}
+
+/// Returns whether the provider with this name lends a zone to this domain.
+fn is_lender(name: &str, providers: &[Provider]) -> bool {
+    providers.iter().any(|provider| provider.name == name && !provider.limits.is_empty())
+}
+
+/// Returns whether a selector names a domain among those that it is restricted to.
+fn asks_for_domain(selector: &Selector, domain: &str) -> bool {
+    selector.filters.iter().any(|filter| match filter {
+        Filter::Word(Field::Domain, WordTest::In(names)) => names.iter().any(|name| name == domain),
+        _ => false,
+    })
+}
+
+/// Returns the image of a job that only this node has, if there is one.
 fn local_build(intent: &Intent) -> Option<LocalBuild> {
-    intent.local_build(&intent.job()?.0.workload.name)
+    let (job, _) = intent.job()?;
+    intent.local_build(&job.workload.name)
 }
 
-/// Returns the providers that can get a workload's images, which `is_pinned` if only this node has them.
+/// Returns the providers that can get a workload's images. A workload `is_pinned` if only this node has its images.
 fn eligible(is_pinned: bool, providers: &[Provider]) -> impl Iterator<Item = &Provider> {
     providers.iter().filter(move |provider| provider.is_this_node || !is_pinned)
 }
 
 fn slot_selector(intent: &Intent) -> Option<Selector> {
     let (job, _) = intent.job()?;
-    // The id only determines the worker's key.
+    // Any id will do, since it only determines the worker's key.
     let slot = job.slot(kernel::IntentId([0; 16]), 1);
     Some(intent.selector(&job.workload.name, &slot))
 }
@@ -336,13 +418,14 @@ pub(crate) fn amount(resource: Resource, amount: Quantity) -> String {
     if matches!(resource, Resource::Memory | Resource::Storage) {
         const MIB: u64 = 1 << 20;
         let bytes = amount.to_units();
-        // A job's storage includes the exact size of its input.
+        // A job's storage includes the exact size of its input, so round odd sizes up to a tenth of a MiB.
         if bytes > MIB && !bytes.is_multiple_of(MIB) && !bytes.is_multiple_of(1_000_000) {
             let tenths = bytes.saturating_mul(10).div_ceil(MIB);
             return format!("{}.{}Mi of {}", tenths / 10, tenths % 10, noun(resource));
         }
         return format!("{amount} of {}", noun(resource));
     }
+
     let millis = amount.to_millis();
     let fraction = format!(".{:03}", millis % 1000);
     let unit = if millis == 1000 { noun(resource).trim_end_matches('s') } else { noun(resource) };

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 pub use self::standing::{Change, Condition, Event, Standing};
 use crate::intent::{Calendar, Out, Schedule};
 
-/// Progress of an intent: that of its slowest replica.
+/// Progress of an intent, which is the progress of its slowest replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Phase {
     /// Accepted; looking for capacity on this node.
@@ -71,9 +71,9 @@ impl fmt::Display for Phase {
 /// The cause for which an intent lacks a place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Obstacle {
-    /// No provider has accepted it.
+    /// No provider has accepted the intent.
     Refused(Code),
-    /// It has lost the place that it had.
+    /// The intent has lost the place that it had.
     Lost,
 }
 
@@ -93,13 +93,13 @@ pub struct IntentView {
     /// Reason for the phase, if it needs one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The cause in that reason, if the intent lacks a place; not known after a restart.
+    /// The cause behind `reason`, if the intent lacks a place; not known after a restart.
     #[serde(skip)]
     pub obstacle: Option<Obstacle>,
-    /// Its state for people.
+    /// The intent's condition and its most urgent problem.
     #[serde(skip)]
     pub standing: Standing,
-    /// Its schedules, while it is live.
+    /// The intent's schedules, while it is live.
     #[serde(skip)]
     pub schedules: Vec<Timetable>,
     /// Number of the intent's story: 0 if everything runs here, 1 if another node of the domain offered capacity, 2 if
@@ -122,7 +122,7 @@ pub struct IntentView {
     /// The services and schedules that its user has stopped.
     #[serde(skip)]
     pub stopped: Vec<String>,
-    /// Whether some of them may still be shutting down.
+    /// Whether some of the stopped services may still be shutting down.
     #[serde(skip)]
     pub is_stopping: bool,
     /// Whether its volumes are being copied for a change.
@@ -137,7 +137,8 @@ pub struct IntentView {
     /// The counts of its tasks, if it has some.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tasks: Option<TasksView>,
-    /// Its position in the queue. It changes with other intents, so the reader of [`Changes`](crate::Changes) sets it.
+    /// The intent's position in the queue. The position also changes when other intents do, so the manager leaves this
+    /// empty, and the reader of [`Changes`](crate::Changes) sets it.
     #[serde(skip)]
     pub position: Option<Position>,
 }
@@ -145,9 +146,9 @@ pub struct IntentView {
 /// The position of a waiting intent in the queue of its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
-    /// Its number, from 1.
+    /// The position, from 1.
     pub number: u32,
-    /// When it will start if the intents ahead of it go on at their pace; `None` before two of them have started.
+    /// When the intent will start if its queue keeps its pace; `None` until two intents of that queue have started.
     pub starts: Option<Time>,
 }
 
@@ -159,31 +160,31 @@ pub struct TasksView {
     pub prices: Vec<(NodeId, Rate)>,
     /// The estimated cost in each currency, up to the last time that a contract began or ended.
     pub cost: Vec<(Currency, Money)>,
-    /// All tasks.
+    /// The number of all tasks.
     pub count: u32,
-    /// Those that have succeeded.
+    /// The number of tasks that have succeeded.
     pub succeeded: u32,
-    /// Those that have failed for good.
+    /// The number of tasks that have failed for good.
     pub failed: u32,
     /// How often providers have interrupted tasks.
     pub interruptions: u32,
-    /// Those that run.
+    /// The tasks that are running.
     pub running: Vec<RunningTask>,
-    /// The first of those that have failed.
+    /// The first few tasks that have failed.
     pub failures: Vec<FailedTask>,
     /// The time until the end, at the present pace.
     pub remaining: Option<Span>,
     /// Whether no task runs or will run, without a retry.
     pub has_ended: bool,
-    /// Whether it has ended early because its user stopped it.
+    /// Whether the job has ended early because its user stopped it.
     pub is_stopped: bool,
     /// The parts of the working folder that come back.
     pub out: Vec<Out>,
-    /// The library reference of its input.
+    /// The library reference of the job's input.
     pub input: Option<String>,
-    /// Where the user took that from, if it has several sources.
+    /// Where the user took the input from, if it has several sources.
     pub sources: Vec<String>,
-    /// Whether it runs a copy of one of the user's local images.
+    /// Whether the job runs a copy of one of the user's local images.
     pub has_imported_image: bool,
     /// The references of its container images.
     pub images: Vec<String>,
@@ -211,7 +212,7 @@ pub struct FailedTask {
     pub task: u32,
     /// The cause of its last failure.
     pub cause: Cause,
-    /// Whether it had succeeded, but its stored result is gone.
+    /// Whether the task had succeeded, but its stored result is gone.
     pub is_result_lost: bool,
 }
 
@@ -238,7 +239,7 @@ pub struct KeptData {
     pub node: NodeId,
     /// When the provider removes the data.
     pub until: Time,
-    /// Whether the data becomes overdue then instead: it stays until somebody deletes it.
+    /// Whether the data only becomes overdue at that time, and stays until somebody deletes it.
     #[serde(default, rename = "becomesOverdue", skip_serializing_if = "std::ops::Not::not")]
     pub becomes_overdue: bool,
 }
@@ -246,9 +247,9 @@ pub struct KeptData {
 /// Why data may be lost without its owner's command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DataRisk {
-    /// The time that its provider has stated is over.
+    /// The time for which the provider has promised to keep the data is over.
     Overdue,
-    /// Its provider keeps nothing after a contract.
+    /// The provider keeps no data once a contract has ended.
     NotKept,
 }
 
@@ -261,7 +262,7 @@ pub struct WorkloadView {
     /// Name of its workload in the intent.
     #[serde(skip)]
     pub component: String,
-    /// Its state for people.
+    /// The replica's condition and its problem.
     #[serde(skip)]
     pub standing: Standing,
     /// Node on which it runs, once known.
@@ -298,9 +299,9 @@ pub struct WorkloadView {
 pub struct Silence {
     /// The provider.
     pub node: NodeId,
-    /// Since when.
+    /// Since when the provider has not responded.
     pub since: Time,
-    /// When the replica looks for another place, if it does.
+    /// When the replica will look for another place; `None` if it stays.
     pub until: Option<Time>,
 }
 
@@ -318,22 +319,22 @@ pub struct Need {
     pub selector: Selector,
     /// The highest price.
     pub ceiling: Option<Rate>,
-    /// An image that restricts it to this node.
+    /// An image that restricts the replica to this node.
     pub local_build: Option<crate::intent::LocalBuild>,
-    /// What it waits for, if capacity elsewhere wouldn't help.
+    /// What the replica waits for, if capacity elsewhere wouldn't help.
     pub tie: Option<Tie>,
 }
 
 /// What keeps a waiting replica from starting at another provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tie {
-    /// This node has its data.
+    /// The given node has the replica's data.
     Data(NodeId),
-    /// This node has preempted it, and has the files of its container. It has no volumes.
+    /// The given node has preempted the replica, and has the files of its container. The replica has no volumes.
     Files(NodeId),
-    /// This node may have its result, and it must not run twice.
+    /// The given node may have the replica's result, and the replica must not run twice.
     Result(NodeId),
-    /// Its provider no longer has its data.
+    /// The replica's provider no longer has its data.
     MissingData,
 }
 
@@ -344,7 +345,7 @@ pub struct Timetable {
     pub name: String,
     /// A cron expression.
     pub times: String,
-    /// The default is UTC.
+    /// The time zone of `times`. The default is UTC.
     pub time_zone: Option<String>,
     /// Whether it starts no runs for now.
     pub suspended: bool,
@@ -357,7 +358,11 @@ impl Timetable {
 
     /// Returns when the next run is due.
     pub fn next_run(&self, now: Time) -> Option<Time> {
-        Calendar::new(&self.times, self.time_zone.as_deref()).ok()?.next(now).filter(|_| !self.suspended)
+        if self.suspended {
+            return None;
+        }
+        let calendar = Calendar::new(&self.times, self.time_zone.as_deref()).ok()?;
+        calendar.next(now)
     }
 }
 
@@ -429,15 +434,19 @@ pub struct Times {
 pub const PHASES: [&str; 4] = ["discover", "reserve", "peer", "deploy"];
 
 impl Times {
-    /// Returns the phases that have ended, each with its name, its start and its end. An intent that runs on its own node has only the
-    /// last one.
+    /// Returns the phases that have ended, each with its name, its start and its end. An intent that runs on its own
+    /// node has only the last phase.
     pub fn phases(&self) -> impl Iterator<Item = (&'static str, Span, Span)> {
         let ends = [self.discovered, self.reserved, self.peered, self.running];
-        let mut from = Span::ZERO;
-        PHASES.into_iter().zip(ends).filter_map(move |(phase, end)| {
-            let to = end?;
-            Some((phase, std::mem::replace(&mut from, to), to))
-        })
+        let mut phases = Vec::new();
+        let mut start = Span::ZERO;
+        for (name, end) in PHASES.into_iter().zip(ends) {
+            if let Some(end) = end {
+                phases.push((name, start, end));
+                start = end;
+            }
+        }
+        phases.into_iter()
     }
 }
 
@@ -465,10 +474,10 @@ impl From<TimesForm> for Times {
 impl From<Times> for TimesForm {
     fn from(times: Times) -> Self {
         Self {
-            discovered_ms: times.discovered.map(|span| span.0),
-            reserved_ms: times.reserved.map(|span| span.0),
-            peered_ms: times.peered.map(|span| span.0),
-            running_ms: times.running.map(|span| span.0),
+            discovered_ms: times.discovered.map(|Span(millis)| millis),
+            reserved_ms: times.reserved.map(|Span(millis)| millis),
+            peered_ms: times.peered.map(|Span(millis)| millis),
+            running_ms: times.running.map(|Span(millis)| millis),
         }
     }
 }
@@ -479,7 +488,7 @@ impl From<Times> for TimesForm {
 pub struct StepView {
     /// Number in the table of its story, or 0 if no table lists it.
     pub step: u8,
-    /// Story that lists the step: the intent's, or another one if only that one has it.
+    /// Story that lists the step. This is the intent's story, unless only another story has the step.
     pub story: u8,
     /// Node that did it. Beyond the domain's border, only the letter of its role.
     pub node: String,

@@ -1,4 +1,5 @@
-//! Slots in which each task is a new pod or component, under the contract of the slot. Any provider can run these.
+//! Slots in which each task is a new pod or component, called an *instance*, under the contract of the slot. These
+//! slots need no worker, so any provider can run them.
 //!
 //! ```text
 //!  placed ── gets a task ──► deployed ── its end is counted ──► restarting ── the provider has removed it ──► placed
@@ -25,20 +26,24 @@ impl Batch {
     pub(super) fn run_instances(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
         for index in set.replicas.slots() {
             let replica = &set[index];
-            let (State::Placed { place, .. }, Some(slot)) = (replica.state(), replica.slot()) else { continue };
+            let State::Placed { place, .. } = replica.state() else { continue };
+            let Some(slot) = replica.slot() else { continue };
             let node = place.node;
-            match (slot.running, slot.instance) {
-                (Some(_), _) => set.deploy(cx, index),
-                // This node has restarted before the provider had removed it.
-                (None, Some(_)) => set.redeploy(cx, index),
-                (None, None) if slot.takes_tasks() && self.take_instance(cx, set, index, node) => set.deploy(cx, index),
-                (None, None) if self.is_on_hold(set, index) => {}
-                (None, None) => set.close_slot(cx, index),
+
+            if slot.running.is_some() {
+                set.deploy(cx, index);
+            } else if slot.instance.is_some() {
+                // This node has restarted before the provider had removed the instance of an ended task.
+                set.redeploy(cx, index);
+            } else if slot.takes_tasks() && self.take_instance(cx, set, index, node) {
+                set.deploy(cx, index);
+            } else if !self.is_on_hold(set, index) {
+                set.close_slot(cx, index);
             }
         }
     }
 
-    /// Makes the next task the workload of a slot; returns whether there is one.
+    /// Makes the next open task the workload of a slot at the provider `node`. Returns `false` if no task is open.
     fn take_instance(
         &mut self,
         cx: &mut Context<'_>,
@@ -57,7 +62,7 @@ impl Batch {
         true
     }
 
-    /// Ends a task at its first failure, which its provider would repeat: this node decides where the next attempt runs.
+    /// Handles a slot's workload that has failed, and that its provider is about to restart.
     pub(crate) fn task_backs_off(
         &mut self,
         cx: &mut Context<'_>,
@@ -81,10 +86,12 @@ impl Batch {
             }
             // The report of the restarted worker shows which task is lost.
             _ if self.has_workers() => {}
+            // End an instance at its first failure, since this node decides where the next attempt runs.
             _ => cx.emit(Effect::Vfabric(ToVfabric::GiveUp { request: *request, reason: reason.clone() })),
         }
     }
 
+    /// Counts the final status of a task that ran without a worker.
     fn count_instance(
         &mut self,
         cx: &mut Context<'_>,
@@ -93,8 +100,9 @@ impl Batch {
         status: &Status,
         lines: Vec<LogLine>,
     ) {
-        let failure = (*status != Status::Succeeded).then(|| status.cause().unwrap_or(Cause::Crashed));
-        match (set.slot(index).and_then(|slot| slot.running), failure) {
+        let failure = if *status == Status::Succeeded { None } else { Some(status.cause().unwrap_or(Cause::Crashed)) };
+        let running = set.slot(index).and_then(|slot| slot.running);
+        match (running, failure) {
             (Some(task), Some(Cause::Lost)) if self.is_stopping() => {
                 self.instance_interrupted(cx, set, index, task, lines)
             }
@@ -105,7 +113,8 @@ impl Batch {
         }
     }
 
-    /// Prepares a slot for the loss of its provider. A task that has ended there counts, although its output is lost.
+    /// Prepares a slot for the loss of its provider. `reason` says why the contract has ended, and is `None` if the
+    /// slot's request has failed instead.
     pub(crate) fn lose_slot(
         &mut self,
         cx: &mut Context<'_>,
@@ -113,12 +122,21 @@ impl Batch {
         index: usize,
         reason: Option<EndReason>,
     ) {
-        let responds = set[index].silence().is_none();
+        let provider_responds = set[index].silence().is_none();
         let Some(slot) = set.slot(index) else { return };
-        // A node that was offline never learns why the contract has ended.
-        slot.can_collect = reason.map_or(slot.can_collect, |_| responds);
-        slot.is_evicted = slot.is_leaving || reason.map_or(slot.is_evicted, |reason| reason == EndReason::Released);
-        if let Some(status) = set[index].final_status().filter(|_| !self.has_workers()).cloned() {
+        // A node that was offline never learns why the contract has ended. Without a reason, keep what is known.
+        if let Some(reason) = reason {
+            slot.can_collect = provider_responds;
+            slot.is_evicted = reason == EndReason::Released;
+        }
+        if slot.is_leaving {
+            slot.is_evicted = true;
+        }
+
+        // A task that has already ended at the provider counts, although its output is lost.
+        if !self.has_workers()
+            && let Some(status) = set[index].final_status().cloned()
+        {
             self.count_instance(cx, set, index, &status, Vec::new());
         }
     }
@@ -141,10 +159,15 @@ impl Batch {
     }
 }
 
-/// Resumes a slot after its workload has been removed. Without the provider's confirmation, that may still take the capacity.
+/// Resumes a slot after its instance has been removed.
 pub(crate) fn slot_cleared(cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, is_confirmed: bool) {
     let Some(slot) = set.slot(index) else { return };
-    if slot.running.is_none() && slot.instance.take().is_some() && !is_confirmed {
+    if slot.running.is_some() || slot.instance.is_none() {
+        return;
+    }
+    slot.instance = None;
+    // Unless the provider has confirmed the removal, the old instance may still take the slot's capacity.
+    if !is_confirmed {
         set.close_slot(cx, index);
     }
 }

@@ -2,7 +2,7 @@
 
 use rear_proto::{Code, Refusal, workload::Status};
 
-use super::{evidence::Providers, slot::Slot, slots::reset_slot, state::Batch};
+use super::{evidence::Providers, slots::reset_slot, state::Batch};
 use crate::{
     context::Context,
     intent::Image,
@@ -31,12 +31,13 @@ impl Batch {
             let text = format!("job '{name}' is still stopping: run 'tombolo job wait {name}', then try again");
             return Err(Refusal::new(Code::Closed, text));
         }
+
         let had_ended = self.end.is_some();
-
         self.repair(set, repair, had_ended)?;
-
         if had_ended {
-            set.replicas.slots().for_each(|index| reset_slot(set, index));
+            for index in set.replicas.slots() {
+                reset_slot(set, index);
+            }
         }
 
         self.table.retry();
@@ -48,14 +49,16 @@ impl Batch {
         self.unstarted = 0;
         self.is_unsaved = true;
         self.show_job_end(set);
+
         let had_failed = placer.revive(set, cx.now);
         for index in 0..set.replicas.len() {
             let replica = &set[index];
+            // The intent's failure has stopped its other workloads, and the job's end has closed its accounts.
+            let was_stopped = had_failed && !replica.is_slot() && !replica.has_succeeded();
+            let is_closed_account = replica.is_service() && replica.exit().is_some();
             if replica.is_closed_slot() && replica.awaits_data() {
                 self.return_to_results(cx, set, placer, index);
-            } else if had_failed && !replica.is_slot() && !replica.has_succeeded()
-                || replica.is_service() && replica.exit().is_some()
-            {
+            } else if was_stopped || is_closed_account {
                 placer.run_again(cx, set, index);
             }
         }
@@ -65,7 +68,7 @@ impl Batch {
         Ok(())
     }
 
-    /// Changes the intent without touching the table of tasks.
+    /// Applies the changes that come with a retry to the intent, without touching the table of tasks.
     fn repair(
         &mut self,
         set: &mut ReplicaSet,
@@ -75,21 +78,27 @@ impl Batch {
         let mut intent = set.intent().clone();
         let name = set.intent().full_name();
         if input.is_some() {
-            let text = || format!("job '{name}' has no working folder: run it again with 'tombolo job run --in'");
-            intent.worker_mut().ok_or_else(|| Refusal::new(Code::Malformed, text()))?.input = input;
+            let Some(worker) = intent.worker_mut() else {
+                let text = format!("job '{name}' has no working folder: run it again with 'tombolo job run --in'");
+                return Err(Refusal::new(Code::Malformed, text));
+            };
+            worker.input = input;
         }
-        for workload in intent.workloads.iter_mut().filter(|it| it.tasks.is_some()).map(|it| &mut it.workload) {
+        for component in intent.workloads.iter_mut().filter(|component| component.tasks.is_some()) {
+            let workload = &mut component.workload;
             workload.resources.memory = memory.unwrap_or(workload.resources.memory);
             workload.resources.storage = storage.unwrap_or(workload.resources.storage);
             workload.wall = time.or(workload.wall);
             // The container of a manifest has a limit of its own.
-            if let (Image::Pod(pod), Some(memory)) = (&mut workload.image, memory)
+            if let Some(memory) = memory
+                && let Image::Pod(pod) = &mut workload.image
                 && let [container] = &mut pod.containers[..]
                 && !container.memory.is_zero()
             {
                 container.memory = memory;
             }
         }
+
         if intent == *set.intent() {
             return Ok(());
         }
@@ -99,6 +108,7 @@ impl Batch {
             return Err(Refusal::new(Code::Closed, text));
         }
         intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.to_string()))?;
+
         if let Some((_, tasks)) = intent.job() {
             self.limits.clone_from(tasks);
         }
@@ -111,7 +121,9 @@ impl Batch {
         let replica = &mut set[index];
         replica.seek_results(SLOT_RETRIES);
         replica.reset_backoff();
-        replica.slot_mut().into_iter().for_each(Slot::expect_results);
+        if let Some(slot) = replica.slot_mut() {
+            slot.expect_results();
+        }
         placer.start_attempt(cx, set, index);
         self.await_reports(cx);
     }
@@ -119,12 +131,21 @@ impl Batch {
     /// Takes back the success of tasks whose stored results are gone.
     pub(crate) fn lose_results(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &Placer, tasks: &[u32]) {
         let runs_again = self.end.is_none() && self.stopping.is_none() && !self.runs_once;
-        let lost = tasks.iter().filter(|task| self.table.lose_result(**task, runs_again)).count();
-        if let (Some((ended, Status::Succeeded)), 1..) = (&self.end, lost) {
-            let ended = *ended;
+        let mut has_lost_any = false;
+        for task in tasks {
+            if self.table.lose_result(*task, runs_again) {
+                has_lost_any = true;
+            }
+        }
+        if !has_lost_any {
+            return;
+        }
+
+        // A job that had succeeded has failed after all.
+        if let Some((ended, Status::Succeeded)) = self.end {
             let reason = "stored results are missing or damaged: 'tombolo job retry' computes them again";
             self.note_job_end(cx, set, ended, Status::Failed { reason: reason.into() });
-            // The intent's other workloads keep running.
+            // The whole intent only fails if all its replicas have ended. Other workloads keep running.
             match set.replicas.failure() {
                 Some(why) if set.replicas.iter().all(|replica| replica.exit().is_some()) => placer.fail(cx, set, why),
                 why => {
@@ -133,6 +154,6 @@ impl Batch {
                 }
             }
         }
-        cx.changed |= lost > 0;
+        cx.changed = true;
     }
 }

@@ -1,4 +1,4 @@
-//! The rows of a job: one for each block of tasks of which one has ended, and one for the job itself.
+//! The rows of a job: one for each block of tasks in which a task has ended, and one for the job itself.
 
 use kernel::{
     IntentId, Time,
@@ -20,7 +20,7 @@ use crate::{
     replica::{set::ReplicaSet, state::RESULT_RETRIES},
 };
 
-/// The number in the key of the job's own row. It is read after the blocks.
+/// The number in the key of the job's own row. It sorts last, so that this row is restored after the blocks.
 const OWN_ROW: u32 = u32::MAX;
 
 /// The job's own row. Its type changes only with its version.
@@ -31,7 +31,7 @@ struct JobRecord {
     end: Option<(Time, stored::Status, Option<Cause>)>,
     /// The slots that have something to remember.
     slots: Vec<SlotRecord>,
-    /// Its final status, while it collects its last results.
+    /// The job's final status, while the job collects its last results.
     stopping: Option<(stored::Status, Option<Cause>)>,
     interruptions: u32,
     is_stopped_by_user: bool,
@@ -40,9 +40,9 @@ struct JobRecord {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct SlotRecord {
     number: u16,
-    /// Its task, if it has one at a time.
+    /// The slot's task, if the job's slots have only one task at a time.
     task: Option<u32>,
-    /// The task and the attempt of its pod or component.
+    /// The task and the attempt of the slot's pod or component.
     instance: Option<(u32, u32)>,
     only_collects: bool,
 }
@@ -50,31 +50,46 @@ struct SlotRecord {
 impl Batch {
     /// Writes the rows that have changed.
     pub(crate) fn save_job(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
-        for (number, block) in self.table.take_unsaved().filter(|_| !planted::is(Bug::ForgetTasks)) {
-            cx.emit(Effect::Keep(Row::put(Table::Tasks, key(cx.intent, number), block)));
+        for (number, block) in self.table.take_unsaved() {
+            if !planted::is(Bug::ForgetTasks) {
+                cx.emit(Effect::Keep(Row::put(Table::Tasks, key(cx.intent, number), block)));
+            }
         }
+
         for slot in set.replicas.slots_mut() {
-            self.is_unsaved |= std::mem::take(&mut slot.is_unsaved);
+            if std::mem::take(&mut slot.is_unsaved) {
+                self.is_unsaved = true;
+            }
         }
-        if !std::mem::take(&mut self.is_unsaved) {
-            return;
+        if std::mem::take(&mut self.is_unsaved) {
+            cx.emit(Effect::Keep(Row::put(Table::Tasks, key(cx.intent, OWN_ROW), &self.job_record(set))));
         }
-        let slots = set.replicas.iter().filter_map(|replica| replica.slot()).map(|slot| SlotRecord {
-            number: slot.number,
-            task: slot.tasks().next().filter(|_| self.stores_tasks()),
-            instance: slot.instance.map(Into::into),
-            only_collects: slot.only_collects,
-        });
-        let record = JobRecord {
+    }
+
+    fn job_record(&self, set: &ReplicaSet) -> JobRecord {
+        let slots = set
+            .replicas
+            .iter()
+            .filter_map(|replica| replica.slot())
+            .map(|slot| SlotRecord {
+                number: slot.number,
+                task: if self.stores_tasks() { slot.tasks().next() } else { None },
+                instance: slot.instance.map(Into::into),
+                only_collects: slot.only_collects,
+            })
+            .filter(|record| record.task.is_some() || record.instance.is_some() || record.only_collects);
+        JobRecord {
             failed_attempts: self.failed_attempts,
             began: self.began,
             interruptions: self.interruptions,
             is_stopped_by_user: self.is_stopped_by_user,
-            stopping: self.stopping.as_ref().map(|it| (Status::Failed { reason: it.clone() }.into(), it.cause)),
+            stopping: self
+                .stopping
+                .as_ref()
+                .map(|reason| (Status::Failed { reason: reason.clone() }.into(), reason.cause)),
             end: self.end.clone().map(|(at, status)| (at, status.clone().into(), status.cause())),
-            slots: slots.filter(|it| it.task.is_some() || it.instance.is_some() || it.only_collects).collect(),
-        };
-        cx.emit(Effect::Keep(Row::put(Table::Tasks, key(cx.intent, OWN_ROW), &record)));
+            slots: slots.collect(),
+        }
     }
 
     /// Deletes the rows and the results of the job.
@@ -96,6 +111,7 @@ impl Batch {
             self.table.restore(number, record::decode(Table::Tasks, bytes)?);
             return Ok(());
         }
+
         let JobRecord { failed_attempts, began, end, slots, stopping, interruptions, is_stopped_by_user } =
             record::decode(Table::Tasks, bytes)?;
         self.failed_attempts = failed_attempts;
@@ -103,12 +119,16 @@ impl Batch {
         self.interruptions = interruptions;
         self.is_stopped_by_user = is_stopped_by_user;
         self.end = end.map(|(at, status, cause)| (at, Status::from(status).with_cause(cause)));
-        if let Some(Status::Failed { reason }) = stopping.map(|(status, cause)| Status::from(status).with_cause(cause))
+        if let Some((status, cause)) = stopping
+            && let Status::Failed { reason } = Status::from(status).with_cause(cause)
         {
             self.stopping = Some(reason);
         }
+
         self.show_job_end(set);
-        slots.into_iter().for_each(|slot| self.restore_slot(set, &slot));
+        for slot in &slots {
+            self.restore_slot(set, slot);
+        }
         Ok(())
     }
 
@@ -117,18 +137,24 @@ impl Batch {
         if record.only_collects {
             set[index].only_collect();
         }
-        record.instance.into_iter().for_each(|attempt| set.assign_task(index, attempt.into()));
+        if let Some(attempt) = record.instance {
+            set.assign_task(index, attempt.into());
+        }
         let replica = &mut set[index];
         let Some(slot) = replica.slot_mut() else { return };
         slot.instance = record.instance.map(Attempt::from);
 
         let Some(task) = record.task.filter(|task| !self.table.has_ended(*task)) else { return };
         self.table.give(task, index);
-        // The worker reports whether it has begun.
-        if self.has_workers() { slot.queue.push_back(task) } else { slot.running = Some(task) }
+        if self.has_workers() {
+            // Treat the task as queued until the worker reports whether it has begun.
+            slot.queue.push_back(task);
+        } else {
+            slot.running = Some(task);
+        }
     }
 
-    /// Prepares the slots after a restart: their workers may have gone on.
+    /// Prepares the slots after a restart of this node. Their workers may have run further tasks meanwhile.
     pub(crate) fn resume_job(&mut self, cx: &Context<'_>, set: &mut ReplicaSet) {
         for index in set.replicas.slots() {
             let replica = &mut set[index];
@@ -150,6 +176,7 @@ impl Record for JobRecord {
     const VERSION: u16 = 4;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
+        // Each version has appended a field, so an old row only lacks the encoded defaults of the later fields.
         let added = match version {
             1 => codec::encode(&(None::<()>, 0_u32, false)),
             2 => codec::encode(&(0_u32, false)),
@@ -164,15 +191,18 @@ pub(crate) fn key(intent: IntentId, number: u32) -> Vec<u8> {
     [intent.as_bytes(), &number.to_be_bytes()[..]].concat()
 }
 
-/// Parses the key of a row.
+/// Parses the key of a row into the job's id and the row's number.
 ///
 /// # Errors
-/// If it names no row of a job.
+/// If the key names no row of a job.
 pub(crate) fn task_row_of(key: &[u8]) -> Result<(IntentId, u32), RecordError> {
-    let parts = key.split_first_chunk().and_then(|(id, number)| Some((*id, <[u8; 4]>::try_from(number).ok()?)));
-    let why = || format!("the stored key has the wrong length ({} bytes) for a job's record", key.len());
-    let (id, number) = parts.ok_or_else(|| RecordError { table: Table::Tasks.name(), why: why() })?;
-    Ok((IntentId(id), u32::from_be_bytes(number)))
+    if let Some((id, number)) = key.split_first_chunk()
+        && let Ok(number) = <[u8; 4]>::try_from(number)
+    {
+        return Ok((IntentId(*id), u32::from_be_bytes(number)));
+    }
+    let why = format!("the stored key has the wrong length ({} bytes) for a job's record", key.len());
+    Err(RecordError { table: Table::Tasks.name(), why })
 }
 
 #[cfg(test)]

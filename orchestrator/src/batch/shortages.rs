@@ -9,11 +9,12 @@ use rear_proto::{
 use super::{slot::Slot, state::Batch};
 use crate::{context::Context, replica::set::ReplicaSet};
 
-/// How long their slot stays idle. By then, a lender has stopped offering the memory that it lacks.
+/// How long the slot of such a task stays idle. By then, a lender has stopped offering the memory that it lacks.
 const RETRY_PAUSE: Span = Span::secs(30);
 
 impl Batch {
-    /// Handles this as an interruption, but gives up on a task that never gets any further.
+    /// Handles a shortage of memory as an interruption. A task that keeps running into shortages without making
+    /// progress is given up, since it may be their cause.
     pub(super) fn memory_ran_out(
         &mut self,
         cx: &mut Context<'_>,
@@ -25,10 +26,15 @@ impl Batch {
         slot.lacks_memory = true;
         let may_be_cause = !slot.is_leaving && !slot.interrupted.contains(&attempt) && !self.is_stopping();
         self.worker_interrupted(cx, set, index, attempt);
+
         let is_open = self.table.is_wanted(attempt) && self.table.holder(attempt.task).is_none();
-        if may_be_cause && is_open && self.table.lose(attempt.task) {
-            self.count_end(cx, set, TaskEnd { attempt, failure: Some(Cause::Lost), duration: Span::ZERO }, None);
+        if may_be_cause && is_open {
+            let is_lost_too_often = self.table.lose(attempt.task);
+            if is_lost_too_often {
+                self.count_end(cx, set, TaskEnd { attempt, failure: Some(Cause::Lost), duration: Span::ZERO }, None);
+            }
         }
+
         if let Some(request) = set[index].request() {
             set.avoid_offer(cx, index, request);
         }
@@ -36,7 +42,7 @@ impl Batch {
 }
 
 impl Slot {
-    /// Returns whether it keeps its capacity for now, so that the next slot doesn't run into the same shortage.
+    /// Returns whether the slot keeps its capacity for now, so that the next slot doesn't run into the same shortage.
     pub(super) fn waits_out_shortage(&self) -> bool {
         self.lacks_memory && !self.is_leaving && self.waited < RETRY_PAUSE
     }

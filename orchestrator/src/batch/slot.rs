@@ -1,4 +1,7 @@
 //! The state of a slot: a replica that runs one task of a job after another.
+//!
+//! If the tasks share a container, a *worker* in it runs them. The worker gets a *plan* from this node, with its next
+//! tasks and a *share* of the other tasks, which it runs if this node becomes unreachable.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -10,19 +13,19 @@ use crate::{context::Context, messages::Transfer};
 /// The time after which a quiet worker is assumed to have read its latest orders, which it doesn't acknowledge.
 pub(super) const SETTLING: Span = Span::secs(3);
 
-/// The longest wait for a checkpoint at a full provider: the working day of its owner.
+/// The longest wait for a checkpoint at a provider that is full. It covers the working day of the provider's owner.
 const COLLECT_TIMEOUT: Span = Span::secs(12 * 3600);
 
 /// Something that holds up a slot, in the order of importance to the user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Wait {
-    /// Its worker has interrupted a task, and is about to exit.
+    /// The worker has interrupted a task, and is about to exit.
     Exit,
-    /// Its provider has not started it yet.
+    /// The provider has not started the slot yet.
     Start,
-    /// Its job is stopping, and needs its last results.
+    /// The job is stopping, and needs the slot's last results.
     Results,
-    /// Its worker can't be reached.
+    /// The worker can't be reached.
     Worker,
     /// A transfer has stalled.
     Transfer,
@@ -30,65 +33,66 @@ pub(crate) enum Wait {
     Space,
 }
 
-/// The tasks of a slot, and the contact to its worker.
+/// The tasks of a slot, and the contact with its worker.
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
-    /// Its number, from 1.
+    /// The slot's number, from 1.
     pub(super) number: u16,
-    /// The tasks that it has not begun.
+    /// The tasks that the slot has been given, but has not begun.
     pub(super) queue: VecDeque<u32>,
-    /// The task that runs.
+    /// The task that is running.
     pub(super) running: Option<u32>,
-    /// When that task began, or saved its latest checkpoint.
+    /// When the running task began, or saved its latest checkpoint.
     pub(super) since: Option<Time>,
-    /// The stored copy of `since`, which may be up to a lease older. Short tasks have none, since they lose little by a move.
+    /// The copy of `since` in the intent's row, which may be up to a lease older. It is `None` for short tasks, since
+    /// they lose little work by a move.
     stored_since: Option<Time>,
     /// Whether `since` is from before this node's restart, and the worker hasn't said yet which task it is running.
     pub(super) is_restored: bool,
-    /// The tasks whose results wait at its worker.
+    /// The tasks whose results wait at the worker.
     pub(super) finished: BTreeSet<u32>,
-    /// The task whose pod or component is deployed, or not removed yet.
+    /// The attempt whose pod or component is deployed, or not removed yet.
     pub(super) instance: Option<Attempt>,
-    /// The request whose worker the daemon serves.
+    /// The request whose worker the daemon has been told to stay connected to.
     pub(super) served: Option<RequestId>,
     /// The number of the daemon's connection to the worker.
     pub(super) connection: Option<u64>,
-    /// Whether its worker may have run tasks of which this node doesn't know.
+    /// Whether the worker may have run tasks that this node doesn't know of.
     pub(super) is_unreported: bool,
-    /// Whether its worker has reported in its present place, or may have.
+    /// Whether the worker has reported from the slot's current place, or may have.
     pub(super) has_reported: bool,
-    /// Whether its worker needs a new plan.
+    /// Whether the worker needs a new plan.
     pub(super) needs_plan: bool,
-    /// The share in its latest plan.
+    /// The share in the worker's latest plan.
     pub(super) share: Share,
-    /// Whether it closes after its task, for another intent.
+    /// Whether the slot closes after its current task, to make room for another intent.
     pub(super) is_retiring: bool,
-    /// Whether it has too little capacity for tasks, and only hands over results.
+    /// Whether the slot is a *collector*: it has too little capacity for tasks, and only hands over results.
     pub(super) only_collects: bool,
-    /// Whether it has looked for a place before.
+    /// Whether the slot has looked for a place before.
     pub(super) has_searched: bool,
-    /// The attempts that its worker has interrupted. Such a worker begins no further task.
+    /// The attempts that the worker has interrupted. A worker that has interrupted an attempt begins no further task.
     pub(super) interrupted: BTreeSet<Attempt>,
-    /// Whether its provider's machine has run out of memory.
+    /// Whether the provider's machine has run out of memory.
     pub(super) lacks_memory: bool,
-    /// Whether its pod or component was told to end, because the job is stopping.
+    /// Whether the slot's pod or component was told to end, because the job is stopping.
     pub(super) is_ending: bool,
-    /// Whether its provider has ended the contract on purpose.
+    /// Whether the provider has ended the contract on purpose.
     pub(super) is_evicted: bool,
-    /// Whether its provider is about to end the contract, so that it gets no further tasks.
+    /// Whether the provider is about to end the contract, so that the slot gets no further tasks.
     pub(super) is_leaving: bool,
-    /// Whether its contract has ended although its provider responds, so that the results there are within reach.
+    /// Whether the contract has ended although the provider responds, so that the results there are within reach.
     pub(super) can_collect: bool,
-    /// How long it keeps asking for the checkpoint that its task has left with the provider.
+    /// Until when the slot keeps asking for the checkpoint that its task has left with the provider.
     collects_until: Option<Time>,
-    /// Whether it gets no tasks because its provider has failed all so far.
+    /// Whether the slot gets no tasks because all tasks at its provider have failed so far.
     pub(super) is_suspended: bool,
     pub(super) transfer: Transfer,
-    /// What held it up at the latest check.
+    /// What held the slot up at the latest check.
     pub(super) wait: Option<Wait>,
-    /// For how long it has made no progress.
+    /// For how long the slot has made no progress.
     pub(super) waited: Span,
-    /// Whether it has been placed since the batch last looked.
+    /// Whether the slot has got a place since the last call of `Batch::tend_job`.
     pub(super) is_newly_placed: bool,
     /// Whether the job's row is out of date.
     pub(super) is_unsaved: bool,
@@ -109,7 +113,7 @@ impl Slot {
         self.only_collects
     }
 
-    /// Notes that it returns to a worker that may have results.
+    /// Notes that the slot returns to a worker that may have results.
     pub(crate) const fn expect_results(&mut self) {
         self.has_reported = true;
         self.is_unreported = true;
@@ -125,25 +129,39 @@ impl Slot {
         self.finished.iter().chain(&self.running).chain(&self.queue).copied()
     }
 
-    /// Returns the number of its tasks that have yet to end.
+    /// Returns the number of the slot's tasks that have yet to end.
     pub(super) fn load(&self) -> usize {
-        self.queue.len() + usize::from(self.running.is_some())
+        if self.running.is_some() { self.queue.len() + 1 } else { self.queue.len() }
     }
 
-    /// Returns the start of the work that a move would lose; `None` if it has no tasks.
+    /// Returns the start of the work that a move would lose; `None` if the slot has no tasks.
     pub(crate) fn working_since(&self, now: Time) -> Option<Time> {
         if self.is_restored {
             return self.since;
         }
-        (!self.is_idle()).then(|| self.since.filter(|_| self.running.is_some()).unwrap_or(now))
+        if self.is_idle() {
+            return None;
+        }
+        match self.since {
+            Some(since) if self.running.is_some() => Some(since),
+            _ => Some(now),
+        }
     }
 
-    /// Notes that a task has begun or saved a checkpoint. `usual` is how long the job's tasks take.
-    pub(super) fn begin_work(&mut self, cx: &mut Context<'_>, usual: Option<Span>) {
+    /// Notes that a task has begun or saved a checkpoint. `usual_duration` is how long the job's tasks take.
+    pub(super) fn begin_work(&mut self, cx: &mut Context<'_>, usual_duration: Option<Span>) {
         let lease = cx.config.lease;
-        let recent = self.stored_since.filter(|stored| cx.now.since(*stored) < lease);
-        let stored = usual.is_none_or(|usual| usual >= lease).then_some(recent.unwrap_or(cx.now));
-        cx.is_dirty |= std::mem::replace(&mut self.stored_since, stored) != stored;
+        let tasks_are_short = usual_duration.is_some_and(|duration| duration < lease);
+        // A recent stored time is close enough, and saves a write of the intent's row.
+        let stored_since = match self.stored_since {
+            _ if tasks_are_short => None,
+            Some(stored) if cx.now.since(stored) < lease => Some(stored),
+            _ => Some(cx.now),
+        };
+        if self.stored_since != stored_since {
+            self.stored_since = stored_since;
+            cx.is_dirty = true;
+        }
         self.since = Some(cx.now);
     }
 
@@ -153,10 +171,16 @@ impl Slot {
         self.collects_until = None;
     }
 
-    /// Returns whether a checkpoint at a full provider is still worth waiting for. It waits as long as the work would take again.
+    /// Returns whether a checkpoint at a full provider is still worth waiting for. The slot waits for as long as it
+    /// would take to repeat the work.
     pub(crate) fn awaits_checkpoint(&mut self, now: Time) -> bool {
-        let Some(since) = self.working_since(now).filter(|_| self.can_collect) else { return false };
-        now < *self.collects_until.get_or_insert(now + now.since(since).min(COLLECT_TIMEOUT))
+        if !self.can_collect {
+            return false;
+        }
+        let Some(since) = self.working_since(now) else { return false };
+        let patience = now.since(since).min(COLLECT_TIMEOUT);
+        let until = *self.collects_until.get_or_insert(now + patience);
+        now < until
     }
 
     pub(crate) const fn stored_since(&self) -> Option<Time> {
@@ -179,13 +203,18 @@ impl Slot {
             && self.interrupted.is_empty()
     }
 
-    /// Removes a task. Its worker gets a new plan if it `may_run` the task still.
+    /// Removes a task from the slot. If the worker `may_run` the task still, it gets a new plan without the task.
     pub(crate) fn remove(&mut self, task: u32, may_run: bool) {
-        if !self.finished.remove(&task) && self.running.take_if(|running| *running == task).is_none() {
-            let at = self.queue.iter().position(|queued| *queued == task);
-            at.and_then(|at| self.queue.remove(at));
+        if self.finished.contains(&task) {
+            self.finished.remove(&task);
+        } else if self.running == Some(task) {
+            self.running = None;
+        } else if let Some(position) = self.queue.iter().position(|queued| *queued == task) {
+            self.queue.remove(position);
         }
-        self.needs_plan |= may_run;
+        if may_run {
+            self.needs_plan = true;
+        }
     }
 
     pub(crate) const fn note_placement(&mut self) {

@@ -1,7 +1,8 @@
-//! Opens and closes the slots of a job, and takes the tasks from lost ones.
+//! Opens and closes the slots of a job, and takes the tasks from lost slots.
 //!
-//! A closed slot is a replica without a request. A job opens slots while it has more tasks than slots, and while its searches find
-//! places: twice as many each time. After a refusal, one slot queues on behalf of the others.
+//! A closed slot is a replica without a request. A job opens slots while it has more tasks than slots, and while its
+//! searches find places. The number of its slots doubles with each round of searches. After a refusal, one slot waits
+//! in the queue on behalf of the others.
 
 use kernel::{
     Span,
@@ -12,10 +13,7 @@ use rear_proto::{
     workload::{Cause, LogLine, Reason, Status},
 };
 
-use super::{
-    slot::{Slot, Wait},
-    state::Batch,
-};
+use super::{slot::Wait, state::Batch};
 use crate::{
     context::Context,
     messages::{Effect, JobOrder, Transfer},
@@ -30,20 +28,26 @@ use crate::{
 /// The most slots of a job that look for a place at once.
 const MAX_SEARCHES: usize = 8;
 
-/// A job fails when this many slots in a row could not start, and no other one runs.
+/// A job fails when this many slots in a row could not start, and no other slot runs.
 const MAX_UNSTARTED: u32 = 3;
 
 impl Batch {
-    /// Gives tasks to the slots that have a place, and opens or closes others.
+    /// Gives tasks to the slots that have a place, and opens or closes other slots.
     pub(super) fn run_slots(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &mut Placer) {
-        let has_workers = self.has_workers();
         self.leave_faulty(cx, set, placer);
+        // Slots can only be deployed once this node has the accounts at the services that the intent uses.
         if set.replicas.accounts().is_some() {
-            if has_workers { self.run_workers(cx, set) } else { self.run_instances(cx, set) }
+            if self.has_workers() {
+                self.run_workers(cx, set);
+            } else {
+                self.run_instances(cx, set);
+            }
         }
+
         // A slot that has just closed must be free of its worker before it opens again.
         self.free_lost_slots(cx, set);
         self.open_slots(cx, set, placer);
+
         if set.replicas.slots().any(|index| set[index].is_running()) {
             if self.began.is_none() {
                 self.began = Some(cx.now);
@@ -53,38 +57,47 @@ impl Batch {
         }
     }
 
+    /// Adjusts the number of slots that look for a place to the number of tasks that are left.
     fn open_slots(&self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &mut Placer) {
-        // A slot that fetches results needs no further capacity.
-        let seeks = |replica: &Replica| replica.on().is_none() && !replica.is_closed_slot() && !replica.awaits_data();
-        let mut seeking: Vec<_> = set.replicas.slots().filter(|index| seeks(&set[*index])).collect();
         let open = set.replicas.slots().filter(|index| !set[*index].is_closed_slot()).count();
-        // Each preempting slot has room coming, so another one may search meanwhile.
-        seeking.retain(|index| !set[*index].is_preempting() || open > self.table.left() as usize);
-        let is_waiting = |index: &usize| matches!(set[*index].state(), State::Waiting { .. });
-        let waiting = seeking.iter().filter(|index| is_waiting(index)).count();
-        let finished: usize =
-            set.replicas.iter().flat_map(|replica| replica.slot()).map(|slot| slot.finished.len()).sum();
-        let left = (self.table.left() as usize).saturating_sub(finished);
-        // Those that wait close first, and of these the ones without a timer.
-        seeking.sort_by_key(|index| (!is_waiting(index), !set[*index].is_held(), std::cmp::Reverse(*index)));
-        let surplus = open.saturating_sub(left).max(waiting.saturating_sub(1));
-        let allowed = if placer.queue.is_in_line() && !seeking.is_empty() || waiting > 0 {
-            0
-        } else {
-            set.replicas.placed_slots().clamp(1, MAX_SEARCHES)
-        };
-        let wanted = left.saturating_sub(open).min(allowed.saturating_sub(seeking.len()));
+        let unended_tasks = self.table.left() as usize;
+        // Tasks whose results only wait to be fetched need no slot.
+        let finished_tasks: usize = set.replicas.iter().filter_map(Replica::slot).map(|slot| slot.finished.len()).sum();
+        let tasks_to_run = unended_tasks.saturating_sub(finished_tasks);
+
+        let mut seeking: Vec<_> = set.replicas.slots().filter(|index| seeks_capacity(&set[*index])).collect();
+        // Each preempting slot has room coming, so another slot may search meanwhile. Preempting slots only count if
+        // there are too many slots, so that they can be closed.
+        if open <= unended_tasks {
+            seeking.retain(|index| !set[*index].is_preempting());
+        }
+        let waiting = seeking.iter().filter(|index| is_waiting(&set[**index])).count();
+
+        // One waiting slot is enough to keep the job in the queue.
+        let surplus = open.saturating_sub(tasks_to_run).max(waiting.saturating_sub(1));
+        let is_queued = (placer.queue.is_in_line() && !seeking.is_empty()) || waiting > 0;
+        let allowed_searches = if is_queued { 0 } else { set.replicas.placed_slots().clamp(1, MAX_SEARCHES) };
+        let wanted = tasks_to_run.saturating_sub(open).min(allowed_searches.saturating_sub(seeking.len()));
+
+        // Waiting slots close first, beginning with those that wait behind another intent and so have no retry timer.
+        seeking.sort_by_key(|index| (!is_waiting(&set[*index]), !set[*index].is_held(), std::cmp::Reverse(*index)));
         for index in seeking.into_iter().take(surplus) {
             set.stop_and_release(cx, index);
         }
+
         let closed: Vec<_> = set.replicas.slots().filter(|index| set[*index].is_closed_slot()).take(wanted).collect();
         for index in closed {
             reset_slot(set, index);
-            match set.slot(index).map(|slot| std::mem::replace(&mut slot.has_searched, true)) {
-                Some(false) => placer.request_capacity(cx, set, index),
-                Some(true) | None => placer.start_attempt(cx, set, index),
+            if let Some(slot) = set.slot(index)
+                && !slot.has_searched
+            {
+                slot.has_searched = true;
+                placer.request_capacity(cx, set, index);
+            } else {
+                placer.start_attempt(cx, set, index);
             }
-            if matches!(set[index].state(), State::Waiting { .. }) {
+            // If this slot has to wait, further slots would have to wait, too.
+            if is_waiting(&set[index]) {
                 break;
             }
         }
@@ -97,14 +110,24 @@ impl Batch {
             let deployed = if let State::Deployed { request, .. } = *replica.state() { Some(request) } else { None };
             let is_lost = replica.on().is_none() && !replica.awaits_data();
             let Some(slot) = replica.slot_mut() else { continue };
-            if let Some(request) = slot.served.take_if(|served| Some(*served) != deployed) {
+
+            // Disconnect from a worker that is no longer the slot's deployed workload.
+            if let Some(request) = slot.served
+                && deployed != Some(request)
+            {
+                slot.served = None;
                 slot.connection = None;
                 slot.is_unreported = true;
                 slot.transfer = Transfer::Advances;
                 cx.emit(Effect::Job(JobOrder::Leave { request }));
             }
-            slot.has_reported &= !is_lost;
-            if is_lost && (!slot.is_idle() || slot.instance.is_some() || slot.is_unreported || slot.only_collects) {
+
+            if !is_lost {
+                continue;
+            }
+            slot.has_reported = false;
+            let has_leftovers = !slot.is_idle() || slot.instance.is_some() || slot.is_unreported || slot.only_collects;
+            if has_leftovers {
                 self.free_slot(cx, set, index);
                 reset_slot(set, index);
             }
@@ -113,14 +136,18 @@ impl Batch {
 
     /// Takes all tasks from a slot.
     pub(crate) fn free_slot(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
-        let is_over = !set.is_live();
+        let losses_count = self.end.is_none() && set.is_live();
         let Some(slot) = set[index].slot_mut() else { return };
-        let tasks = slot.tasks().collect::<Vec<_>>();
+        let tasks: Vec<_> = slot.tasks().collect();
         let running = slot.running;
-        self.is_unsaved |= self.stores_tasks();
-        let may_count = self.end.is_none() && !is_over;
+        if self.stores_tasks() {
+            self.is_unsaved = true;
+        }
+
         for task in tasks {
-            if may_count && (running == Some(task) || self.runs_once) {
+            // A task that must not run twice may have begun without this node's knowledge.
+            let may_have_begun = running == Some(task) || self.runs_once;
+            if losses_count && may_have_begun {
                 self.lose_task(cx, set, index, task);
             } else {
                 self.take_back(cx, set, index, task);
@@ -128,7 +155,7 @@ impl Batch {
         }
     }
 
-    /// Takes a task from a slot, for another one.
+    /// Takes a task from a slot, so that another slot can get it. This doesn't count against the task.
     pub(super) fn take_back(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, task: u32) {
         let Some(slot) = set[index].slot_mut() else { return };
         slot.remove(task, true);
@@ -136,26 +163,37 @@ impl Batch {
         cx.changed = true;
     }
 
-    /// Takes the tasks from a slot that it has not begun.
+    /// Takes from a slot the tasks that it has not begun.
     pub(super) fn take_back_queue(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
-        let queued = set.slot(index).map(|slot| slot.queue.clone());
-        queued.into_iter().flatten().for_each(|task| self.take_back(cx, set, index, task));
+        let Some(slot) = set.slot(index) else { return };
+        for task in slot.queue.clone() {
+            self.take_back(cx, set, index, task);
+        }
     }
 
-    /// Handles the loss of a task that had begun: it runs again, unless it must not.
+    /// Handles the loss of a task that had begun. The task runs again, unless it must not run twice or has been lost
+    /// too often.
     pub(super) fn lose_task(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, task: u32) {
         let Some(slot) = set[index].slot_mut() else { return };
-        // The task can't be the cause of these.
-        if self.stopping.is_some() || (slot.is_evicted || slot.is_leaving) && !self.runs_once {
+
+        // The task can't be the cause of a stop or an eviction, so these don't count against it.
+        let is_taken_back = slot.is_evicted || slot.is_leaving;
+        if self.is_stopping() || (is_taken_back && !self.runs_once) {
             // Without a worker or a notice, the provider may not have started the task at all.
-            if slot.running == Some(task) && (slot.instance.is_none() || slot.is_leaving) {
+            let has_started = slot.running == Some(task) && (slot.instance.is_none() || slot.is_leaving);
+            if has_started {
                 self.count_interruption();
             }
             return self.take_back(cx, set, index, task);
         }
+
         slot.remove(task, true);
         cx.changed = true;
-        if !planted::is(Bug::DropTasks) && (self.table.lose(task) || self.runs_once) {
+        if planted::is(Bug::DropTasks) {
+            return;
+        }
+        let is_lost_too_often = self.table.lose(task);
+        if is_lost_too_often || self.runs_once {
             let end = TaskEnd { attempt: self.table.attempt(task), failure: Some(Cause::Lost), duration: Span::ZERO };
             self.record_end(cx, set, end, None, Vec::new());
         }
@@ -197,7 +235,7 @@ impl Batch {
         }
     }
 
-    /// Leaves a provider that can't start a slot. The job fails if none can.
+    /// Leaves a provider that can't start a slot. The job fails if no provider can.
     pub(crate) fn slot_unstarted(
         &mut self,
         cx: &mut Context<'_>,
@@ -206,18 +244,18 @@ impl Batch {
         index: usize,
         reason: &Reason,
     ) {
-        let is_reachable = |slot: &Slot| slot.has_reported || slot.wait != Some(Wait::Worker);
-        let works = |replica: &Replica| replica.is_running() && replica.slot().is_some_and(is_reachable);
-        let is_any_running = set.replicas.slots().any(|other| works(&set[other]));
-        // A worker that comes back for its results may have begun its tasks.
-        for task in set
-            .slot(index)
-            .filter(|slot| !slot.has_reported)
-            .map(|slot| slot.tasks().collect::<Vec<_>>())
-            .unwrap_or_default()
+        let is_any_running = set.replicas.slots().any(|other| has_started(&set[other]));
+
+        // A worker that has reported before, and comes back for its results, may have begun its tasks. It keeps them.
+        if let Some(slot) = set.slot(index)
+            && !slot.has_reported
         {
-            self.take_back(cx, set, index, task);
+            let tasks: Vec<_> = slot.tasks().collect();
+            for task in tasks {
+                self.take_back(cx, set, index, task);
+            }
         }
+
         self.unstarted = if is_any_running { 0 } else { self.unstarted + 1 };
         if self.unstarted >= MAX_UNSTARTED {
             self.begin_stop(cx, set, reason.clone());
@@ -236,36 +274,60 @@ impl Batch {
         index: usize,
         reason: &Reason,
     ) {
-        // A pod may have begun without becoming ready.
-        if let Some(task) = set.slot(index).filter(|slot| slot.instance.is_some()).and_then(|slot| slot.running) {
+        // A pod may have begun its task without becoming ready.
+        if let Some(slot) = set.slot(index)
+            && slot.instance.is_some()
+            && let Some(task) = slot.running
+        {
             self.lose_task(cx, set, index, task);
         }
         self.slot_unstarted(cx, set, placer, index, reason);
     }
 
-    /// Notes that a slot has started, so that its provider can run the job.
+    /// Notes that a slot has started, which shows that its provider can run the job.
     pub(super) fn slot_started(&mut self, set: &mut ReplicaSet, index: usize) {
         set[index].reset_backoff();
-        set.slot(index).into_iter().for_each(|slot| slot.is_evicted = false);
+        if let Some(slot) = set.slot(index) {
+            slot.is_evicted = false;
+        }
         self.unstarted = 0;
     }
 }
 
 impl Replica {
-    /// Returns the task that it runs.
+    /// Returns the task to show as running in this slot.
     pub(super) fn running_task(&self) -> Option<RunningTask> {
-        let slot = self.slot().filter(|slot| !slot.only_collects)?;
-        // Also between two tasks, and while a result is on its way.
-        let next = || slot.queue.front().filter(|_| slot.connection.is_some()).or(slot.finished.first()).copied();
-        Some(RunningTask {
-            task: slot.running.or_else(next)?,
-            workload: self.workload().name.clone(),
-            node: self.place()?.node,
-        })
+        let slot = self.slot()?;
+        if slot.only_collects {
+            return None;
+        }
+        let place = self.place()?;
+
+        // The slot also counts as busy between two tasks, and while a result is on its way.
+        let task = match (slot.running, slot.queue.front()) {
+            (Some(running), _) => running,
+            (None, Some(next)) if slot.connection.is_some() => *next,
+            (None, _) => *slot.finished.first()?,
+        };
+        Some(RunningTask { task, workload: self.workload().name.clone(), node: place.node })
     }
 }
 
-/// Gives a slot without a place the workload of a new one.
+/// Returns whether a slot is open and lacks a place. A slot that returns for its results needs no further capacity.
+fn seeks_capacity(replica: &Replica) -> bool {
+    replica.on().is_none() && !replica.is_closed_slot() && !replica.awaits_data()
+}
+
+fn is_waiting(replica: &Replica) -> bool {
+    matches!(replica.state(), State::Waiting { .. })
+}
+
+/// Returns whether a slot runs. A slot whose worker has never been reachable doesn't count.
+fn has_started(replica: &Replica) -> bool {
+    replica.is_running() && replica.slot().is_some_and(|slot| slot.has_reported || slot.wait != Some(Wait::Worker))
+}
+
+/// Returns a slot without a place to the state and the workload of a new slot.
 pub(super) fn reset_slot(set: &mut ReplicaSet, index: usize) {
     let Some((component, _)) = set.intent().job() else { return };
     let workload = component.slot(set.id(), set[index].number());

@@ -1,13 +1,14 @@
 //! What a job pays: the prices of its contracts, and their sum over time.
 //!
-//! The sum is an estimate for the job's user. A contract that ends while this node is off counts until the node starts again. Exact
-//! amounts are in the usage sums, which don't tell jobs apart.
+//! The sum is an estimate for the job's user. A contract that ends while this node is off counts until the node starts
+//! again. Exact amounts are in the usage sums, which don't tell jobs apart.
 
-use kernel::{NodeId, Time};
+use kernel::{NodeId, Span, Time};
 use rear_proto::price::{Currency, Money, Rate};
 use serde::{Deserialize, Serialize};
 
-/// The most prices to remember, which bounds the job's row. A job gets a price from each provider and for each size of slot.
+/// The most prices to remember, which bounds the size of the row. A job gets a price from each provider and for each
+/// size of slot.
 const MAX_PRICES: usize = 256;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,11 +16,11 @@ const MAX_PRICES: usize = 256;
 pub(crate) struct Spending {
     /// Each price other than zero that a provider has charged, in the order of the purchases.
     prices: Vec<(NodeId, Rate)>,
-    /// The price of each present contract.
+    /// The price of each current contract.
     running: Vec<Rate>,
-    /// Since when exactly those contracts have run.
+    /// When `running` last changed.
     since: Time,
-    /// The cost of the time before that.
+    /// The cost of the time before `since`.
     paid: Vec<(Currency, Money)>,
 }
 
@@ -34,12 +35,12 @@ impl Spending {
         &self.prices
     }
 
-    /// Returns the cost of all contracts up to the last time that one began or ended.
+    /// Returns the cost of all contracts up to the last time that a contract began or ended.
     pub(crate) fn paid(&self) -> &[(Currency, Money)] {
         &self.paid
     }
 
-    /// Takes the job's present contracts, and returns whether their prices have changed.
+    /// Records the job's current contracts, and returns whether their prices have changed.
     pub(crate) fn update(&mut self, now: Time, contracts: impl Iterator<Item = (NodeId, Rate)>) -> bool {
         let mut running = Vec::new();
         let known_prices = self.prices.len();
@@ -52,11 +53,13 @@ impl Spending {
         if running == self.running {
             return self.prices.len() > known_prices;
         }
+
+        // The contracts have changed, so add what the previous contracts have cost until now.
         for price in std::mem::replace(&mut self.running, running) {
-            let cost = cost(price, now.since(self.since).0);
+            let Money(cost) = cost(price, now.since(self.since));
             match self.paid.iter_mut().find(|(currency, _)| *currency == price.currency) {
-                Some((_, sum)) => sum.0 = sum.0.saturating_add(cost.0),
-                None => self.paid.push((price.currency, cost)),
+                Some((_, Money(sum))) => *sum = sum.saturating_add(cost),
+                None => self.paid.push((price.currency, Money(cost))),
             }
         }
         self.since = now;
@@ -64,7 +67,7 @@ impl Spending {
     }
 }
 
-fn cost(Rate { amount, period, .. }: Rate, milliseconds: u64) -> Money {
+fn cost(Rate { amount, period, .. }: Rate, Span(milliseconds): Span) -> Money {
     let period_milliseconds = u128::from(period.seconds()) * 1000;
     let cost = u128::from(amount.0) * u128::from(milliseconds) / period_milliseconds;
     Money(cost.try_into().unwrap_or(u64::MAX))

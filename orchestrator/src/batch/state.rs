@@ -1,12 +1,16 @@
-//! The job of an intent with tasks: counts their ends, and decides when it has succeeded or failed.
+//! The job of an intent with tasks: counts the ends of the tasks, and decides when the job has succeeded or failed.
 //!
 //! ```text
 //!  open ── a slot gets it ──► given ──┬─ its result is stored ──► succeeded
 //!   ▲                                 ├─ its program fails ─────► open again, or failed after its retries
 //!   └──── its slot is lost ───────────┘
 //! ```
-//! `slots.rs` opens and closes slots. `workers.rs` and `instances.rs` give them tasks, and `rows.rs` stores all that.
-//! `stopping.rs` ends a job early, and `retry.rs` resumes it. `waits.rs` and `providers.rs` deal with slots that get nowhere.
+//! A *slot* is a replica that runs one task after another. Either its tasks share a container, in which a *worker*
+//! runs them, or each task is a new pod or component, called an *instance*. Each run of a task is an *attempt*.
+//!
+//! `slots.rs` opens and closes slots. `workers.rs` and `instances.rs` give them tasks, and `rows.rs` stores the job.
+//! `stopping.rs` ends a job early, and `retry.rs` resumes it. `waits.rs` and `providers.rs` deal with slots that make
+//! no progress.
 
 use std::collections::BTreeMap;
 
@@ -39,7 +43,7 @@ const RESULTS_KEPT: Span = Span::secs(7 * 86_400);
 /// The most failed tasks that a view lists.
 const LISTED_FAILURES: usize = 20;
 
-/// The weight of the latest duration in the mean is one in this many.
+/// Smooths the mean duration of the tasks: the latest duration has a weight of one in this many.
 const SMOOTHING: u64 = 8;
 
 /// The tasks of an intent, and the state of their job.
@@ -51,34 +55,35 @@ pub(crate) struct Batch {
     pub(super) table: TaskTable,
     /// The attempts that have failed since the start, or since the user's retry.
     pub(super) failed_attempts: u32,
-    /// How often providers have interrupted its tasks.
+    /// How often providers have interrupted the job's tasks.
     pub(super) interruptions: u32,
-    /// The provider at which each open task has failed last.
+    /// The provider at which each open task has last failed. The next attempt prefers another provider.
     pub(super) failed_at: BTreeMap<u32, NodeId>,
     /// The mean duration of the latest tasks.
     pub(super) mean: Option<Span>,
-    /// When its first slot ran.
+    /// When the job's first slot ran.
     pub(super) began: Option<Time>,
     pub(super) providers: Providers,
     /// Stored in the intent's row.
     pub(crate) spending: Spending,
-    /// The reason for its early end, while it collects its last results.
+    /// The reason why the job ends early. Set while the job collects its last results.
     pub(super) stopping: Option<Reason>,
-    /// Whether its user has stopped it since its start, or since the last retry.
+    /// Whether the user has stopped the job since its start, or since the last retry.
     pub(super) is_stopped_by_user: bool,
-    /// What its slots are waiting for, as a sentence.
+    /// What the slots are waiting for, as a sentence.
     pub(super) wait: Option<String>,
-    /// When and how it has ended.
+    /// When and how the job has ended.
     pub(super) end: Option<(Time, Status)>,
-    /// The slots in a row that could not start.
+    /// The number of slots in a row that could not start.
     pub(super) unstarted: u32,
-    /// Until then, no task is given while a worker may have results that this node doesn't know.
+    /// Until this time, no tasks are given out while a worker may have results that this node doesn't know of.
     pub(super) waits_for_reports: Time,
-    /// Whether another intent has got one of its slots, and it has opened none since.
+    /// Whether the job has given up a slot for another intent, and has got no new slot since.
     pub(super) has_lent: bool,
     /// Whether the job's own row is out of date.
     pub(super) is_unsaved: bool,
-    /// The requests up to this one belong to the job before a change of the intent.
+    /// The latest request from before a change of the intent replaced the job. News of earlier requests, and of this
+    /// one, concerns the previous job.
     pub(super) last_of_former: RequestId,
 }
 
@@ -89,7 +94,7 @@ impl Batch {
     pub(crate) fn of(intent: &Intent) -> Option<Self> {
         let (component, tasks) = intent.job()?;
         let runs_once = !intent.policy(&component.workload.name).may_repeat();
-        let retries = component.workload.retries.filter(|_| !runs_once).unwrap_or(0);
+        let retries = if runs_once { 0 } else { component.workload.retries.unwrap_or(0) };
         Some(Self {
             limits: tasks.clone(),
             runs_once,
@@ -114,9 +119,13 @@ impl Batch {
     }
 
     pub(crate) fn update_spending(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
-        // The total must be complete when the job has ended, although its contracts take another moment to end.
-        let contracts = set.own_contracts().filter(|_| self.end.is_none());
-        if self.spending.update(cx.now, contracts) {
+        let has_changed = if self.end.is_some() {
+            // The total must be complete when the job has ended, although its contracts take another moment to end.
+            self.spending.update(cx.now, std::iter::empty())
+        } else {
+            self.spending.update(cx.now, set.own_contracts())
+        };
+        if has_changed {
             cx.mark_changed();
         }
     }
@@ -125,73 +134,126 @@ impl Batch {
         self.limits.worker.is_some()
     }
 
-    /// Returns whether a slot has one task at a time, which the job's row names.
+    /// Returns whether the job's row records the task of each slot. A slot then has only one task at a time.
     pub(super) const fn stores_tasks(&self) -> bool {
         self.runs_once || !self.has_workers()
     }
 
     /// Returns the final status, if the job has reached its end or one of its limits.
     fn verdict(&self, now: Time) -> Option<Status> {
-        let table = &self.table;
-        let limits = &self.limits;
-        let failed = table.failed();
-        let count = table.count();
-        let why = if table.left() == 0 && failed == 0 {
-            return Some(Status::Succeeded);
-        } else if table.left() == 0 {
-            format!("{failed} of {count} tasks failed")
-        } else if let Some(limit) = limits.deadline.filter(|limit| self.began.is_some_and(|at| now >= at + *limit)) {
-            return Some(Status::Failed {
-                reason: Reason::new(Cause::TimeLimit, format!("exceeded its time limit of {limit}")),
-            });
-        } else if self.providers.is_undecided() {
+        let failed = self.table.failed();
+        let count = self.table.count();
+        if self.table.left() == 0 {
+            if failed == 0 {
+                return Some(Status::Succeeded);
+            }
+            return Some(self.failure_status(format!("{failed} of {count} tasks failed")));
+        }
+
+        if let Some(limit) = self.limits.deadline
+            && let Some(began) = self.began
+            && now >= began + limit
+        {
+            let reason = Reason::new(Cause::TimeLimit, format!("exceeded its time limit of {limit}"));
+            return Some(Status::Failed { reason });
+        }
+
+        // Failures don't stop the job while they may still turn out to be the fault of a provider.
+        if self.providers.is_undecided() {
             return None;
-        } else if let Some(limit) = limits.max_failures.filter(|limit| failed > *limit) {
-            format!("{failed} tasks failed, more than the job's limit of {limit}")
-        } else if let Some(limit) = limits.backoff_limit.filter(|limit| self.failed_attempts > *limit) {
-            format!("{} attempts failed, more than the job's limit of {limit}", self.failed_attempts)
-        } else if failed >= FIRST_FAILURES && table.succeeded() == 0 && limits.max_failures.is_none() {
-            format!("its first {failed} tasks all failed")
-        } else {
-            return None;
-        };
-        let reason = match table.failures().next() {
-            Some((_, cause)) if count == 1 => Reason::new(cause, describe(cause)),
+        }
+        let why = self.exceeded_failure_limit()?;
+        Some(self.failure_status(why))
+    }
+
+    /// Describes the limit on failures that the job has exceeded, if any.
+    fn exceeded_failure_limit(&self) -> Option<String> {
+        let failed = self.table.failed();
+        if let Some(limit) = self.limits.max_failures
+            && failed > limit
+        {
+            return Some(format!("{failed} tasks failed, more than the job's limit of {limit}"));
+        }
+        if let Some(limit) = self.limits.backoff_limit
+            && self.failed_attempts > limit
+        {
+            return Some(format!("{} attempts failed, more than the job's limit of {limit}", self.failed_attempts));
+        }
+        if failed >= FIRST_FAILURES && self.table.succeeded() == 0 && self.limits.max_failures.is_none() {
+            return Some(format!("its first {failed} tasks all failed"));
+        }
+        None
+    }
+
+    /// Returns the status of a job that fails because of its tasks, with the first failed task as an example.
+    fn failure_status(&self, why: String) -> Status {
+        let reason = match self.table.failures().next() {
+            Some((_, cause)) if self.table.count() == 1 => Reason::new(cause, describe(cause)),
             Some((task, cause)) => Reason::new(Cause::Exited(1), format!("{why} (task {task}: {})", describe(cause))),
             None => Reason::new(Cause::Exited(1), why),
         };
-        Some(Status::Failed { reason })
+        Status::Failed { reason }
     }
 
     /// Brings the slots and the job up to date, after any event.
     pub(crate) fn tend_job(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &mut Placer) {
+        // A job that has got a new slot may lend a slot again.
         for slot in set.replicas.slots_mut() {
-            self.has_lent &= !std::mem::take(&mut slot.is_newly_placed);
+            if std::mem::take(&mut slot.is_newly_placed) {
+                self.has_lent = false;
+            }
         }
         self.free_lost_slots(cx, set);
         let is_live = set.is_live();
         self.judge_providers(cx, set);
 
-        let has_tasks_left = self.table.left() > 0;
-        match self.end.is_none().then(|| self.verdict(cx.now)) {
-            Some(_) if set.target() == TargetState::Failed => self.note_job_end(cx, set, cx.now, Status::Stopped),
-            Some(_) if has_tasks_left && self.is_stopping() => {}
-            Some(Some(Status::Failed { reason })) if is_live && has_tasks_left => self.begin_stop(cx, set, reason),
-            Some(Some(status)) if is_live => self.end_job(cx, set, placer, status),
-            Some(None) if is_live && set.was_placed() => self.run_slots(cx, set, placer),
-            Some(_) | None => {}
+        if self.end.is_none() {
+            if set.target() == TargetState::Failed {
+                self.note_job_end(cx, set, cx.now, Status::Stopped);
+            } else if is_live {
+                self.follow_verdict(cx, set, placer);
+            }
         }
         if is_live && self.is_stopping() {
             self.collect_results(cx, set, placer);
         }
+
+        // The steps above may have closed slots.
         self.free_lost_slots(cx, set);
         self.watch_slots(cx, set);
-        let due = match &self.end {
-            Some((at, _)) => (self.has_workers() && !set.is_deleting()).then(|| *at + RESULTS_KEPT),
-            None => self.began.zip(self.limits.deadline).map(|(began, limit)| began + limit),
-        };
-        if let Some(due) = due.filter(|due| *due > cx.now || self.end.is_some() && set.has_ended()) {
-            cx.timers.set_earlier(cx.timer(TimerKind::Job), due);
+        self.set_job_timer(cx, set);
+    }
+
+    /// Runs, stops or ends a live job, as its verdict demands.
+    fn follow_verdict(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &mut Placer) {
+        let has_tasks_left = self.table.left() > 0;
+        // `collect_results` ends a job that is stopping, unless its last task ends first.
+        if has_tasks_left && self.is_stopping() {
+            return;
+        }
+        match self.verdict(cx.now) {
+            Some(Status::Failed { reason }) if has_tasks_left => self.begin_stop(cx, set, reason),
+            Some(status) => self.end_job(cx, set, placer, status),
+            None if set.was_placed() => self.run_slots(cx, set, placer),
+            None => {}
+        }
+    }
+
+    /// Sets the timer for the time limit of a running job, or for the expiry of an ended job's results.
+    fn set_job_timer(&self, cx: &mut Context<'_>, set: &ReplicaSet) {
+        if let Some((ended, _)) = &self.end {
+            let expiry = *ended + RESULTS_KEPT;
+            // An expired job is only deleted once the whole intent has ended. Until then, a timer in the past would
+            // fire again and again.
+            let can_act = expiry > cx.now || set.has_ended();
+            if self.has_workers() && !set.is_deleting() && can_act {
+                cx.timers.set_earlier(cx.timer(TimerKind::Job), expiry);
+            }
+        } else if let Some(began) = self.began
+            && let Some(limit) = self.limits.deadline
+            && began + limit > cx.now
+        {
+            cx.timers.set_earlier(cx.timer(TimerKind::Job), began + limit);
         }
     }
 
@@ -199,36 +261,57 @@ impl Batch {
         self.has_workers() && self.end.as_ref().is_some_and(|(at, _)| now >= *at + RESULTS_KEPT)
     }
 
-    /// Counts the end of an attempt, unless its task has ended before.
+    /// Counts the end of an attempt at the provider `node`, unless the attempt's task has ended before.
     pub(super) fn count_end(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, end: TaskEnd, node: Option<NodeId>) {
         let task = end.attempt.task;
         let holder = self.table.holder(task);
         if !self.table.end(end.attempt, end.failure) {
             return;
         }
-        match node.filter(|_| !self.table.has_ended(task)) {
-            Some(node) => self.failed_at.insert(task, node),
-            None => self.failed_at.remove(&task),
+
+        match node {
+            Some(node) if !self.table.has_ended(task) => self.failed_at.insert(task, node),
+            _ => self.failed_at.remove(&task),
         };
         if end.failure.is_some() {
             self.failed_attempts = self.failed_attempts.saturating_add(1);
-            self.is_unsaved |= self.limits.backoff_limit.is_some();
+            // The count is only worth a write if the job has a limit on it.
+            if self.limits.backoff_limit.is_some() {
+                self.is_unsaved = true;
+            }
         }
+
+        // A lost attempt reveals nothing about its provider's fitness, or about how long tasks take.
         if end.failure != Some(Cause::Lost) {
-            node.into_iter().for_each(|node| self.providers.note(node, &end));
-            let part = |mean: Span| Span((mean.0 * (SMOOTHING - 1)).saturating_add(end.duration.0) / SMOOTHING);
-            self.mean = Some(self.mean.map_or(end.duration, part).min(crate::intent::MAX_TERM));
+            if let Some(node) = node {
+                self.providers.note(node, &end);
+            }
+            self.note_duration(end.duration);
         }
-        if let Some(index) = holder.filter(|index| *index < set.replicas.len()) {
+
+        if let Some(index) = holder
+            && index < set.replicas.len()
+        {
             let replica = &mut set[index];
-            // Another slot has the task if this node had given it twice.
-            let is_other = replica.place().map(|place| place.node) != node;
-            replica.slot_mut().into_iter().for_each(|slot| slot.remove(task, is_other));
+            // If this node has given the task out twice, its holder is another slot, which may still be running it.
+            let ended_elsewhere = replica.place().map(|place| place.node) != node;
+            if let Some(slot) = replica.slot_mut() {
+                slot.remove(task, ended_elsewhere);
+            }
         }
         cx.changed = true;
     }
 
-    /// Counts an end that no worker has reported, and has it stored with the output of its task.
+    /// Adds the duration of an attempt to the mean.
+    fn note_duration(&mut self, Span(latest): Span) {
+        let mean = match self.mean {
+            Some(Span(mean)) => (mean * (SMOOTHING - 1)).saturating_add(latest) / SMOOTHING,
+            None => latest,
+        };
+        self.mean = Some(Span(mean).min(crate::intent::MAX_TERM));
+    }
+
+    /// Counts the end of an attempt that no worker has reported, and has the daemon store it with the task's output.
     pub(super) fn record_end(
         &mut self,
         cx: &mut Context<'_>,
@@ -259,27 +342,34 @@ impl Batch {
     /// Ends the job, and releases its slots.
     pub(super) fn end_job(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &Placer, status: Status) {
         self.note_job_end(cx, set, cx.now, status);
+
         let slots: Vec<_> = set.replicas.slots().collect();
-        let has_tasks_left = self.table.left() > 0;
-        for index in &slots {
-            // A retry returns to the results that could not be collected.
-            if has_tasks_left { set.release_slot(cx, *index) } else { set.close_slot(cx, *index) }
-        }
-        if !has_tasks_left {
+        if self.table.left() > 0 {
+            // Let the providers keep the results that could not be collected, so that a retry can fetch them.
+            for index in &slots {
+                set.release_slot(cx, *index);
+            }
+        } else {
+            for index in &slots {
+                set.close_slot(cx, *index);
+            }
             set.discard_results();
         }
         cx.is_dirty = true;
-        let failure = slots.first().and_then(|index| Some((set[*index].failure()?, *index)));
-        match failure {
-            Some((why, index)) if !set.goes_on_without(index) => placer.fail(cx, set, why),
-            Some(_) | None => {
-                placer.end_services(cx, set);
-                set.note_running(cx);
-            }
+
+        // Every slot has the job's final status, so the first slot stands for all of them.
+        if let Some(&first) = slots.first()
+            && let Some(why) = set[first].failure()
+            && !set.goes_on_without(first)
+        {
+            placer.fail(cx, set, why);
+        } else {
+            placer.end_services(cx, set);
+            set.note_running(cx);
         }
     }
 
-    /// Forgets the job, whose slots are closed, for that of a changed intent.
+    /// Forgets the job, whose slots are already closed, because a change of the intent replaces it.
     pub(crate) fn discard(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
         self.note_job_end(cx, set, cx.now, Status::Stopped);
         set.stop_old_copies(cx, |replaced| replaced.is_slot);
@@ -291,7 +381,10 @@ impl Batch {
     /// Tells the table where the slots are among the replicas of a changed intent.
     pub(crate) fn renumber_slots(&mut self, set: &ReplicaSet) {
         for (index, replica) in set.replicas.iter().enumerate() {
-            replica.slot().into_iter().flat_map(|slot| slot.tasks()).for_each(|task| self.table.give(task, index));
+            let Some(slot) = replica.slot() else { continue };
+            for task in slot.tasks() {
+                self.table.give(task, index);
+            }
         }
     }
 
@@ -307,8 +400,16 @@ impl Batch {
     pub(crate) fn counts(&self, set: &ReplicaSet) -> TasksView {
         let running: Vec<_> = set.replicas.iter().filter_map(Replica::running_task).collect();
         let failures = self.table.failures().take(LISTED_FAILURES);
-        let rounds = u64::from(self.table.left()).div_ceil(running.len().max(1) as u64);
         let workload = set.intent().job().map(|(component, _)| &component.workload);
+
+        // Estimate the remaining time as if the current number of slots ran the remaining tasks in rounds.
+        let remaining = if running.is_empty() {
+            None
+        } else {
+            let rounds = u64::from(self.table.left()).div_ceil(running.len() as u64);
+            self.mean.map(|mean| mean.times(rounds))
+        };
+
         TasksView {
             prices: self.spending.prices().to_vec(),
             cost: self.spending.paid().to_vec(),
@@ -316,7 +417,7 @@ impl Batch {
             succeeded: self.table.succeeded(),
             failed: self.table.failed(),
             interruptions: self.interruptions,
-            remaining: self.mean.filter(|_| !running.is_empty()).map(|mean| mean.times(rounds)),
+            remaining,
             running,
             failures: failures
                 .map(|(task, cause)| FailedTask { task, cause, is_result_lost: self.table.is_result_lost(task) })
@@ -327,13 +428,13 @@ impl Batch {
             input: self.limits.worker.as_ref().and_then(|worker| worker.input.clone()),
             sources: self.limits.worker.iter().flat_map(|worker| worker.sources.clone()).collect(),
             has_imported_image: set.intent().has_imported_image(),
-            images: workload.into_iter().flat_map(|it| it.image.references()).map(str::to_owned).collect(),
-            shares_logins: workload.is_some_and(|it| it.image_needs.shares_logins),
+            images: workload.into_iter().flat_map(|workload| workload.image.references()).map(str::to_owned).collect(),
+            shares_logins: workload.is_some_and(|workload| workload.image_needs.shares_logins),
             resets_folder: self.limits.worker.as_ref().is_some_and(|worker| !worker.shared_folder),
         }
     }
 
-    /// Returns the job of a changed intent, which ignores late news of the previous one.
+    /// Returns the job of a changed intent. The new job ignores late news of the previous job's slots.
     pub(crate) fn succeeding(cx: &Context<'_>, intent: &Intent) -> Option<Self> {
         Some(Self { last_of_former: cx.requests.last(), ..Self::of(intent)? })
     }

@@ -1,4 +1,4 @@
-//! Interrupted tasks: those of a job that ends early, and those of a provider that leaves.
+//! Tasks that are interrupted, because their job ends early or their provider takes the slot back.
 //!
 //! ```text
 //!  running ── its user or a limit stops it ──► stopping ── each slot has delivered, or is overdue ──► ended
@@ -26,36 +26,40 @@ use crate::{
 /// How long a stopping job waits for a connected worker that makes no progress: enough to pack a very large result.
 const CONNECTED_TIMEOUT: Span = Span::secs(600);
 
-/// How long it waits for any other slot: enough for a restart of either node.
+/// How long a stopping job waits for a slot without a connected worker: enough for a restart of either node.
 const CONTACT_TIMEOUT: Span = Span::secs(60);
 
 impl Slot {
-    /// Returns how long a stopping job waits for its next progress.
+    /// Returns how long a stopping job waits for this slot to make progress.
     const fn stop_timeout(&self) -> Span {
         if self.connection.is_some() { CONNECTED_TIMEOUT } else { CONTACT_TIMEOUT }
     }
 
-    /// Returns whether its worker is known to have no task and no result left.
+    /// Returns whether the slot's worker is known to have no task and no result left.
     fn has_delivered(&self) -> bool {
-        // It may just have begun a task of its queue.
-        let is_quiet = self.queue.is_empty() || self.waited >= SETTLING && self.transfer == Transfer::Advances;
-        self.connection.is_some() && self.running.is_none() && self.finished.is_empty() && is_quiet
+        // The worker may just have begun a task of its queue, so it must have been quiet for a while.
+        let has_settled = self.waited >= SETTLING && self.transfer == Transfer::Advances;
+        let will_begin_nothing = self.queue.is_empty() || has_settled;
+        self.connection.is_some() && self.running.is_none() && self.finished.is_empty() && will_begin_nothing
     }
 }
 
 impl Batch {
     /// Stops the job at its user's command. Its results stay.
     pub(crate) fn stop_tasks(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
-        self.is_stopped_by_user |= self.end.is_none() && !self.is_stopping();
+        if self.end.is_none() && !self.is_stopping() {
+            self.is_stopped_by_user = true;
+        }
         self.begin_stop(cx, set, "it was stopped by the user".into());
     }
 
-    /// Returns whether only its user's stop has ended it. The last task may have ended first, or another workload may have failed.
+    /// Returns whether the user's stop is the only reason for the job's end. That isn't so if the last task has ended
+    /// first, or if another workload has failed.
     pub(super) fn has_ended_by_stop(&self, set: &ReplicaSet) -> bool {
         self.is_stopped_by_user
             && self.end.is_some()
             && self.table.left() > 0
-            && set.replicas.iter().all(|it| it.is_slot() || it.failure().is_none())
+            && set.replicas.iter().all(|replica| replica.is_slot() || replica.failure().is_none())
     }
 
     pub(super) fn is_stopping(&self) -> bool {
@@ -76,29 +80,45 @@ impl Batch {
         }
     }
 
-    /// Interrupts the tasks of a stopping job, closes the slots that have delivered, and ends the job after the last one.
+    /// Interrupts the tasks of a stopping job, and closes the slots that have delivered their results. Ends the job
+    /// once every slot is closed or overdue.
     pub(super) fn collect_results(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &Placer) {
-        let (Some(mut reason), has_workers) = (self.stopping.clone(), self.has_workers()) else { return };
-        let is_done =
-            |slot: &Slot| if has_workers { !slot.has_reported || slot.has_delivered() } else { slot.is_idle() };
-        set.replicas.slots_with(is_done).into_iter().for_each(|index| set.close_slot(cx, index));
+        let Some(mut reason) = self.stopping.clone() else { return };
+        let has_workers = self.has_workers();
+
+        let delivered = if has_workers {
+            set.replicas.slots_with(|slot| !slot.has_reported || slot.has_delivered())
+        } else {
+            set.replicas.slots_with(Slot::is_idle)
+        };
+        for index in delivered {
+            set.close_slot(cx, index);
+        }
+
         let open = set.replicas.slots_with(|_| true);
-        if set.replicas.slots_with(|slot| slot.waited < slot.stop_timeout()).is_empty() {
+        let worth_waiting_for = set.replicas.slots_with(|slot| slot.waited < slot.stop_timeout());
+        if worth_waiting_for.is_empty() {
             if !open.is_empty() {
                 let remedy = "run 'tombolo job retry' to fetch those results or compute them again";
                 reason = reason.reworded(|text| format!("{text}; some results could not be collected: {remedy}"));
             }
             return self.end_job(cx, set, placer, Status::Failed { reason });
         }
+
+        // Slots can only be deployed once this node has the accounts at the services that the intent uses.
         if set.replicas.accounts().is_some() {
             for index in open {
-                if has_workers { start_worker(cx, set, index) } else { interrupt_instance(cx, set, index) }
+                if has_workers {
+                    start_worker(cx, set, index);
+                } else {
+                    interrupt_instance(cx, set, index);
+                }
             }
         }
         self.send_plans(cx, set);
     }
 
-    /// Stores the log of such a task.
+    /// Stores the log of an interrupted task that ran without a worker, and reopens the task.
     pub(super) fn instance_interrupted(
         &mut self,
         cx: &mut Context<'_>,
@@ -121,6 +141,8 @@ impl Batch {
         let Some(slot) = set.slot(index).filter(|slot| !slot.is_leaving) else { return };
         slot.is_leaving = true;
         slot.needs_plan = true;
+
+        // A worker that has never reported, and hasn't returned to earlier results, has nothing to deliver.
         if self.has_workers() && !slot.has_reported && set[index].needed_data().is_none() {
             set.close_slot(cx, index);
         } else if !self.runs_once {
@@ -130,7 +152,9 @@ impl Batch {
 
     /// Counts an interruption, unless the job has stopped the task itself.
     pub(super) fn count_interruption(&mut self) {
-        self.interruptions = self.interruptions.saturating_add(u32::from(!self.is_stopping()));
+        if !self.is_stopping() {
+            self.interruptions = self.interruptions.saturating_add(1);
+        }
         self.is_unsaved = true;
     }
 
@@ -143,22 +167,22 @@ impl Batch {
         attempt: Attempt,
     ) {
         let Some(slot) = set[index].slot_mut() else { return };
-        if !self.table.is_wanted(attempt) || !slot.interrupted.insert(attempt) {
+        if !self.table.is_wanted(attempt) || slot.interrupted.contains(&attempt) {
             return;
         }
+        slot.interrupted.insert(attempt);
         slot.needs_plan = true;
         self.count_interruption();
+
         if Mutation::SignalledSucceeds.is_active() {
             return self.count_end(cx, set, TaskEnd { attempt, failure: None, duration: Span::ZERO }, None);
         }
+        // A task that must not run twice fails if its provider interrupts it.
         if (self.runs_once || Mutation::CountInterruption.is_active()) && self.stopping.is_none() {
-            return self.count_end(
-                cx,
-                set,
-                TaskEnd { attempt, failure: Some(Cause::Lost), duration: Span::ZERO },
-                None,
-            );
+            let end = TaskEnd { attempt, failure: Some(Cause::Lost), duration: Span::ZERO };
+            return self.count_end(cx, set, end, None);
         }
+
         if self.table.holder(attempt.task) == Some(index) {
             self.take_back(cx, set, index, attempt.task);
         }
@@ -166,16 +190,19 @@ impl Batch {
     }
 }
 
-/// Asks for the log of a task without a worker, which its provider removes along with the task.
+/// Ends a task that runs without a worker, in a way that makes the provider send the task's log. Closing the slot
+/// would remove the log along with the task.
 fn interrupt_instance(cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
-    // After a restart of this node.
+    // After a restart of this node, the slot has to be deployed again first.
     set.deploy(cx, index);
+
     let replica = &mut set[index];
     if let State::Deployed { request, .. } = *replica.state()
         && replica.final_status().is_none()
         && let Some(slot) = replica.slot_mut()
-        && !std::mem::replace(&mut slot.is_ending, true)
+        && !slot.is_ending
     {
+        slot.is_ending = true;
         let reason = Reason::new(Cause::Lost, "its job was stopped");
         cx.emit(Effect::Vfabric(ToVfabric::GiveUp { request, reason }));
     }

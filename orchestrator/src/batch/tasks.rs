@@ -1,6 +1,7 @@
 //! The table of a job's tasks: which have ended, which a slot has, and which is next.
 //!
-//! A task that waits takes no memory, and one that has succeeded a bit. A row of the ledger has a block of 1,024 tasks.
+//! Tasks are numbered from 1. A task is *open* if it has not ended and no slot has it. A task that has never run takes
+//! no memory, and a task that has succeeded takes one bit. Each row of the ledger stores a block of 1,024 tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,14 +14,15 @@ use serde::{Deserialize, Serialize};
 
 /// Tasks in one row.
 const BLOCK: u32 = 1024;
-/// A task has failed when this many slots were lost with it: it may be the cause.
+/// A task fails once this many slots were lost while they ran it, since the task may be the cause.
 const MAX_LOSSES: u8 = 5;
-/// The most ranges of a share, which each plan carries.
+/// The most ranges in a share. This bounds the size of a plan, which contains the share.
 const MAX_RANGES: usize = 256;
 
 /// The row of a block. Its type changes only with its version.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct Block {
+    /// One bit for each task of the block.
     succeeded: [u64; 16],
     /// The tasks that have failed or were lost, until they succeed.
     troubles: BTreeMap<u32, Trouble>,
@@ -31,8 +33,10 @@ impl Record for Block {}
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 struct Trouble {
     failures: u32,
-    /// The failures that use up no retries: those before the user's latest retry, and those of a faulty provider.
+    /// How many of the failures use up no retries, because they were before the user's latest retry, or at a faulty
+    /// provider.
     forgiven: u32,
+    /// How many slots were lost while they ran the task.
     losses: u8,
     /// Set once the task has failed permanently.
     cause: Option<Cause>,
@@ -44,13 +48,15 @@ pub(crate) struct TaskTable {
     count: u32,
     retries: u32,
     blocks: BTreeMap<u32, Block>,
+    /// The numbers of the blocks whose rows are out of date.
     unsaved: BTreeSet<u32>,
     succeeded: u32,
     failed: u32,
     /// The slot of each task that has one.
     given: BTreeMap<u32, usize>,
-    /// Open tasks below this one are in `reopened`.
+    /// The task at which the search for an open task continues.
     next: u32,
+    /// The open tasks below `next`.
     reopened: BTreeSet<u32>,
 }
 
@@ -72,13 +78,18 @@ impl TaskTable {
     /// Adds a stored block.
     pub(crate) fn restore(&mut self, number: u32, block: Block) {
         self.succeeded += block.succeeded.iter().map(|bits| bits.count_ones()).sum::<u32>();
-        self.failed += block.troubles.values().map(|trouble| u32::from(trouble.cause.is_some())).sum::<u32>();
+        for trouble in block.troubles.values() {
+            if trouble.cause.is_some() {
+                self.failed += 1;
+            }
+        }
         self.blocks.insert(number, block);
     }
 
     /// Returns the blocks that have changed since the last call.
     pub(crate) fn take_unsaved(&mut self) -> impl Iterator<Item = (u32, &Block)> {
-        std::mem::take(&mut self.unsaved).into_iter().filter_map(|number| Some((number, self.blocks.get(&number)?)))
+        let unsaved = std::mem::take(&mut self.unsaved);
+        unsaved.into_iter().filter_map(|number| self.blocks.get(&number).map(|block| (number, block)))
     }
 
     /// Returns the numbers of the blocks that have a row.
@@ -106,13 +117,18 @@ impl TaskTable {
     /// Returns the tasks that have failed for good, each with the cause.
     pub(crate) fn failures(&self) -> impl Iterator<Item = (u32, Cause)> {
         let troubles = self.blocks.values().flat_map(|block| &block.troubles);
-        troubles.filter_map(|(task, trouble)| Some((*task, trouble.cause?)))
+        troubles.filter_map(|(task, trouble)| trouble.cause.map(|cause| (*task, cause)))
     }
 
-    /// Returns the tasks that have ended, each failed one with the number of its last attempt, or 0 if its result was lost.
+    /// Returns the tasks that have ended. A failed task comes with the number of its last attempt, or with 0 if its
+    /// result was lost.
     pub(crate) fn ended(&self) -> impl Iterator<Item = (u32, Option<u32>)> {
-        let attempt = |task| self.trouble(task).map(|it| if self.is_result_lost(task) { 0 } else { it.failures });
-        (1..=self.count).filter(|task| self.has_ended(*task)).map(move |task| (task, attempt(task)))
+        (1..=self.count).filter(|task| self.has_ended(*task)).map(|task| (task, self.last_failed_attempt(task)))
+    }
+
+    fn last_failed_attempt(&self, task: u32) -> Option<u32> {
+        let trouble = self.trouble(task)?;
+        Some(if self.is_result_lost(task) { 0 } else { trouble.failures })
     }
 
     /// Returns whether a task has failed only because its stored result is gone.
@@ -124,6 +140,10 @@ impl TaskTable {
         self.blocks.get(&(task / BLOCK))?.troubles.get(&task)
     }
 
+    fn trouble_mut(&mut self, task: u32) -> Option<&mut Trouble> {
+        self.blocks.get_mut(&(task / BLOCK))?.troubles.get_mut(&task)
+    }
+
     fn has_succeeded(&self, task: u32) -> bool {
         let (word, bit) = position(task);
         self.blocks.get(&(task / BLOCK)).is_some_and(|block| block.succeeded[word] & bit != 0)
@@ -132,7 +152,7 @@ impl TaskTable {
     /// Returns whether a task has succeeded or failed for good, or doesn't exist.
     pub(crate) fn has_ended(&self, task: u32) -> bool {
         self.has_succeeded(task)
-            || self.trouble(task).is_some_and(|it| it.cause.is_some())
+            || self.trouble(task).is_some_and(|trouble| trouble.cause.is_some())
             || !(1..=self.count).contains(&task)
     }
 
@@ -160,14 +180,19 @@ impl TaskTable {
         self.given.get(&task).copied()
     }
 
-    /// Gives the first open task to a slot. It gets those that it `avoids` last.
+    /// Gives an open task to a slot, and returns that task. Reopened tasks come before tasks that have never been
+    /// given, except that the slot gets the reopened tasks that it `avoids` last.
     pub(crate) fn take(&mut self, slot: usize, avoids: impl Fn(u32) -> bool) -> Option<u32> {
         while self.next <= self.count && !self.is_open(self.next) {
             self.next += 1;
         }
-        let fresh = Some(self.next).filter(|next| *next <= self.count);
-        let again = self.reopened.iter().copied().take(BLOCK as usize).find(|task| !avoids(*task));
-        let task = again.or(fresh).or_else(|| self.reopened.first().copied())?;
+
+        let reopened = self.reopened.iter().copied().take(BLOCK as usize).find(|task| !avoids(*task));
+        let task = match reopened {
+            Some(task) => task,
+            None if self.next <= self.count => self.next,
+            None => *self.reopened.first()?,
+        };
         self.give(task, slot);
         Some(task)
     }
@@ -178,7 +203,7 @@ impl TaskTable {
         self.given.insert(task, slot);
     }
 
-    /// Takes a task from its slot.
+    /// Takes a task from its slot. The task is then open again, unless it has ended.
     pub(crate) fn reopen(&mut self, task: u32) {
         self.given.remove(&task);
         if task < self.next && !self.has_ended(task) {
@@ -186,6 +211,7 @@ impl TaskTable {
         }
     }
 
+    /// Prepares a change to a task: takes the task from its slot, and returns its block, which is marked as unsaved.
     fn change(&mut self, task: u32) -> &mut Block {
         self.given.remove(&task);
         self.reopened.remove(&task);
@@ -193,30 +219,49 @@ impl TaskTable {
         self.blocks.entry(task / BLOCK).or_default()
     }
 
-    /// Notes the end of an attempt, and returns whether it counts. The first success counts, also after the last failure.
+    /// Notes the end of an attempt, and returns whether it counts. The first success of a task always counts, even if
+    /// the task has already failed for good.
     pub(crate) fn end(&mut self, attempt: Attempt, failure: Option<Cause>) -> bool {
-        let task = attempt.task;
-        let had_failed = self.trouble(task).is_some_and(|trouble| trouble.cause.is_some());
         match failure {
-            None if had_failed || !self.has_ended(task) => {
-                let ((word, bit), block) = (position(task), self.change(task));
-                block.succeeded[word] |= bit;
-                block.troubles.remove(&task);
-                self.succeeded += 1;
-                self.failed -= u32::from(had_failed);
-            }
-            Some(cause) if self.is_wanted(attempt) => {
-                let retries = self.retries;
-                let trouble = self.change(task).troubles.entry(task).or_default();
-                trouble.failures += 1;
-                // A task that may have run must not run again, or has lost too many slots.
-                let is_final = trouble.failures - trouble.forgiven > retries || cause == Cause::Lost;
-                trouble.cause = is_final.then_some(cause);
-                self.failed += u32::from(is_final);
-                self.reopen(task);
-            }
-            None | Some(_) => return false,
+            None => self.succeed(attempt.task),
+            Some(cause) => self.fail(attempt, cause),
         }
+    }
+
+    /// Notes the success of a task, and returns whether it counts.
+    fn succeed(&mut self, task: u32) -> bool {
+        let had_failed = self.trouble(task).is_some_and(|trouble| trouble.cause.is_some());
+        if self.has_ended(task) && !had_failed {
+            return false;
+        }
+
+        let (word, bit) = position(task);
+        let block = self.change(task);
+        block.succeeded[word] |= bit;
+        block.troubles.remove(&task);
+        self.succeeded += 1;
+        if had_failed {
+            self.failed -= 1;
+        }
+        true
+    }
+
+    /// Notes the failure of an attempt, and returns whether it counts.
+    fn fail(&mut self, attempt: Attempt, cause: Cause) -> bool {
+        if !self.is_wanted(attempt) {
+            return false;
+        }
+
+        let retries = self.retries;
+        let trouble = self.change(attempt.task).troubles.entry(attempt.task).or_default();
+        trouble.failures += 1;
+        // An attempt only ends as lost if its task must not run again, or has lost too many slots.
+        let is_final = trouble.failures - trouble.forgiven > retries || cause == Cause::Lost;
+        if is_final {
+            trouble.cause = Some(cause);
+            self.failed += 1;
+        }
+        self.reopen(attempt.task);
         true
     }
 
@@ -232,10 +277,12 @@ impl TaskTable {
         is_too_often
     }
 
-    /// Forgets the losses of a task that has made progress since.
+    /// Forgets the lost slots of a task, because the task has made progress since.
     pub(crate) fn forget_losses(&mut self, task: u32) {
-        let trouble = self.blocks.get_mut(&(task / BLOCK)).and_then(|block| block.troubles.get_mut(&task));
-        if trouble.is_some_and(|it| std::mem::take(&mut it.losses) > 0) {
+        if let Some(trouble) = self.trouble_mut(task)
+            && trouble.losses > 0
+        {
+            trouble.losses = 0;
             self.unsaved.insert(task / BLOCK);
         }
     }
@@ -250,60 +297,76 @@ impl TaskTable {
         self.failed = 0;
     }
 
-    /// Gives a task back the retries that these failures have used up.
+    /// Gives a task back the retries that a number of `failures` have used up. If the task had run out of retries, it
+    /// is open again.
     pub(crate) fn forgive(&mut self, task: u32, failures: u32) {
-        let block = self.blocks.get_mut(&(task / BLOCK));
-        let Some(trouble) = block.and_then(|block| block.troubles.get_mut(&task)) else { return };
+        let Some(trouble) = self.trouble_mut(task) else { return };
         trouble.forgiven = (trouble.forgiven + failures).min(trouble.failures);
-        self.unsaved.insert(task / BLOCK);
-        if trouble.cause.take_if(|cause| *cause != Cause::Lost).is_some() {
+        let ran_out_of_retries = trouble.cause.is_some_and(|cause| cause != Cause::Lost);
+        if ran_out_of_retries {
+            trouble.cause = None;
             self.failed -= 1;
             self.reopen(task);
         }
+        self.unsaved.insert(task / BLOCK);
     }
 
-    /// Takes back the success of a task, and returns whether it had one. It has then failed, unless it `runs_again`.
+    /// Takes back the success of a task, and returns whether the task had succeeded. The task is then open if it
+    /// `runs_again`, and has failed otherwise.
     pub(crate) fn lose_result(&mut self, task: u32, runs_again: bool) -> bool {
         if !self.has_succeeded(task) {
             return false;
         }
-        let ((word, bit), block) = (position(task), self.change(task));
+
+        let (word, bit) = position(task);
+        let block = self.change(task);
         block.succeeded[word] &= !bit;
-        // A worker would skip an attempt that it has just run.
-        let cause = (!runs_again).then_some(Cause::Lost);
+        let cause = if runs_again { None } else { Some(Cause::Lost) };
+        // A forgiven failure gives the next attempt a new number. A worker would skip an attempt that it has just run.
         block.troubles.insert(task, Trouble { failures: 1, forgiven: 1, losses: 0, cause });
+
         self.succeeded -= 1;
-        self.failed += u32::from(!runs_again);
+        if !runs_again {
+            self.failed += 1;
+        }
         self.reopen(task);
         true
     }
 
-    /// Returns the tasks of one of `lanes` slots among those that have never been given.
+    /// Divides the tasks that have never been given among `lanes` slots, and returns the share of slot number `lane`:
+    /// the tasks whose number leaves the remainder `lane` when divided by `lanes`.
     pub(crate) fn share(&self, lane: u32, lanes: u32) -> Share {
-        // Beyond this one, all tasks are open.
-        let last_ended = self.blocks.last_key_value().map_or(0, |(number, block)| {
-            let word = block.succeeded.iter().zip(0..).filter(|(bits, _)| **bits != 0).last();
-            let succeeded = word.map_or(0, |(bits, word): (&u64, u32)| number * BLOCK + word * 64 + bits.ilog2());
-            block.troubles.last_key_value().map_or(0, |(task, _)| *task).max(succeeded)
-        });
-        let last_known = self.given.last_key_value().map_or(0, |(task, _)| *task).max(last_ended);
+        let last_touched = self.last_touched();
         let mut ranges: Vec<(u32, u32)> = Vec::new();
+        // Begin with the lane's first task from `next` on.
         let mut task = self.next + (lane + lanes - self.next % lanes) % lanes;
         while task <= self.count && ranges.len() < MAX_RANGES {
-            let last = if task > last_known { self.count } else { task };
+            // The untouched tasks at the end are all open, so one range covers them.
+            let last = if task > last_touched { self.count } else { task };
             if self.is_open(task) && self.trouble(task).is_none_or(|trouble| trouble.failures == 0) {
-                match ranges.last_mut().filter(|(_, end)| end + lanes == task) {
-                    Some((_, end)) => *end = last,
-                    None => ranges.push((task, last)),
+                match ranges.last_mut() {
+                    Some((_, end)) if *end + lanes == task => *end = last,
+                    _ => ranges.push((task, last)),
                 }
             }
             task = last + lanes;
         }
         Share { step: lanes, ranges }
     }
+
+    /// Returns a task beyond which no task has succeeded, has had trouble, or is with a slot.
+    fn last_touched(&self) -> u32 {
+        let last_given = self.given.last_key_value().map_or(0, |(task, _)| *task);
+        let Some((number, block)) = self.blocks.last_key_value() else { return last_given };
+
+        let last_troubled = block.troubles.last_key_value().map_or(0, |(task, _)| *task);
+        let last_word = block.succeeded.iter().zip(0_u32..).filter(|(bits, _)| **bits != 0).last();
+        let last_succeeded = last_word.map_or(0, |(bits, word)| number * BLOCK + word * 64 + bits.ilog2());
+        last_given.max(last_troubled).max(last_succeeded)
+    }
 }
 
-/// Returns the word of a task in its block, and its bit there.
+/// Returns the index of the word in [`Block::succeeded`] that has a task's bit, and the mask of that bit.
 const fn position(task: u32) -> (usize, u64) {
     ((task % BLOCK / 64) as usize, 1 << (task % 64))
 }

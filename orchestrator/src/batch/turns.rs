@@ -1,12 +1,9 @@
-//! Gives up slots for other intents.
+//! Gives up slots for another intent whose turn it is. `manager/turns.rs` decides when a job must do so.
 
 use kernel::NodeId;
 
-use super::state::Batch;
-use crate::{
-    context::Context,
-    replica::{set::ReplicaSet, state::Replica},
-};
+use super::{slot::Slot, state::Batch};
+use crate::{context::Context, replica::set::ReplicaSet};
 
 impl Batch {
     /// Returns whether tasks are waiting for a slot. Otherwise, each slot closes after its task anyway.
@@ -19,14 +16,14 @@ impl Batch {
         !self.has_lent && working_slots(set).nth(1).is_some()
     }
 
-    /// Closes slots after their tasks, for another intent.
+    /// Closes slots after their current tasks, for another intent.
     pub(crate) fn retire(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, slots: &[usize]) {
         for index in slots {
-            let keeps_task = self.runs_once;
             let Some(slot) = set.slot(*index) else { continue };
             slot.is_retiring = true;
             slot.needs_plan = true;
-            if !keeps_task {
+            // The worker may already have begun a queued task, so a task that must not run twice stays with it.
+            if !self.runs_once {
                 self.take_back_queue(cx, set, *index);
             }
         }
@@ -38,18 +35,24 @@ impl Batch {
 pub(crate) fn working_slots(set: &ReplicaSet) -> impl Iterator<Item = (usize, NodeId)> {
     set.replicas.slots().filter_map(|index| {
         let replica = &set[index];
-        replica.slot().filter(|slot| slot.takes_tasks() && replica.silence().is_none())?;
-        Some((index, replica.place()?.node))
+        let place = replica.place()?;
+        let is_working = replica.slot().is_some_and(Slot::takes_tasks) && replica.silence().is_none();
+        is_working.then_some((index, place.node))
     })
 }
 
 /// Resumes the slots that were due to close for another intent.
 pub(crate) fn keep_slots(set: &mut ReplicaSet) {
-    set.replicas.slots_mut().for_each(|slot| slot.is_retiring = false);
+    for slot in set.replicas.slots_mut() {
+        slot.is_retiring = false;
+    }
 }
 
 /// Returns whether a slot has yet to close for another intent, or its place is not released yet.
 pub(crate) fn is_retiring(set: &ReplicaSet) -> bool {
-    let retires = |replica: &Replica| replica.on().is_some() && replica.slot().is_some_and(|it| it.is_retiring);
-    set.replicas.iter().any(retires) || set.is_releasing()
+    let has_retiring_slot = set
+        .replicas
+        .iter()
+        .any(|replica| replica.on().is_some() && replica.slot().is_some_and(|slot| slot.is_retiring));
+    has_retiring_slot || set.is_releasing()
 }

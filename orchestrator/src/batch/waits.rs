@@ -7,7 +7,7 @@
 //! | space on this node's disk | the job stops, and a retry fetches the results |
 //! | anything, while its job stops | the job ends (`stopping.rs`), and a retry fetches the results |
 //!
-//! The time is counted in checks, so it stands still while this node sleeps.
+//! A wait is measured by counting checks rather than by the clock, so it doesn't grow while this node sleeps.
 
 use kernel::Span;
 use rear_proto::workload::{Cause, Reason, Status};
@@ -28,7 +28,7 @@ const NOTICEABLE: Span = Span::secs(15);
 /// The least time that a worker gets to respond: far more than a restart of its provider takes.
 const WORKER_TIMEOUT: Span = Span::secs(300);
 
-/// The time for waits that may need a person, who may be asleep.
+/// The deadline of waits that may need action by a person, who may be asleep.
 const LONG_TIMEOUT: Span = Span::secs(86_400);
 
 const COLLECTING: &str = "fetching the remaining results and checkpoints from a provider";
@@ -48,71 +48,99 @@ impl Wait {
 impl Batch {
     /// Returns what the slots of the job are waiting for.
     pub(crate) fn delay(&self) -> Option<&str> {
-        self.wait.as_deref().filter(|_| self.end.is_none())
+        if self.end.is_some() {
+            return None;
+        }
+        self.wait.as_deref()
     }
 
+    /// Returns what holds up a slot at present.
     fn wait_of(&self, set: &ReplicaSet, index: usize) -> Option<Wait> {
         let replica = &set[index];
-        let slot = replica.slot().filter(|_| !replica.is_closed_slot())?;
-        let is_starting = matches!(replica.state(), State::Deployed { run, .. } if run.status == Status::Starting && run.restart_reason.is_none());
-        match slot.transfer {
-            // A silent provider has its own sentence and deadline.
-            _ if replica.silence().is_some() && !self.is_stopping() => None,
-            Transfer::LacksSpace if slot.connection.is_some() => Some(Wait::Space),
-            Transfer::Stalls => Some(Wait::Transfer),
-            _ if slot.served.is_some() && slot.connection.is_none() => Some(Wait::Worker),
-            _ if self.is_stopping() => Some(Wait::Results),
-            _ if is_starting => Some(Wait::Start),
-            _ => (!slot.interrupted.is_empty()).then_some(Wait::Exit),
+        let slot = replica.slot()?;
+        if replica.is_closed_slot() {
+            return None;
+        }
+        // A silent provider has its own sentence and deadline.
+        if replica.silence().is_some() && !self.is_stopping() {
+            return None;
+        }
+
+        let is_starting = match replica.state() {
+            State::Deployed { run, .. } => run.status == Status::Starting && run.restart_reason.is_none(),
+            _ => false,
+        };
+        if slot.transfer == Transfer::LacksSpace && slot.connection.is_some() {
+            Some(Wait::Space)
+        } else if slot.transfer == Transfer::Stalls {
+            Some(Wait::Transfer)
+        } else if slot.served.is_some() && slot.connection.is_none() {
+            Some(Wait::Worker)
+        } else if self.is_stopping() {
+            Some(Wait::Results)
+        } else if is_starting {
+            Some(Wait::Start)
+        } else if !slot.interrupted.is_empty() {
+            Some(Wait::Exit)
+        } else {
+            None
         }
     }
 
-    /// Updates the sentence, and plans the next check while a slot waits.
+    /// Updates the sentence that tells the user what the job waits for, and plans the next check while a slot waits.
     pub(super) fn watch_slots(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
         let timer = cx.timer(TimerKind::Slots);
-        let is_stopping = self.is_stopping();
-        let mut shown = None;
+        let mut most_important = None;
         for index in set.replicas.slots() {
             let wait = self.wait_of(set, index);
             let Some(slot) = set[index].slot() else { continue };
-            if wait.or(slot.wait).is_some() {
+            // A wait that has just ended needs one more check, which resets the slot's count.
+            if wait.is_some() || slot.wait.is_some() {
                 cx.timers.set_earlier(timer, cx.now + CHECK_INTERVAL);
             }
             let is_long = wait == slot.wait && slot.waited >= NOTICEABLE && wait != Some(Wait::Exit);
-            shown = shown.max(wait.filter(|wait| is_stopping || is_long || *wait == Wait::Space));
+            if self.is_stopping() || is_long || wait == Some(Wait::Space) {
+                most_important = most_important.max(wait);
+            }
         }
-        let placed = || set.replicas.iter().filter(|it| it.on().is_some()).filter_map(|it| it.slot());
-        let only_collects = placed().next().is_some() && placed().all(|slot| slot.only_collects);
-        let sentence =
-            shown.map(Wait::sentence).or(only_collects.then_some(COLLECTING)).map(|sentence| match &self.stopping {
-                Some(reason) => format!("stopping ({reason}): {sentence}"),
-                None => sentence.to_owned(),
-            });
-        cx.changed |= self.wait != sentence;
-        self.wait = sentence;
+
+        let sentence = match most_important {
+            Some(wait) => Some(wait.sentence()),
+            None if has_only_collectors(set) => Some(COLLECTING),
+            None => None,
+        };
+        let sentence = sentence.map(|sentence| match &self.stopping {
+            Some(reason) => format!("stopping ({reason}): {sentence}"),
+            None => sentence.to_owned(),
+        });
+        if self.wait != sentence {
+            self.wait = sentence;
+            cx.changed = true;
+        }
     }
 
-    /// Counts the time of each wait, and ends those that have reached their deadline.
+    /// Counts the time of each wait, and ends the waits that have reached their deadline.
     pub(crate) fn check_slots(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &mut Placer) {
         for index in set.replicas.slots() {
             let wait = self.wait_of(set, index);
             let is_stopping = self.is_stopping();
             let Some(slot) = set.slot(index) else { continue };
-            let is_same = std::mem::replace(&mut slot.wait, wait) == wait && wait.is_some();
-            slot.waited = if is_same || is_stopping { slot.waited.plus(CHECK_INTERVAL) } else { Span::ZERO };
+            let is_same_wait = wait.is_some() && wait == slot.wait;
+            slot.wait = wait;
+            slot.waited = if is_same_wait || is_stopping { slot.waited.plus(CHECK_INTERVAL) } else { Span::ZERO };
             let waited = slot.waited;
-            match wait.filter(|_| !is_stopping) {
-                // A provider that keeps no data would delete the results.
+
+            // `collect_results` applies the deadlines of a stopping job.
+            if is_stopping {
+                continue;
+            }
+            match wait {
+                // Only stop if the provider keeps the slot's data. Otherwise, the stop would delete the results.
                 Some(Wait::Space) if waited >= LONG_TIMEOUT && set[index].needed_data().is_some() => {
-                    self.begin_stop(
-                        cx,
-                        set,
-                        format!(
-                            "this node's disk was too full for the job's results, and still had no room after \
-                             {waited}"
-                        )
-                        .into(),
+                    let why = format!(
+                        "this node's disk was too full for the job's results, and still had no room after {waited}"
                     );
+                    self.begin_stop(cx, set, why.into());
                 }
                 Some(wait @ (Wait::Worker | Wait::Transfer)) => self.check_worker(cx, set, placer, index, wait),
                 Some(Wait::Space | Wait::Start | Wait::Results | Wait::Exit) | None => {}
@@ -120,7 +148,7 @@ impl Batch {
         }
     }
 
-    /// Gives up a worker once the wait has taken longer than its latest task would take again.
+    /// Gives up a worker once the wait has taken longer than it would take to repeat the worker's latest task.
     fn check_worker(
         &mut self,
         cx: &mut Context<'_>,
@@ -130,21 +158,35 @@ impl Batch {
         wait: Wait,
     ) {
         let Some(slot) = set[index].slot() else { return };
-        let patience = match slot.since {
-            _ if slot.is_idle() && !slot.is_restored => Span::ZERO,
-            _ if self.runs_once => LONG_TIMEOUT,
-            since => since.map_or(Span::ZERO, |since| cx.now.since(since).minus(slot.waited)),
+        let patience = if slot.is_idle() && !slot.is_restored {
+            Span::ZERO
+        } else if self.runs_once {
+            // The task can't be repeated.
+            LONG_TIMEOUT
+        } else {
+            // The time for which the task had run when the wait began.
+            slot.since.map_or(Span::ZERO, |since| cx.now.since(since).minus(slot.waited))
         };
         if slot.waited < patience.clamp(WORKER_TIMEOUT, LONG_TIMEOUT) {
             return;
         }
+
         let why = format!("{}; gave up after {}", wait.sentence(), slot.waited);
         if !slot.has_reported {
             return self.slot_unstarted(cx, set, placer, index, &Reason::new(Cause::NotStarted, why));
         }
         // The oldest task counts as lost, so that a transfer that always stalls isn't repeated for ever.
         let oldest = slot.tasks().next();
-        oldest.into_iter().for_each(|task| self.lose_task(cx, set, index, task));
+        if let Some(task) = oldest {
+            self.lose_task(cx, set, index, task);
+        }
         placer.move_slot(cx, set, index, why);
     }
+}
+
+/// Returns whether the job has slots with a place, and all of these only collect results.
+fn has_only_collectors(set: &ReplicaSet) -> bool {
+    let placed = set.replicas.iter().filter(|replica| replica.on().is_some());
+    let mut slots = placed.filter_map(|replica| replica.slot()).peekable();
+    slots.peek().is_some() && slots.all(|slot| slot.only_collects)
 }

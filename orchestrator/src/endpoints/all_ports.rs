@@ -1,4 +1,6 @@
-//! The names of workloads that have all TCP ports, and those of their replicas.
+//! The names of workloads that other workloads can reach on all TCP ports, and the names of their replicas.
+//!
+//! Each such name has an IPv4 address of its own, which is the same in all pods of the intent.
 
 use std::collections::BTreeSet;
 
@@ -11,82 +13,109 @@ use crate::{
     services::{AllPorts, Backend, PortView, ServiceView},
 };
 
-/// The second byte of the addresses that pods have without all ports.
+/// The second byte of the addresses that pods have if they don't use all ports. Names avoid these addresses.
 const RESERVED: u8 = 77;
 
-/// Gives these workloads all ports, and adds a name for each of their replicas.
+/// Opens all ports on the names of the workloads that ask for it, and adds names for their aliases and replicas.
 pub(super) fn open_all_ports(set: &ReplicaSet, services: &mut Vec<ServiceView>) {
     let mut taken = BTreeSet::new();
-    let open = set.intent().workloads.iter().filter(|it| it.workload.all_ports);
-    for component @ Component { workload, replicas, aliases, .. } in open {
-        let own = || set.replicas.iter().enumerate().filter(|(_, replica)| replica.component() == workload.name);
-        // The workload's name is that of a single replica. That of several leads only to running ones.
-        let mut backends: Vec<_> = own().filter_map(|(index, _)| backend(set, index, *replicas == 1)).collect();
+    for component in set.intent().workloads.iter().filter(|component| component.workload.all_ports) {
+        let name = &component.workload.name;
+        let indices: Vec<_> = (0..set.replicas.len()).filter(|index| set[*index].component() == *name).collect();
+
+        // With a single replica, the workload's name is also the replica's name, so it works while the replica starts.
+        // With several, it leads only to replicas that are running.
+        let may_start = component.replicas == 1;
+        let mut backends: Vec<_> = indices.iter().filter_map(|index| backend(set, *index, may_start)).collect();
         if backends.is_empty() {
-            backends.extend(own().filter_map(|(index, _)| unready_backend(set, index)));
+            backends = indices.iter().filter_map(|index| unready_backend(set, *index)).collect();
         }
-        if let Some(service) = services.iter_mut().find(|service| service.name == workload.name) {
-            let all_ports = Some(AllPorts { address: address(&workload.name, &mut taken), backends });
+
+        if let Some(service) = services.iter_mut().find(|service| service.name == *name) {
+            let all_ports = Some(AllPorts { address: address(name, &mut taken), backends });
             service.all_ports.clone_from(&all_ports);
-            // An alias has the same address, and with it the UDP ports.
-            let alias = |name: &String| ServiceView {
-                all_ports: all_ports.clone(),
-                ..ServiceView::new(name.clone(), Vec::new())
-            };
-            services.extend(aliases.iter().map(alias));
+            // An alias has the same address as the workload, and so gets the workload's UDP ports without listing them.
+            for alias in &component.aliases {
+                services
+                    .push(ServiceView { all_ports: all_ports.clone(), ..ServiceView::new(alias.clone(), Vec::new()) });
+            }
         }
-        for (index, replica) in own().filter(|_| *replicas > 1) {
-            let backend = backend(set, index, true).or_else(|| unready_backend(set, index));
-            // One with data may run under the name that it had as a single replica.
-            let name = component.replica_name(replica.number());
-            let at = |port| backend.iter().map(|backend| Backend { port, ..backend.clone() }).collect();
-            let udp = workload.ports.iter().filter(|port| port.protocol == Protocol::Udp);
-            services.push(ServiceView {
-                udp_ports: udp.map(|port| PortView { port: port.port, backends: at(port.port) }).collect(),
-                all_ports: Some(AllPorts { address: address(&name, &mut taken), backends: at(0) }),
-                ..ServiceView::new(name, Vec::new())
-            });
+
+        if component.replicas > 1 {
+            for index in indices {
+                services.push(replica_service(set, component, index, &mut taken));
+            }
         }
     }
 }
 
-/// Gives the replicas that run under an earlier name the address of their present one. A provider takes a pod's own address from
-/// the entry with the name under which the pod runs. `reader` is the replica that gets this list.
+/// Returns the name of one of a workload's several replicas. `taken` has the addresses of the other names.
+fn replica_service(
+    set: &ReplicaSet,
+    component: &Component,
+    index: usize,
+    taken: &mut BTreeSet<[u8; 4]>,
+) -> ServiceView {
+    let backend = backend(set, index, true).or_else(|| unready_backend(set, index));
+    // Don't use the name under which the replica runs: a replica with data may have kept the name that it had as the
+    // only replica.
+    let name = component.replica_name(set[index].number());
+
+    let mut udp_ports = Vec::new();
+    for port in component.workload.ports.iter().filter(|port| port.protocol == Protocol::Udp) {
+        let backends = backend.iter().map(|backend| Backend { port: port.port, ..backend.clone() }).collect();
+        udp_ports.push(PortView { port: port.port, backends });
+    }
+    let all_ports = AllPorts { address: address(&name, taken), backends: backend.into_iter().collect() };
+    ServiceView { udp_ports, all_ports: Some(all_ports), ..ServiceView::new(name, Vec::new()) }
+}
+
+/// For each replica that still runs under an earlier name, gives that name the address of the replica's current name.
+/// A provider takes a pod's own address from the entry with the name under which the pod runs.
+///
+/// `reader` is the replica that gets this list of services.
 pub(super) fn add_kept_names(set: &ReplicaSet, reader: Option<&Replica>, services: &mut Vec<ServiceView>) {
     for (index, replica) in set.replicas.iter().enumerate() {
-        let kept = &replica.workload().name;
-        let Some(name) = set.address_name(index).filter(|name| name != kept) else { continue };
-        let is_reader = reader.is_some_and(|it| it.origin() == replica.origin());
-        let Some(present) = services.iter_mut().find(|it| it.name == name) else { continue };
-        let Some(own) = present.all_ports.clone() else { continue };
+        let kept_name = &replica.workload().name;
+        let Some(current_name) = set.address_name(index).filter(|name| name != kept_name) else { continue };
+        let Some(current) = services.iter_mut().find(|service| service.name == current_name) else { continue };
+        let Some(own) = current.all_ports.clone() else { continue };
+
+        let is_reader = reader.is_some_and(|reader| reader.origin() == replica.origin());
         if is_reader {
             // The provider would forward the datagrams for the pod's own address in a circle.
-            present.udp_ports.clear();
+            current.udp_ports.clear();
         }
-        match services.iter_mut().find(|it| it.name == *kept) {
-            None => services.push(ServiceView { all_ports: Some(own), ..ServiceView::new(kept.clone(), Vec::new()) }),
-            // All other pods keep the usual address of this name.
-            Some(ServiceView { all_ports: Some(shared), .. })
-                if is_reader && (kept == replica.component() || name == replica.component()) =>
-            {
-                shared.address = own.address;
-            }
-            Some(_) => {}
+
+        let Some(existing) = services.iter_mut().find(|service| service.name == *kept_name) else {
+            services.push(ServiceView { all_ports: Some(own), ..ServiceView::new(kept_name.clone(), Vec::new()) });
+            continue;
+        };
+        // The kept name already has an address. Only the replica itself sees another one; all other pods keep the
+        // usual address of this name.
+        let involves_workload_name = kept_name == replica.component() || current_name == replica.component();
+        if is_reader
+            && involves_workload_name
+            && let Some(shared) = &mut existing.all_ports
+        {
+            shared.address = own.address;
         }
     }
 }
 
-/// Returns a free address of 10.0.0.0/8. It follows from the name, so it stays when the intent changes or its node restarts.
+/// Returns a free address in 10.0.0.0/8, and marks it as taken. The address is derived from the name, so it stays the
+/// same when the intent changes or its node restarts.
 fn address(name: &str, taken: &mut BTreeSet<[u8; 4]>) -> [u8; 4] {
-    let mut key = Key::derive("address of a name", &[name.as_bytes()]);
+    let Key(mut hash) = Key::derive("address of a name", &[name.as_bytes()]);
     loop {
-        let [second, third, last, ..] = key.0;
+        let [second, third, last, ..] = hash;
         let address = [10, second, third, last];
-        // Some programs take the others for the addresses of a network.
-        if second != RESERVED && (1..u8::MAX).contains(&last) && taken.insert(address) {
+        // Some programs take an address that ends in 0 or 255 for the address of a whole network.
+        let is_usable = second != RESERVED && (1..u8::MAX).contains(&last);
+        if is_usable && taken.insert(address) {
             return address;
         }
-        key = Key::derive("address of a name", &[&key.0]);
+        Key(hash) = Key::derive("address of a name", &[&hash]);
     }
 }
 

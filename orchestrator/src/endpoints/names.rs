@@ -1,4 +1,4 @@
-//! The replicas that serve the services of an intent now.
+//! The names by which an intent's workloads reach each other, and the replicas that currently serve these names.
 
 use super::{
     all_ports::{add_kept_names, open_all_ports},
@@ -10,34 +10,39 @@ use crate::{
     services::{PortView, ServiceView, Services},
 };
 
-/// Returns the services with the replicas that serve them, as `reader` sees them.
+/// Returns the services with the replicas that serve them, as the replica `reader` sees them.
 pub(crate) fn services(set: &ReplicaSet, reader: Option<&Replica>) -> Services {
     let intent = set.intent();
-    let namespace = intent.namespace().to_owned();
-    let all =
-        |services| Services { intent: set.id(), namespace, services, networks: Vec::new(), network_names: Vec::new() };
-    if !intent.has_names() {
-        return all(Vec::new());
+    let mut services = Vec::new();
+    if intent.has_names() {
+        services.extend(intent.services().iter().map(|service| service_view(set, service)));
+        // The services of other nodes that the intent uses have names, too.
+        services.extend(set.replicas.iter().filter(|replica| replica.is_service()).map(Replica::service_view));
+        open_all_ports(set, &mut services);
+        add_kept_names(set, reader, &mut services);
     }
-    let service = |service: &Service| {
-        let port = |port: &ServicePort| PortView { port: port.port, backends: serving(set, service, *port) };
-        let of = |protocol| service.ports.iter().filter(|port| port.protocol == protocol).map(port).collect();
-        ServiceView { udp_ports: of(Protocol::Udp), ..ServiceView::new(service.name.clone(), of(Protocol::Tcp)) }
-    };
-    let used = set.replicas.iter().filter(|replica| replica.is_service()).map(Replica::service_view);
-    let mut services = intent.services().iter().map(service).chain(used).collect();
-    open_all_ports(set, &mut services);
-    add_kept_names(set, reader, &mut services);
-    all(services)
+
+    let namespace = intent.namespace().to_owned();
+    Services { intent: set.id(), namespace, services, networks: Vec::new(), network_names: Vec::new() }
 }
 
-/// Returns the ports that a live intent shares, each with its network and its workload.
+fn service_view(set: &ReplicaSet, service: &Service) -> ServiceView {
+    let mut view = ServiceView::new(service.name.clone(), Vec::new());
+    for port in &service.ports {
+        let port_view = PortView { port: port.port, backends: serving(set, service, *port) };
+        match port.protocol {
+            Protocol::Tcp => view.ports.push(port_view),
+            Protocol::Udp => view.udp_ports.push(port_view),
+        }
+    }
+    view
+}
+
+/// Returns the ports that a live intent shares in networks, each with the names of its network and its workload.
 pub(crate) fn shared_ports(set: &ReplicaSet) -> impl Iterator<Item = (&str, &str, PortView)> {
-    let is_over = |name: &String| set.replicas.iter().all(|it| it.component() != *name || it.exit().is_some());
-    let sharing =
-        set.intent().workloads.iter().filter(move |component| {
-            !component.shared.is_empty() && set.is_live() && !is_over(&component.workload.name)
-        });
+    let sharing = set.intent().workloads.iter().filter(move |component| {
+        !component.shared.is_empty() && set.is_live() && has_unended_replica(set, &component.workload.name)
+    });
     sharing.flat_map(move |Component { workload, shared, .. }| {
         let name = &workload.name;
         let service = Service { name: name.clone(), ports: Vec::new(), workloads: vec![name.clone()], unready: false };
@@ -47,4 +52,8 @@ pub(crate) fn shared_ports(set: &ReplicaSet) -> impl Iterator<Item = (&str, &str
             Some((network.as_str(), name.as_str(), PortView { port: port.port, backends }))
         })
     })
+}
+
+fn has_unended_replica(set: &ReplicaSet, workload: &str) -> bool {
+    set.replicas.iter().any(|replica| replica.component() == workload && replica.exit().is_none())
 }

@@ -4,6 +4,9 @@
 //!  buy the new places ──► copy while it runs ──► stop ──► copy the rest ──► switch, in one write of the row ──► start
 //! ```
 //! Until the switch, the old version and the old places apply, and a failure returns to them.
+//!
+//! A move consists of *parts*. Each part copies volumes from its *sources* to one new place, its *target*. Restoring a
+//! new intent from a backup is a move, too.
 
 use kernel::{RequestId, Span};
 use manager_messages::ToOrchestrator;
@@ -23,9 +26,10 @@ use crate::{
     volumes::CopyFailure,
 };
 
-/// How long a move looks for providers: as long as a new server does.
+/// How long a move looks for providers. A new server waits for capacity just as long.
 const SEARCH_TIMEOUT: Span = Span::secs(60);
-/// How long it then waits for either provider to come back or to make room: enough for a reboot or the usual notice.
+/// How long a move that has found a provider waits for the old or the new provider to come back, or to make room. This
+/// is enough for a reboot or the usual notice.
 const OUTAGE_TIMEOUT: Span = Span::secs(300);
 
 impl IntentState {
@@ -34,12 +38,17 @@ impl IntentState {
         let parts = Rollout::plan(&self.set, revision)?.moves;
 
         self.supersede_move(cx);
-        // The sender of another move would take the failure for its own.
-        self.move_failure.take_if(|_| !parts.is_empty() || !revision.kind.is_submission());
+        // Cancelling an earlier move records a failure. The user who asked for another move would take that for the
+        // failure of their own move.
+        if !parts.is_empty() || !revision.kind.is_submission() {
+            self.move_failure = None;
+        }
         if parts.is_empty() {
             return self.update(cx, revision);
         }
-        stop_of(&self.set, &parts)?;
+
+        // The services only stop after the first copy, but refuse the move now if they can't be stopped.
+        revision_to_stop(&self.set, &parts)?;
         let Revision { intent, stopped, .. } = revision.clone();
         self.volume_move = Some(Box::new(VolumeMove {
             intent,
@@ -52,6 +61,7 @@ impl IntentState {
         Ok(())
     }
 
+    /// Takes the next step of a move, if there is one, and cancels a move that can't go on.
     pub(super) fn tend_move(&mut self, cx: &mut Context<'_>) {
         if let Err(refusal) = self.advance_move(cx) {
             self.cancel_move(cx, &refusal.text());
@@ -65,73 +75,109 @@ impl IntentState {
         if !self.set.is_live() {
             return Err(Refusal::new(Code::Closed, "the workload has ended"));
         }
-        for part in parts.iter() {
-            if !part.sources.iter().all(|it| self.set.holding(it.place.into()).is_ok_and(|it| !it.data.is_gone)) {
+        for source in parts.iter().flat_map(|part| &part.sources) {
+            let has_data = self.set.holding(source.place.into()).is_ok_and(|holding| !holding.data.is_gone);
+            if !has_data {
                 return Err(Refusal::new(Code::NotFound, "the old provider no longer has the data"));
             }
         }
+
         Part::tend_all(parts, cx, &mut self.set, &mut self.placer.visits, intent);
         cx.set_timer(TimerKind::Move, cx.now + ORDER_RETRY_PAUSE);
-        if let Some(blocked) = parts.iter().find(|it| it.is_blocked(&self.set, &self.placer.visits)) {
-            let timeout = if blocked.target.is_some() || blocked.stands_by { OUTAGE_TIMEOUT } else { SEARCH_TIMEOUT };
-            let is_late = cx.now.since(*blocked_since.get_or_insert(cx.now)) >= timeout;
+
+        if let Some(blocked) = parts.iter().find(|part| part.is_blocked(&self.set, &self.placer.visits)) {
+            let has_found_provider = blocked.target.is_some() || blocked.stands_by;
+            let timeout = if has_found_provider { OUTAGE_TIMEOUT } else { SEARCH_TIMEOUT };
+            let since = *blocked_since.get_or_insert(cx.now);
+            if cx.now.since(since) < timeout {
+                return Ok(());
+            }
             let why = blocked.obstacle.as_deref().unwrap_or("a provider involved in the move is not responding");
-            return if is_late { Err(Refusal::new(Code::Timeout, why)) } else { Ok(()) };
+            return Err(Refusal::new(Code::Timeout, why));
         }
         *blocked_since = None;
+
+        // The slowest part decides, so that the services only stop once every part has copied most of its data.
         match parts.iter().map(Part::progress).min().unwrap_or(Copied::All) {
             Copied::Nothing => Ok(()),
-            Copied::Most => stop_of(&self.set, parts)?.map_or(Ok(()), |stop| self.update(cx, &stop)),
+            Copied::Most => match revision_to_stop(&self.set, parts)? {
+                Some(stop) => self.update(cx, &stop),
+                None => Ok(()),
+            },
             Copied::All | Copied::Needless => self.finish_move(cx),
         }
     }
 
+    /// Switches to the new version and the new places, now that all volumes have been copied.
     fn finish_move(&mut self, cx: &mut Context<'_>) -> Result<(), Refusal> {
         let Some(VolumeMove { intent, stopped, parts, .. }) = self.volume_move.as_deref().cloned() else {
             return Ok(());
         };
-        let places = |part: &Part| part.target.map(|it| it.place).or(part.sources.first().map(|it| it.place));
-        let revision = Revision {
-            stopped,
-            settled: parts.iter().filter_map(places).collect(),
-            ..Revision::submission(intent, false)
-        };
-        if !Rollout::plan(&self.set, &revision)?.moves.iter().all(|needed| parts.iter().any(|it| it.is_like(needed))) {
+        let settled = parts
+            .iter()
+            .filter_map(|part| match part.target {
+                Some(target) => Some(target.place),
+                None => part.sources.first().map(|source| source.place),
+            })
+            .collect();
+        let revision = Revision { stopped, settled, ..Revision::submission(intent, false) };
+
+        let needed_parts = Rollout::plan(&self.set, &revision)?.moves;
+        let has_copied_all = needed_parts.iter().all(|needed| parts.iter().any(|part| part.is_like(needed)));
+        if !has_copied_all {
             return Err(Refusal::new(Code::Unavailable, "a workload created new volumes during the move: try again"));
         }
+
         self.volume_move = None;
         cx.cancel_timer(TimerKind::Move);
-        parts.into_iter().for_each(|part| part.switch(cx, &mut self.set, &mut self.placer.visits));
+        for part in parts {
+            part.switch(cx, &mut self.set, &mut self.placer.visits);
+        }
         self.update(cx, &revision)
     }
 
-    /// Makes way for a command that has been accepted.
+    /// Cancels the move that is under way, if any, because a newer command has been accepted.
     pub(crate) fn supersede_move(&mut self, cx: &mut Context<'_>) {
-        cx.is_dirty |= self.move_failure.take().is_some();
+        self.clear_move_failure(cx);
         self.cancel_move(cx, "another version was submitted");
     }
 
-    /// Gives up a move, and starts the services that it has stopped.
+    /// Stops showing why the latest move has failed.
+    pub(crate) fn clear_move_failure(&mut self, cx: &mut Context<'_>) {
+        if self.move_failure.is_some() {
+            self.move_failure = None;
+            cx.is_dirty = true;
+        }
+    }
+
+    /// Gives up a move, and starts the services that the move has stopped.
     fn cancel_move(&mut self, cx: &mut Context<'_>, why: &str) {
         let Some(volume_move) = self.volume_move.take() else { return };
         let backup = volume_move.backup();
         let VolumeMove { parts, stopped_before, .. } = *volume_move;
         cx.cancel_timer(TimerKind::Move);
         cx.mark_changed();
+
         let has_found_no_room = parts.iter().any(|part| part.target.is_none() && part.obstacle.is_some());
-        parts.into_iter().for_each(|part| part.discard(cx, &mut self.set, &mut self.placer.visits));
+        for part in parts {
+            part.discard(cx, &mut self.set, &mut self.placer.visits);
+        }
+
+        // An intent that was created from a backup has no old version to return to.
         if let Some(number) = backup {
             return self.placer.fail(cx, &mut self.set, format!("cannot restore backup {number}: {why}"));
         }
+
         let mut failure = format!("its volumes could not be moved, so they stay where they were: {why}");
         if has_found_no_room && let Some(advice) = advice_on_old_copies(&self.set) {
             failure = format!("{failure}. {advice}");
         }
         self.move_failure = Some(failure);
-        let back = Revision { stopped: stopped_before, ..Revision::of(&self.set, UpdateKind::Adjustment) };
+
+        let rollback = Revision { stopped: stopped_before, ..Revision::of(&self.set, UpdateKind::Adjustment) };
         if self.set.is_live()
-            && back.changes(&self.set)
-            && let Err(refusal) = self.update(cx, &back)
+            && rollback.changes(&self.set)
+            && let Err(refusal) = self.update(cx, &rollback)
         {
             self.move_failure = Some(refusal.text());
         }
@@ -143,15 +189,22 @@ impl IntentState {
         self.copies.follow(cx, &self.set, needed);
     }
 
+    /// Notes the progress of an attempt to copy volumes. `bytes` has the bytes that are done, and their total.
     pub(super) fn copying(&mut self, cx: &mut Context<'_>, attempt: u64, bytes: (u64, u64)) {
-        let (Some(copy), Some(volume_move)) = (self.copies.copy_of(attempt), &mut self.volume_move) else { return };
-        if let Some(part) = volume_move.part_of(copy) {
-            cx.changed |= std::mem::replace(&mut part.bytes, bytes) != bytes;
+        let Some(copy) = self.copies.copy_of(attempt) else { return };
+        let Some(volume_move) = &mut self.volume_move else { return };
+        if let Some(part) = volume_move.part_of(copy)
+            && part.bytes != bytes
+        {
+            part.bytes = bytes;
+            cx.changed = true;
         }
     }
 
+    /// Handles the result of an attempt to copy volumes.
     pub(super) fn copied(&mut self, cx: &mut Context<'_>, attempt: u64, result: Result<(), CopyFailure>) {
-        let (Some(copy), Some(volume_move)) = (self.copies.copy_of(attempt), &mut self.volume_move) else { return };
+        let Some(copy) = self.copies.copy_of(attempt) else { return };
+        let Some(volume_move) = &mut self.volume_move else { return };
         if let Err(failure) = result {
             if let Err(why) = self.copies.failed(cx.now, &self.set, attempt, failure) {
                 self.cancel_move(cx, &why);
@@ -163,53 +216,71 @@ impl IntentState {
         }
     }
 
+    /// Returns whether a request is the order for a target of the current move.
     pub(crate) fn orders_target(&self, request: RequestId) -> bool {
-        self.volume_move.iter().flat_map(|it| &it.parts).any(|it| it.has_ordered(request))
+        let Some(volume_move) = &self.volume_move else { return false };
+        volume_move.parts.iter().any(|part| part.has_ordered(request))
     }
 
+    /// Handles a message about the order for a target of the current move.
     pub(crate) fn target_news(&mut self, cx: &mut Context<'_>, request: RequestId, message: &ToOrchestrator) {
         let Some(VolumeMove { intent, parts, stopped_before, .. }) = self.volume_move.as_deref_mut() else { return };
-        parts
-            .iter_mut()
-            .filter(|it| it.has_ordered(request))
-            .for_each(|it| it.order_news(cx, &self.set, intent, message));
-        // Unlike a provider that reboots, this one won't be back soon.
+        for part in parts.iter_mut().filter(|part| part.has_ordered(request)) {
+            part.order_news(cx, &self.set, intent, message);
+        }
+
+        // Unlike a provider that reboots, a provider that has taken its machine back won't return soon. Don't keep
+        // the services stopped while waiting for it.
         let is_taken_back = matches!(message, ToOrchestrator::Ended { reason: EndReason::Released, .. });
-        if is_taken_back && self.set.stopped() != *stopped_before && parts.iter().all(|it| it.backup.is_none()) {
+        let is_restore = parts.iter().any(|part| part.backup.is_some());
+        if is_taken_back && self.set.stopped() != *stopped_before && !is_restore {
             self.cancel_move(cx, "the new provider has taken its machine back: try again later");
         }
     }
 
-    /// Returns the status of a move, with the amounts of its running copies.
+    /// Returns the status of a move, with the progress of its running copies.
     pub(super) fn move_progress(&self) -> Option<String> {
         let status = self.move_status()?;
-        let parts = self
-            .volume_move
-            .iter()
-            .flat_map(|it| &it.parts)
-            .filter(|it| it.next_copy(&self.set, &self.placer.visits).is_some());
-        let done: u64 = parts.clone().map(|it| it.bytes.0 >> 20).sum();
-        let total: u64 = parts.map(|it| it.bytes.1 >> 20).sum();
-        Some(if total == 0 { status.to_owned() } else { format!("{status} ({} of {total} MiB)", done.min(total)) })
+
+        let mut done = 0;
+        let mut total = 0;
+        for part in self.volume_move.iter().flat_map(|volume_move| &volume_move.parts) {
+            if part.next_copy(&self.set, &self.placer.visits).is_some() {
+                let (done_bytes, total_bytes) = part.bytes;
+                done += done_bytes >> 20;
+                total += total_bytes >> 20;
+            }
+        }
+
+        if total == 0 {
+            return Some(status.to_owned());
+        }
+        Some(format!("{status} ({} of {total} MiB)", done.min(total)))
     }
 
-    /// Returns the present step of a move, or why the latest one has failed.
+    /// Returns the current step of a move, or why the latest move has failed.
     pub(super) fn move_status(&self) -> Option<&str> {
         let Some(volume_move) = &self.volume_move else {
-            return self.move_failure.as_deref().filter(|_| self.set.is_live());
+            return if self.set.is_live() { self.move_failure.as_deref() } else { None };
         };
-        let obstacle = volume_move.blocked_since.and(volume_move.parts.iter().find_map(|it| it.obstacle.as_deref()));
-        obstacle.or(Some(if volume_move.parts.iter().all(|it| it.target.is_none()) {
+        if volume_move.blocked_since.is_some()
+            && let Some(obstacle) = volume_move.parts.iter().find_map(|part| part.obstacle.as_deref())
+        {
+            return Some(obstacle);
+        }
+
+        Some(if volume_move.parts.iter().all(|part| part.target.is_none()) {
             "reserving room for a copy of the volumes"
         } else if self.set.stopped() == volume_move.stopped_before {
             "copying the volumes"
         } else {
             "stopped until the last changes to its volumes have been copied"
-        }))
+        })
     }
 }
 
-/// Names the copies that earlier moves have left behind, since they take room on the way back.
+/// Tells the user how to delete the copies that earlier moves have left behind. These copies take the room that a move
+/// back to the same provider needs.
 fn advice_on_old_copies(set: &ReplicaSet) -> Option<String> {
     let mut commands = Vec::new();
     for volume in set.volume_views() {
@@ -226,11 +297,21 @@ fn advice_on_old_copies(set: &ReplicaSet) -> Option<String> {
     ))
 }
 
-/// Returns the stop of the services that still use the volumes, if any do.
-fn stop_of(set: &ReplicaSet, parts: &[Part]) -> Result<Option<Revision>, Refusal> {
-    let sources = parts.iter().filter(|it| it.progress() < Copied::All).flat_map(|it| &it.sources);
-    let sources = sources.filter_map(|it| set.holding(it.place.into()).ok());
-    let users = sources.filter(|it| it.replica.is_some()).filter_map(|it| set.user_of(&it));
-    let names: Vec<_> = users.flat_map(|it| it.service_names()).map(str::to_owned).collect();
-    (!names.is_empty()).then(|| Revision::stop(set, &names)).transpose()
+/// Returns the revision that stops the services that still use the volumes to be copied, or `None` if no service does.
+fn revision_to_stop(set: &ReplicaSet, parts: &[Part]) -> Result<Option<Revision>, Refusal> {
+    let mut names = Vec::new();
+    let unfinished = parts.iter().filter(|part| part.progress() < Copied::All);
+    for source in unfinished.flat_map(|part| &part.sources) {
+        if let Ok(holding) = set.holding(source.place.into())
+            && holding.replica.is_some()
+            && let Some(component) = set.user_of(&holding)
+        {
+            names.extend(component.service_names().into_iter().map(str::to_owned));
+        }
+    }
+
+    if names.is_empty() {
+        return Ok(None);
+    }
+    Revision::stop(set, &names).map(Some)
 }

@@ -30,7 +30,7 @@ impl IntentState {
                     batch.slot_news(cx, &mut self.set, request, news);
                 }
             }
-            // It concerns the whole queue, so the manager handles it.
+            // A survey concerns the whole queue, so the manager handles it.
             ExecutorReport::Survey(_) => {}
         }
         Ok(())

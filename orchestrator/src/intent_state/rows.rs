@@ -1,4 +1,4 @@
-//! Assembles an intent's row from its parts, and restores them from it.
+//! Assembles an intent's row from the intent's parts, and restores the parts from the row.
 
 use kernel::IntentId;
 use rear_proto::{RecordError, Row, Table, record};
@@ -25,6 +25,7 @@ impl IntentState {
             let why = format!("intent {id} has {} replicas, not {}", intent.requests(), progress.replicas.len());
             return Err(RecordError { table: Table::Intents.name(), why });
         }
+
         let mut state = Self::new(id, intent, progress.arrived, progress.contract);
         state.endpoints.restore_addresses(&progress.addresses);
         state.volume_move.clone_from(&progress.volume_move);

@@ -23,18 +23,24 @@ impl IntentState {
             );
             return Err(Refusal::new(Code::Unavailable, text));
         }
-        // Beside a workload without replicas, jobs that have succeeded decide the phase.
-        let is_paused = self.set.is_live() && self.intent().workloads.iter().any(|it| it.replicas == 0);
-        if self.phase().has_ended() && !is_paused || self.set.is_deleting() {
+
+        // A workload that is scaled to zero has no say in the phase. If only successful jobs remain, the intent seems
+        // to have ended, but the user must still be able to scale that workload up again.
+        let is_paused = self.set.is_live() && self.intent().workloads.iter().any(|component| component.replicas == 0);
+        let has_ended = self.phase().has_ended() && !is_paused;
+        if has_ended || self.set.is_deleting() {
             let text = format!("workload '{}' has ended or is ending: submit it again", self.intent().name);
             return Err(Refusal::new(Code::Closed, text));
         }
         Ok(())
     }
 
-    /// Any change would end a restore, and let the services start empty.
+    /// Refuses changes while a backup is being restored. Any change would cancel the restore, and let the services
+    /// start with empty volumes.
     fn check_restored(&self) -> Result<(), Refusal> {
-        let Some(number) = self.volume_move.as_ref().and_then(|it| it.backup()) else { return Ok(()) };
+        let Some(number) = self.volume_move.as_ref().and_then(|volume_move| volume_move.backup()) else {
+            return Ok(());
+        };
         let text = format!(
             "'{0}' is being restored from backup {number}: wait until the restore has finished, or cancel it with `tombolo delete \
              {0}`",
@@ -59,7 +65,7 @@ impl IntentState {
     /// Handles a provider's answer to the question whether it has room for a changed replica.
     pub(crate) fn probed(&mut self, cx: &mut Context<'_>, request: RequestId, refusal: Option<&Refusal>) {
         self.set.probed(cx, request, refusal.is_none());
-        let Some(mut proposal) = self.proposal.take_if(|it| it.awaits(request)) else { return };
+        let Some(mut proposal) = self.proposal.take_if(|proposal| proposal.awaits(request)) else { return };
         if let Some(refusal) = refusal {
             let why = format!(
                 "the provider that stores the workload's data can't grant the requested resources ({}), so the \
@@ -72,6 +78,7 @@ impl IntentState {
         self.proposal = Some(proposal);
     }
 
+    /// Refuses the proposed change because a provider has not answered in time.
     pub(crate) fn probes_overdue(&mut self, cx: &mut Context<'_>) {
         if let Some(proposal) = self.proposal.take() {
             proposal.refuse(
@@ -83,7 +90,7 @@ impl IntentState {
         }
     }
 
-    /// Replaces the intent by a changed one.
+    /// Replaces the intent with a changed version.
     ///
     /// # Errors
     /// If [`Rollout::plan`] refuses the change.
@@ -95,6 +102,7 @@ impl IntentState {
         if !self.set.intent().place.implies(&revision.intent.place) {
             self.set.custody.leave_container_files(&revision.settled);
         }
+
         rollout.stop_old(cx, &mut self.set);
         if !rollout.keeps_job() {
             if let Some(batch) = &mut self.batch {
@@ -102,6 +110,7 @@ impl IntentState {
             }
             self.batch = Batch::succeeding(cx, rollout.intent());
         }
+
         let claims = rollout.switch(cx, &mut self.set);
         if let Some(batch) = &mut self.batch {
             batch.renumber_slots(&self.set);
@@ -121,7 +130,8 @@ impl IntentState {
         Ok(())
     }
 
-    /// Replaces the job with its `plain` form, which keeps the deadline.
+    /// Replaces the job with its `plain` form, which runs without a worker. The job keeps its time of arrival, and so
+    /// the deadline of its wait for capacity.
     pub(crate) fn drop_worker(&mut self, cx: &mut Context<'_>, plain: Intent) {
         let arrived = self.set.timeline.arrived();
         match self.update(cx, &Revision::submission(plain, false)) {

@@ -1,45 +1,56 @@
 //! What people and programs see of an intent.
+//!
+//! The *phase* says how far the intent has come in its life. Its *condition* says how it is doing at present, and its
+//! *standing* adds the most urgent problem to that.
 
 use kernel::NodeId;
 
 use super::IntentState;
 use crate::{
     batch::state::Batch,
-    replica::{set::TargetState, state::Replica},
+    replica::set::TargetState,
     view::{Condition, IntentView, Log, LogPlace, Phase, Standing, TasksView, Timetable, WorkloadView},
 };
 
-/// The reason of an intent that was stopped by its number of replicas.
+/// The reason that is shown for an intent that has been scaled to zero.
 const NO_REPLICAS: &str = "it is stopped because it is scaled to 0 replicas";
+/// The reason that is shown for an intent that its user has stopped.
 const STOPPED: &str = "run `tombolo start` to start it again";
 
 impl IntentState {
     /// Returns the current phase.
     pub(crate) fn phase(&self) -> Phase {
         match self.set.target() {
-            TargetState::Live => {
-                let of = |replica: &Replica| replica.phase(self.set.was_placed());
-                let others = self.set.replicas.iter().filter(|replica| !replica.is_slot()).map(of);
-                // One slot is enough, also between two tasks.
-                let slots = self.set.replicas.slots().map(|index| of(&self.set[index])).max();
-                let slots = slots.map(|phase| if self.has_working_job() { phase.max(Phase::Running) } else { phase });
-                let phase = others.chain(slots).min().unwrap_or(Phase::Running);
-                let phase = if self.endpoints.address_trouble(&self.set).is_some() || self.volume_move.is_some() {
-                    phase.min(Phase::Deploying)
-                } else {
-                    phase
-                };
-                // An intent with schedules waits for their times, and one with stopped services for their start.
-                if self.set.intent().schedules.is_empty() && !self.set.has_stopped_parts() {
-                    phase
-                } else {
-                    phase.min(Phase::Running)
-                }
-            }
+            TargetState::Live => self.live_phase(),
             TargetState::Failed => Phase::Failed,
             TargetState::Deleting { .. } if !self.set.is_releasing() => Phase::Deleted,
             TargetState::Deleting { was } => was,
         }
+    }
+
+    /// Returns the phase of a live intent, which is that of its least advanced replica.
+    fn live_phase(&self) -> Phase {
+        let was_placed = self.set.was_placed();
+
+        // A job needs only one slot, so its most advanced slot counts. The job also runs between two tasks.
+        let mut job_phase = self.set.replicas.slots().map(|index| self.set[index].phase(was_placed)).max();
+        if let Some(phase) = job_phase
+            && self.has_working_job()
+        {
+            job_phase = Some(phase.max(Phase::Running));
+        }
+
+        let others = self.set.replicas.iter().filter(|replica| !replica.is_slot());
+        let mut phase =
+            others.map(|replica| replica.phase(was_placed)).chain(job_phase).min().unwrap_or(Phase::Running);
+        if self.endpoints.address_trouble(&self.set).is_some() || self.volume_move.is_some() {
+            phase = phase.min(Phase::Deploying);
+        }
+        // An intent doesn't end while it has schedules that will start runs, or stopped services that may start again.
+        if !self.set.intent().schedules.is_empty() || self.set.has_stopped_parts() {
+            phase = phase.min(Phase::Running);
+        }
+        phase
     }
 
     pub(crate) fn view(&self, me: &NodeId) -> IntentView {
@@ -47,6 +58,7 @@ impl IntentState {
             .set
             .steps
             .views(me, |index| self.set.replicas.get(index).map(|replica| replica.workload().name.clone()));
+        let is_live = self.set.is_live();
         IntentView {
             id: self.set.id(),
             name: self.set.intent().name.clone(),
@@ -55,7 +67,7 @@ impl IntentState {
             reason: self.reason().map(str::to_owned),
             obstacle: self.set.reasons.obstacle(),
             standing: self.standing(),
-            schedules: self.intent().schedules.iter().filter(|_| self.set.is_live()).map(Timetable::of).collect(),
+            schedules: if is_live { self.intent().schedules.iter().map(Timetable::of).collect() } else { Vec::new() },
             story: self.set.steps.story(me),
             arrived: self.set.timeline.arrived(),
             workloads: self.workloads(),
@@ -63,7 +75,7 @@ impl IntentState {
             times: self.set.timeline.times(&self.set.replicas),
             steps,
             kept: self.set.custody.kept_data(),
-            stopped: self.set.stopped().into_iter().filter(|_| self.set.is_live()).collect(),
+            stopped: if is_live { self.set.stopped().into_iter().collect() } else { Default::default() },
             domains: self.intent().place.domains.clone(),
             is_moving: self.volume_move.is_some(),
             move_failure: self.move_failure.clone(),
@@ -75,61 +87,90 @@ impl IntentState {
 
     /// Returns the views of all replicas.
     pub(crate) fn workloads(&self) -> Vec<WorkloadView> {
-        let works = self.has_working_job();
-        let view = |(index, replica): (usize, &Replica)| {
-            let mut view =
-                replica.view(self.placer.standing_of(&self.set, replica, works), self.placer.notes(&self.set, replica));
-            view.reason = view
-                .reason
-                .or_else(|| Some(format!("it {}", self.set.replicas.order_wait(self.set.intent(), replica)?)));
+        let has_working_job = self.has_working_job();
+        let mut views = Vec::new();
+        for (index, replica) in self.set.replicas.shown() {
+            let standing = self.placer.standing_of(&self.set, replica, has_working_job);
+            let mut view = replica.view(standing, self.placer.notes(&self.set, replica));
+            if view.reason.is_none()
+                && let Some(wait) = self.set.replicas.order_wait(self.set.intent(), replica)
+            {
+                view.reason = Some(format!("it {wait}"));
+            }
+            // While the old copy of a replica still runs, that copy has the replica's ports.
             if let Some(old) = self.set.old_copies.endpoints(index) {
                 view.endpoints = old.to_vec();
             }
-            view
-        };
-        self.set.replicas.shown().map(view).collect()
+            views.push(view);
+        }
+        views
     }
 
     /// Returns the reason for the current phase, if it needs one.
     pub(crate) fn reason(&self) -> Option<&str> {
-        let is_live = self.set.is_live();
-        let why_stopped = if self.set.has_stopped_parts() { STOPPED } else { NO_REPLICAS };
-        let restart_reason = self.set.reasons.restart().filter(|_| self.phase() != Phase::Succeeded);
-        let restart_reason = restart_reason.or(self.schedules.trouble()).filter(|_| is_live);
-
-        self.job_wait()
-            .or(self.move_status().filter(|_| self.volume_move.is_some()))
-            .or(restart_reason)
-            .or(self.set.reasons.text())
-            .or_else(|| self.endpoints.address_trouble(&self.set))
-            .or(self.is_stopped().then_some(why_stopped))
+        if let Some(wait) = self.job_wait() {
+            return Some(wait);
+        }
+        if self.volume_move.is_some() {
+            return self.move_status();
+        }
+        if self.set.is_live() {
+            if let Some(restart) = self.set.reasons.restart()
+                && self.phase() != Phase::Succeeded
+            {
+                return Some(restart);
+            }
+            if let Some(trouble) = self.schedules.trouble() {
+                return Some(trouble);
+            }
+        }
+        if let Some(text) = self.set.reasons.text() {
+            return Some(text);
+        }
+        if let Some(trouble) = self.endpoints.address_trouble(&self.set) {
+            return Some(trouble);
+        }
+        if self.is_stopped() {
+            return Some(if self.set.has_stopped_parts() { STOPPED } else { NO_REPLICAS });
+        }
+        None
     }
 
     /// Returns the host name of a replica's pages.
     pub(crate) fn page_host(&self, index: usize) -> Option<String> {
-        Some(crate::page_host(&self.intent().full_name(), &self.set.replicas.get(index)?.workload().name))
+        let replica = self.set.replicas.get(index)?;
+        Some(crate::page_host(&self.intent().full_name(), &replica.workload().name))
     }
 
-    /// Returns the first log of any replica, or the first one of the named workload or replica.
+    /// Returns the log of the first replica that has one, among all replicas or those that match the name `workload`.
     pub(crate) fn log_of(&self, workload: Option<&str>) -> Option<Log<'_>> {
-        let named = |replica: &&Replica| workload.is_none_or(|name| replica.is_named(name));
-        self.set.replicas.iter().filter(named).find_map(|replica| {
-            let place = match replica.exit() {
-                Some(exit) => LogPlace::Kept(&exit.lines),
-                None => LogPlace::Live(replica.on().and(replica.request())?),
-            };
-            Some(Log { replica: &replica.workload().name, place })
-        })
+        for replica in self.set.replicas.iter().filter(|replica| workload.is_none_or(|name| replica.is_named(name))) {
+            let name = &replica.workload().name;
+            if let Some(exit) = replica.exit() {
+                return Some(Log { replica: name, place: LogPlace::Kept(&exit.lines) });
+            }
+            if replica.on().is_some()
+                && let Some(request) = replica.request()
+            {
+                return Some(Log { replica: name, place: LogPlace::Live(request) });
+            }
+        }
+        None
     }
 
-    /// Says why the named workload or replica, or else any, has no place although it should run.
+    /// Says why a replica has no place although it should run. Considers all replicas, or those that match the name
+    /// `workload`.
     pub(crate) fn wait_of(&self, workload: Option<&str>) -> Option<String> {
-        let is_named = |it: &Replica| workload.is_none_or(|name| it.is_named(name));
-        let unplaced =
-            self.set.replicas.shown().filter(|(_, it)| is_named(it) && it.on().is_none() && it.exit().is_none());
-        unplaced
-            .filter(|_| self.set.is_live())
-            .find_map(|(_, it)| self.placer.standing_of(&self.set, it, false).problem)
+        if !self.set.is_live() {
+            return None;
+        }
+        self.set
+            .replicas
+            .shown()
+            .map(|(_, replica)| replica)
+            .filter(|replica| workload.is_none_or(|name| replica.is_named(name)))
+            .filter(|replica| replica.on().is_none() && replica.exit().is_none())
+            .find_map(|replica| self.placer.standing_of(&self.set, replica, false).problem)
     }
 
     pub(crate) fn tasks(&self) -> Option<TasksView> {
@@ -141,12 +182,16 @@ impl IntentState {
     fn is_stopped(&self) -> bool {
         let by_command = self.set.has_stopped_parts();
         self.set.is_live()
-            && self.set.replicas.iter().all(|it| it.is_service() || by_command && it.has_succeeded())
-            && self.intent().schedules.iter().all(|it| by_command && it.suspended)
+            && self.set.replicas.iter().all(|replica| replica.is_service() || (by_command && replica.has_succeeded()))
+            && self.intent().schedules.iter().all(|schedule| by_command && schedule.suspended)
     }
 
+    /// Returns what the slots of a live job are waiting for.
     fn job_wait(&self) -> Option<&str> {
-        self.batch.as_ref().filter(|_| self.set.is_live())?.delay()
+        if !self.set.is_live() {
+            return None;
+        }
+        self.batch.as_ref()?.delay()
     }
 
     /// Returns whether the job has begun, and has a slot.
@@ -154,18 +199,24 @@ impl IntentState {
         self.batch.as_ref().is_some_and(Batch::has_begun) && self.set.replicas.placed_slots() > 0
     }
 
-    /// Returns the state of the intent, without the cost of a sentence.
+    /// Returns the condition of the intent. This is cheaper than [`standing`](Self::standing), which also puts the
+    /// problem into words.
     pub(crate) fn condition(&self) -> Condition {
         match self.set.target() {
             TargetState::Live if self.volume_move.is_some() => Condition::Starting,
             TargetState::Live if self.is_stopped() => Condition::Stopped,
             TargetState::Live => {
-                let works = self.has_working_job();
-                // An intent with schedules waits for their times.
-                let schedules = (!self.set.intent().schedules.is_empty()).then_some(Condition::Running);
-                let address = self.endpoints.address_trouble(&self.set).map(|_| Condition::Starting);
-                let replicas = self.set.replicas.shown().map(|(_, replica)| self.set.condition_of(replica, works));
-                replicas.chain(schedules).chain(address).max().unwrap_or_default()
+                let has_working_job = self.has_working_job();
+                let replicas = self.set.replicas.shown();
+                let mut worst = replicas.map(|(_, replica)| self.set.condition_of(replica, has_working_job)).max();
+                // An intent with schedules is never done, since they will start further runs.
+                if !self.set.intent().schedules.is_empty() {
+                    worst = worst.max(Some(Condition::Running));
+                }
+                if self.endpoints.address_trouble(&self.set).is_some() {
+                    worst = worst.max(Some(Condition::Starting));
+                }
+                worst.unwrap_or_default()
             }
             TargetState::Failed => Condition::Failed,
             TargetState::Deleting { .. } if self.phase() == Phase::Deleted => Condition::Deleted,
@@ -173,35 +224,55 @@ impl IntentState {
         }
     }
 
-    /// Returns the state of the intent, with the most urgent problem of its replicas.
+    /// Returns the condition of the intent, with its most urgent problem.
     pub(crate) fn standing(&self) -> Standing {
         let condition = self.condition();
-        let problem = self.placer.problem(&self.set, self.has_working_job()).or_else(|| match condition {
+        Standing {
+            condition,
+            restarts: self.set.replicas.restarts(),
+            problem: self.most_urgent_problem(condition),
+            deadline: self.placer.queue.queue_deadline(&self.set),
+            expects_capacity: self.placer.queue.expects_capacity(&self.set),
+        }
+    }
+
+    fn most_urgent_problem(&self, condition: Condition) -> Option<String> {
+        if let Some(wait) = self.job_wait() {
+            return Some(wait.to_owned());
+        }
+        if self.volume_move.is_some() {
+            return self.move_progress();
+        }
+        if let Some(problem) = self.placer.problem(&self.set, self.has_working_job()) {
+            return Some(problem);
+        }
+        if let Some(problem) = self.explain(condition) {
+            return Some(problem);
+        }
+        // No move is under way, so this can only be the failure of the latest move.
+        self.move_progress()
+    }
+
+    /// Explains a condition for which no replica has a problem to report.
+    fn explain(&self, condition: Condition) -> Option<String> {
+        match condition {
             // After a start of this node, only the stored reason is left.
             Condition::Failed | Condition::Waiting => self.reason().map(str::to_owned),
             Condition::Running => self.schedules.trouble().map(str::to_owned),
             Condition::Starting => self.endpoints.address_trouble(&self.set).map(str::to_owned),
-            Condition::Deleted => self.set.custody.has_data_to_delete().then(|| {
+            Condition::Deleted if self.set.custody.has_data_to_delete() => Some(
                 "its data will be deleted as soon as its provider is available. If the provider stays unreachable, \
                  ask the provider's owner to delete the data with `tombolo release --delete-data`"
-                    .to_owned()
-            }),
+                    .to_owned(),
+            ),
             Condition::Stopped => self.set.custody.unconfirmed_stop().map(|name| {
                 format!(
-                    "the provider of {name} \
-                 hasn't confirmed the stop. If {name} is still running, it will stop as soon as the provider can be \
-                 reached"
+                    "the provider of {name} hasn't confirmed the stop. If {name} is still running, it will stop as \
+                     soon as the provider can be reached"
                 )
             }),
-            Condition::Done | Condition::Restarting | Condition::Silent => None,
-        });
-        let restarts = self.set.replicas.restarts();
-        let moving = self.move_progress();
-        let problem = if self.volume_move.is_some() { moving } else { problem.or(moving) };
-        let problem = self.job_wait().map(str::to_owned).or(problem);
-        let deadline = self.placer.queue.queue_deadline(&self.set);
-        let expects_capacity = self.placer.queue.expects_capacity(&self.set);
-        Standing { condition, restarts, problem, deadline, expects_capacity }
+            Condition::Deleted | Condition::Done | Condition::Restarting | Condition::Silent => None,
+        }
     }
 
     /// Returns whether no task has run, so that the job can change without losing results.

@@ -19,6 +19,8 @@ use crate::{
 };
 
 impl Manager {
+    /// Accepts a new intent, and starts its search for capacity. The intent runs on `contract` if the user has made one
+    /// by hand, and first restores its volumes from `backup` if there is one.
     pub(crate) fn submit(
         &mut self,
         cx: &mut kernel::Context<'_, Effect>,
@@ -27,15 +29,16 @@ impl Manager {
         contract: Option<ContractId>,
         backup: Option<BackupContents>,
     ) -> Result<(), Refusal> {
+        // Repeating a submission is harmless.
         if let Some(known) = self.intents.get(&id) {
-            let text = format!("a different workload with id {id} already exists");
-            return if *known.intent() == intent { Ok(()) } else { Err(Refusal::new(Code::KeyReused, text)) };
+            if *known.intent() == intent {
+                return Ok(());
+            }
+            return Err(Refusal::new(Code::KeyReused, format!("a different workload with id {id} already exists")));
         }
+
         intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.to_string()))?;
-        let is_in_the_way = |it: &IntentState| {
-            it.intent().is_namesake(&intent) && !it.set.is_deleting() && (is_live(it) || !it.set.holdings().is_empty())
-        };
-        if backup.is_some() && self.intents.values().any(is_in_the_way) {
+        if backup.is_some() && self.intents.values().any(|existing| is_in_the_way(existing, &intent)) {
             let text = format!(
                 "'{0}' already exists: restore the backup into it with `tombolo volume restore`, or run `tombolo delete {0}` first",
                 intent.full_name()
@@ -43,25 +46,8 @@ impl Manager {
             return Err(Refusal::new(Code::Closed, text));
         }
         self.check_submission_limit(&intent)?;
-        let requests = intent.requests();
-        if contract.is_some() && intent.abilities().contains(&crate::intent::Ability::Udp) {
-            let text =
-                "a manually created contract doesn't guarantee UDP support: submit the workload without the contract";
-            return Err(Refusal::new(Code::Malformed, text));
-        }
-        if contract.is_some() && intent.job().is_some() {
-            return Err(Refusal::new(
-                Code::Malformed,
-                "a job with tasks buys its own contracts automatically: submit the job without a contract",
-            ));
-        }
-        if contract.is_some() && requests != 1 {
-            let text = format!(
-                "workload '{}' has {requests} replicas, but a manually created contract runs only one; submit \
-                 each replica as a separate workload",
-                intent.name,
-            );
-            return Err(Refusal::new(Code::Malformed, text));
+        if contract.is_some() {
+            check_fits_manual_contract(&intent)?;
         }
         if let Some(run) = &intent.run
             && self.run(run.clone()).is_none()
@@ -69,15 +55,11 @@ impl Manager {
             let text = format!("schedule '{}' no longer exists, so it can't start a run", run.schedule);
             return Err(Refusal::new(Code::NotFound, text));
         }
-        let capacity = intent
-            .within
-            .map(|id| (id, self.intents.get(&id).map_or(CapacityState::Gone, |state| state.set.capacity())));
-        if let Some((id, CapacityState::Gone | CapacityState::Closed)) = capacity {
-            return Err(Refusal::new(
-                Code::Unavailable,
-                format!("intent {id} has no capacity that other intents can use"),
-            ));
-        }
+        let capacity = match intent.within {
+            Some(buyer) => Some(self.usable_capacity(buyer)?),
+            None => None,
+        };
+
         if self.intents.len() >= self.config.intents && !self.forget_oldest_ended(cx) {
             let text = format!("this node has reached its limit of {} workloads; delete some", self.intents.len());
             return Err(Refusal::new(Code::Overloaded, text));
@@ -85,22 +67,12 @@ impl Manager {
         if let Some(run) = intent.run.clone() {
             self.with(cx, run.of, |state, cx| state.schedules.note_run(cx, &run.schedule, run.at));
         }
+
         let predecessors = if contract.is_none() && backup.is_none() { self.predecessors(&intent) } else { Vec::new() };
         if let Some(latest) = predecessors.first().and_then(|id| self.intents.get_mut(id)) {
-            inherit_volumes(&latest.set, &mut intent);
-            check_undivided(&latest.set, &intent)?;
-            let Heirs { whole, regrouped } = heirs(&latest.set, &intent);
-            if let Some(heir) = regrouped.keys().next() {
-                let text = format!(
-                    "cannot change which services share the volumes of '{heir}' after the workload has ended: run \
-                     `tombolo intents restore` and then submit the change, or add --delete-data to start with empty \
-                     volumes"
-                );
-                return Err(Refusal::new(Code::Malformed, text));
-            }
-            let heirs: Vec<_> = whole.into_iter().map(|(it, heir)| (it.data.place, heir)).collect();
-            heirs.iter().for_each(|(place, heir)| latest.set.custody.reassign(*place, heir));
+            prepare_inheritance(latest, &mut intent)?;
         }
+
         let mut state = IntentState::new(id, intent, cx.now, contract);
         if let Some(backup) = backup {
             let restore = plan_restore(state.intent().clone(), backup)?;
@@ -110,24 +82,39 @@ impl Manager {
         for earlier in predecessors {
             self.with(cx, earlier, |earlier, cx| earlier.set.bequeath(cx, &mut state.set));
         }
+
         self.submissions += 1;
         let number = self.submissions;
         self.intents.insert(id, state);
         self.with(cx, id, |state, cx| {
             state.placer.submit(cx, &mut state.set, number);
-            capacity.iter().for_each(|(_, capacity)| state.placer.follow_capacity(cx, &mut state.set, capacity));
+            if let Some(capacity) = &capacity {
+                state.placer.follow_capacity(cx, &mut state.set, capacity);
+            }
         });
         Ok(())
     }
 
-    /// Removes the oldest ended intent to make space for a new one; returns `false` if there is none. Those with data at providers
-    /// stay, since only they lead to it.
+    /// Returns the state of the capacity that intent `id` buys, or a refusal if no new intent can run within it.
+    fn usable_capacity(&self, id: IntentId) -> Result<CapacityState, Refusal> {
+        let capacity = self.intents.get(&id).map_or(CapacityState::Gone, |state| state.set.capacity());
+        if matches!(capacity, CapacityState::Gone | CapacityState::Closed) {
+            let text = format!("intent {id} has no capacity that other intents can use");
+            return Err(Refusal::new(Code::Unavailable, text));
+        }
+        Ok(capacity)
+    }
+
+    /// Removes the oldest ended intent to make space for a new intent. Returns `false` if none can be removed.
+    ///
+    /// Intents that have data at providers stay, since they are the only record of where that data is.
     fn forget_oldest_ended(&mut self, cx: &mut kernel::Context<'_, Effect>) -> bool {
         let ended =
             self.intents.iter().filter(|(_, state)| state.set.has_ended() && !state.set.custody.has_data_elsewhere());
         let Some((_, id)) = ended.map(|(id, state)| (state.set.timeline.arrived(), *id)).min() else { return false };
         let Some(state) = self.intents.remove(&id) else { return false };
         cx.emit(Effect::Changed { intent: id });
+
         let Self { config, me, requests, timers, revisions, line, .. } = self;
         revisions.forget(&id);
         state.drop_rows(&mut Context {
@@ -157,7 +144,7 @@ impl Manager {
         result
     }
 
-    /// Runs `act` on one intent, and returns its result.
+    /// Runs `act` on one intent and returns its result, or a refusal if the intent doesn't exist.
     pub(super) fn try_with(
         &mut self,
         cx: &mut kernel::Context<'_, Effect>,
@@ -177,7 +164,7 @@ impl Manager {
         command: UserCommand,
     ) {
         let result = match command {
-            // These respond by themselves, since they may have to ask providers first.
+            // Commands that change the intent send their own response, since they may have to ask providers first.
             UserCommand::UpdateDeletingData(intent) => return self.update(cx, ticket, id, *intent, true),
             UserCommand::Scale(replicas) => return self.revise(cx, ticket, id, |set| Revision::scale(set, &replicas)),
             UserCommand::Move(domain) => return self.move_to(cx, ticket, id, domain),
@@ -192,36 +179,107 @@ impl Manager {
                 state.submissions.renew();
                 Ok(())
             }),
-            UserCommand::StopTasks => {
-                self.try_with(cx, id, |state, cx| state.job_parts().map(|(batch, set, _)| batch.stop_tasks(cx, set)))
-            }
+            UserCommand::StopTasks => self.try_with(cx, id, |state, cx| {
+                let (batch, set, _) = state.job_parts()?;
+                batch.stop_tasks(cx, set);
+                Ok(())
+            }),
             UserCommand::RetryTasks(repair) => self.try_with(cx, id, |state, cx| state.retry_job(cx, repair)),
         };
         respond(ticket, id, result, cx);
     }
 
+    /// Deletes an intent and the runs of its schedules. Deleting a recently deleted intent again succeeds.
     pub(super) fn delete(
         &mut self,
         cx: &mut kernel::Context<'_, Effect>,
         id: IntentId,
         deletes_data: bool,
     ) -> Result<(), Refusal> {
-        if self.intents.contains_key(&id) {
+        let exists = self.intents.contains_key(&id);
+        if exists {
             self.with(cx, id, |state, cx| state.delete(cx, deletes_data));
-            self.delete_runs(cx, id, deletes_data);
-            return Ok(());
         }
         self.delete_runs(cx, id, deletes_data);
-        let known = self.deleted.iter().any(|view| view.id == id);
-        if known { Ok(()) } else { Err(Refusal::new(Code::NotFound, format!("there is no workload {id}"))) }
-    }
 
-    /// Deletes the runs of an intent whose schedules are gone.
-    pub(super) fn delete_runs(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, deletes_data: bool) {
-        let runs = self.intents.iter().filter_map(|(run_id, state)| Some((*run_id, state.intent().run.as_ref()?)));
-        let gone = runs.filter(|(_, run)| run.of == id && self.run((*run).clone()).is_none());
-        for run in gone.map(|(id, _)| id).collect::<Vec<_>>() {
-            self.with(cx, run, |state, cx| state.delete(cx, deletes_data));
+        if exists || self.deleted.iter().any(|view| view.id == id) {
+            Ok(())
+        } else {
+            Err(Refusal::new(Code::NotFound, format!("there is no workload {id}")))
         }
     }
+
+    /// Deletes the runs that were started by schedules that intent `id` no longer has.
+    pub(super) fn delete_runs(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, deletes_data: bool) {
+        let mut orphans = Vec::new();
+        for (run_id, state) in &self.intents {
+            if let Some(run) = &state.intent().run
+                && run.of == id
+                && self.run(run.clone()).is_none()
+            {
+                orphans.push(*run_id);
+            }
+        }
+
+        for run_id in orphans {
+            self.with(cx, run_id, |state, cx| state.delete(cx, deletes_data));
+        }
+    }
+}
+
+/// Returns whether an `existing` intent keeps a `new` intent of the same name from being created from a backup, because
+/// it still runs or still has data.
+fn is_in_the_way(existing: &IntentState, new: &Intent) -> bool {
+    existing.intent().is_namesake(new)
+        && !existing.set.is_deleting()
+        && (is_live(existing) || !existing.set.holdings().is_empty())
+}
+
+/// Refuses an intent that can't run on a single contract that the user has made by hand.
+fn check_fits_manual_contract(intent: &Intent) -> Result<(), Refusal> {
+    if intent.abilities().contains(&crate::intent::Ability::Udp) {
+        let text =
+            "a manually created contract doesn't guarantee UDP support: submit the workload without the contract";
+        return Err(Refusal::new(Code::Malformed, text));
+    }
+    if intent.job().is_some() {
+        return Err(Refusal::new(
+            Code::Malformed,
+            "a job with tasks buys its own contracts automatically: submit the job without a contract",
+        ));
+    }
+    let requests = intent.requests();
+    if requests != 1 {
+        let text = format!(
+            "workload '{}' has {requests} replicas, but a manually created contract runs only one; submit \
+             each replica as a separate workload",
+            intent.name,
+        );
+        return Err(Refusal::new(Code::Malformed, text));
+    }
+    Ok(())
+}
+
+/// Assigns the data that an ended `predecessor` has left to the workloads of the new intent that inherit it.
+///
+/// # Errors
+/// If the new intent groups the volumes differently.
+fn prepare_inheritance(predecessor: &mut IntentState, intent: &mut Intent) -> Result<(), Refusal> {
+    inherit_volumes(&predecessor.set, intent);
+    check_undivided(&predecessor.set, intent)?;
+    let Heirs { whole, regrouped } = heirs(&predecessor.set, intent);
+    if let Some(heir) = regrouped.keys().next() {
+        let text = format!(
+            "cannot change which services share the volumes of '{heir}' after the workload has ended: run \
+             `tombolo intents restore` and then submit the change, or add --delete-data to start with empty \
+             volumes"
+        );
+        return Err(Refusal::new(Code::Malformed, text));
+    }
+
+    let assignments: Vec<_> = whole.into_iter().map(|(holding, heir)| (holding.data.place, heir)).collect();
+    for (place, heir) in &assignments {
+        predecessor.set.custody.reassign(*place, heir);
+    }
+    Ok(())
 }

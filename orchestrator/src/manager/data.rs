@@ -1,4 +1,7 @@
 //! Passes data from one intent to the next, and commands about data from an application to the runs of its schedules.
+//!
+//! *Idle data* is data that a provider keeps although no replica uses it. To reach such data, or the new place of a
+//! move, the orchestrator sends REAR an *order*: a request that belongs to no replica.
 
 use std::cmp::Reverse;
 
@@ -17,23 +20,14 @@ use crate::{
 };
 
 impl Manager {
-    /// Returns the intents whose volumes a new one takes over, newest first: the earlier runs of its schedule, or else the ended
-    /// intents of its name that nobody has deleted.
+    /// Returns the intents whose volumes a `new` intent takes over, newest first: the earlier runs of its schedule, or
+    /// else the ended intents of its name that nobody has deleted.
     pub fn predecessors(&self, new: &Intent) -> Vec<IntentId> {
-        let precedes = |state: &&IntentState| match (state.intent(), &new.run) {
-            (Intent { run: Some(earlier), .. }, Some(run)) => {
-                (earlier.of, &earlier.schedule) == (run.of, &run.schedule)
-            }
-            (old @ Intent { run: None, .. }, None) => {
-                old.is_namesake(new)
-                    && old.namespace() == new.namespace()
-                    && !state.set.is_deleting()
-                    && !is_live(state)
-            }
-            _ => false,
-        };
-        let with_data = self.intents.values().filter(|state| state.set.custody.has_idle_data() && new.within.is_none());
-        let mut earlier: Vec<_> = with_data.filter(precedes).collect();
+        if new.within.is_some() {
+            return Vec::new();
+        }
+        let mut earlier: Vec<_> =
+            self.intents.values().filter(|state| state.set.custody.has_idle_data() && precedes(state, new)).collect();
         earlier.sort_by_key(|state| Reverse(state.set.number()));
         earlier.into_iter().map(|state| state.set.id()).collect()
     }
@@ -54,7 +48,10 @@ impl Manager {
 
     /// Returns the intents whose data may be lost without their owner's command.
     pub fn data_at_risk(&self, now: Time) -> impl Iterator<Item = (IntentId, DataRisk)> {
-        self.known().filter_map(move |(id, state)| Some((id, state.set.custody.data_risk(&state.set.replicas, now)?)))
+        self.known().filter_map(move |(id, state)| {
+            let risk = state.set.custody.data_risk(&state.set.replicas, now)?;
+            Some((id, risk))
+        })
     }
 
     /// Returns whether `--delete-data` would let a replica of an intent start empty.
@@ -62,24 +59,27 @@ impl Manager {
         self.intents.get(id).is_some_and(|state| state.set.replicas.is_cut_off())
     }
 
-    /// Deletes the data for which an intent or one of its runs waits, or that an ended intent has left.
+    /// Deletes the data for which an intent or one of its runs waits, or that an ended intent has left. Succeeds if
+    /// the deletion succeeds for any of these intents.
     pub(super) fn delete_data(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId) -> Result<(), Refusal> {
-        let is_run =
-            |state: &IntentState| state.intent().run.as_ref().is_some_and(|run| run.of == id) && is_live(state);
-        let runs: Vec<_> = self.known().filter(|(_, state)| is_run(state)).map(|(id, _)| id).collect();
+        let live_runs: Vec<_> = self
+            .known()
+            .filter(|(_, state)| state.intent().run.as_ref().is_some_and(|run| run.of == id) && is_live(state))
+            .map(|(run_id, _)| run_id)
+            .collect();
+
         let mut result = self.change_data(cx, id, IntentState::delete_data);
-        for run in runs {
-            result = self.change_data(cx, run, IntentState::delete_data).or(result);
+        for run in live_runs {
+            if self.change_data(cx, run, IntentState::delete_data).is_ok() {
+                result = Ok(());
+            }
         }
         result
     }
 
-    /// Handles a message about an order for idle data, or for the target of a move; returns `None` if it is about something else.
-    pub(super) fn follow_order(
-        &mut self,
-        cx: &mut kernel::Context<'_, Effect>,
-        message: &ToOrchestrator,
-    ) -> Option<()> {
+    /// Handles a message about an order for idle data, or for the target of a move. Returns `false` if the message is
+    /// about something else.
+    pub(super) fn follow_order(&mut self, cx: &mut kernel::Context<'_, Effect>, message: &ToOrchestrator) -> bool {
         let (ToOrchestrator::LookedUp { request, .. }
         | ToOrchestrator::InCluster { request, .. }
         | ToOrchestrator::Ready { request, .. }
@@ -87,18 +87,21 @@ impl Manager {
         | ToOrchestrator::Ended { request, .. }
         | ToOrchestrator::Undeployed { request, .. }) = *message
         else {
-            return None;
+            return false;
         };
-        let id = self.requests.owner(request)?.intent;
-        let state = self.intents.get(&id)?;
+        let Some(owner) = self.requests.owner(request) else { return false };
+        let Some(state) = self.intents.get(&owner.intent) else { return false };
+
         if state.orders_target(request) {
-            self.with(cx, id, |state, cx| state.target_news(cx, request, message));
-            return Some(());
+            self.with(cx, owner.intent, |state, cx| state.target_news(cx, request, message));
+            return true;
         }
-        let place = state.set.custody.ordered_data(request).or_else(|| state.placer.visits.ordered_data(request))?;
+
+        let place = state.set.custody.ordered_data(request).or_else(|| state.placer.visits.ordered_data(request));
+        let Some(place) = place else { return false };
         let is_local = matches!(place, DataPlace::Local(_));
         let news = match message {
-            ToOrchestrator::InCluster { .. } => return Some(()),
+            ToOrchestrator::InCluster { .. } => return true,
             ToOrchestrator::LookedUp { local: Some(allocation), .. } => {
                 OrderNews::Found(Placement::Local(*allocation), None)
             }
@@ -108,10 +111,25 @@ impl Manager {
             _ => OrderNews::Failed,
         };
         let refusal = if let ToOrchestrator::Failed { refusal, .. } = message { Some(refusal) } else { None };
-        self.with(cx, id, |state, cx| {
+        self.with(cx, owner.intent, |state, cx| {
             state.set.custody.order_news(cx, request, news);
             state.placer.visits.order_news(cx, &mut state.set, request, news, refusal);
         });
-        Some(())
+        true
+    }
+}
+
+/// Returns whether a `new` intent succeeds an earlier intent, and so may take over its volumes.
+fn precedes(earlier: &IntentState, new: &Intent) -> bool {
+    let old = earlier.intent();
+    match (&old.run, &new.run) {
+        (Some(old_run), Some(new_run)) => old_run.of == new_run.of && old_run.schedule == new_run.schedule,
+        (None, None) => {
+            old.is_namesake(new)
+                && old.namespace() == new.namespace()
+                && !earlier.set.is_deleting()
+                && !is_live(earlier)
+        }
+        (Some(_), None) | (None, Some(_)) => false,
     }
 }

@@ -1,4 +1,4 @@
-//! The queries of people who watch intents: states, events, and the places at which to measure. They change nothing.
+//! Queries for monitoring: the states and events of intents, and where their replicas run. They change nothing.
 
 use std::ops::Bound;
 
@@ -9,14 +9,14 @@ use rear_proto::workload::Status;
 use super::Manager;
 use crate::{
     intent_state::IntentState,
-    replica::state::State,
+    replica::state::{Replica, State},
     view::{Condition, Event, Running, Standing},
 };
 
 impl Manager {
     /// Returns the state of each intent that is not deleted.
     pub fn conditions(&self) -> impl Iterator<Item = Condition> {
-        self.intents.values().map(IntentState::condition).filter(|it| *it != Condition::Deleted)
+        self.intents.values().map(IntentState::condition).filter(|condition| *condition != Condition::Deleted)
     }
 
     /// Returns the jobs that have not ended, oldest first.
@@ -27,9 +27,11 @@ impl Manager {
         jobs.into_iter().map(|(id, _)| id).collect()
     }
 
-    /// Returns whether the live job with this full name has workers.
+    /// Returns whether the live job with this full name has workers, or `None` if there is no such job.
     pub fn has_workers(&self, name: &str) -> Option<bool> {
-        self.live().filter(|(_, it)| it.is_named(name)).find_map(|(_, it)| Some(it.job()?.1.worker.is_some()))
+        let (_, tasks) =
+            self.live().filter(|(_, intent)| intent.is_named(name)).find_map(|(_, intent)| intent.job())?;
+        Some(tasks.worker.is_some())
     }
 
     /// Returns the state of an intent; cheaper than [`intent`](Self::intent).
@@ -45,20 +47,31 @@ impl Manager {
     /// Returns the open requests of an intent, each with the name of its replica.
     pub fn requests_of(&self, id: &IntentId) -> impl Iterator<Item = (&str, RequestId)> {
         let replicas = self.intents.get(id).into_iter().flat_map(|state| state.set.replicas.iter());
-        replicas.filter_map(|replica| Some((&*replica.workload().name, replica.request()?)))
+        replicas.filter_map(|replica| {
+            let request = replica.request()?;
+            Some((replica.workload().name.as_str(), request))
+        })
     }
 
     /// Returns the replicas of an intent whose programs run at a provider that responds.
     pub fn running(&self, id: &IntentId) -> Vec<Running> {
+        let mut running = Vec::new();
+        for replica in self.programs(id) {
+            if let State::Deployed { place, run, .. } = replica.state()
+                && run.status == Status::Running
+                && replica.silence().is_none()
+            {
+                let workload = replica.workload();
+                running.push(Running { replica: workload.name.clone(), on: place.on, resources: workload.resources });
+            }
+        }
+        running
+    }
+
+    /// Returns the replicas of an intent that run a program, rather than reserve capacity or hold an account.
+    fn programs(&self, id: &IntentId) -> impl Iterator<Item = &Replica> {
         let state = self.intents.get(id).filter(|state| !state.set.buys_capacity());
-        let replicas = state.into_iter().flat_map(|state| state.set.replicas.iter());
-        let programs = replicas.filter(|replica| !replica.is_service() && replica.silence().is_none());
-        let running = programs.filter_map(|replica| {
-            let State::Deployed { place, run, .. } = replica.state() else { return None };
-            let (name, resources) = (&replica.workload().name, replica.workload().resources);
-            (run.status == Status::Running).then(|| Running { replica: name.clone(), on: place.on, resources })
-        });
-        running.collect()
+        state.into_iter().flat_map(|state| state.set.replicas.iter()).filter(|replica| !replica.is_service())
     }
 
     /// Returns the intent that has made a request.
@@ -68,13 +81,13 @@ impl Manager {
 
     /// Returns the programs of an intent that are deployed, or were left with a provider that doesn't respond.
     pub fn deployed(&self, id: &IntentId) -> impl Iterator<Item = (&Deployment, Option<RequestId>)> {
-        let state = self.intents.get(id).filter(|state| !state.set.buys_capacity());
-        let programs = state.into_iter().flat_map(|state| state.set.replicas.iter()).filter(|it| !it.is_service());
-        let deployed = programs.filter(|it| matches!(it.state(), State::Deployed { .. }) || it.silence().is_some());
-        deployed.map(|replica| (replica.workload(), replica.request()))
+        self.programs(id)
+            .filter(|replica| matches!(replica.state(), State::Deployed { .. }) || replica.silence().is_some())
+            .map(|replica| (replica.workload(), replica.request()))
     }
 
-    /// Returns the ids of all intents that this node still manages, beginning after one of them and ending with it.
+    /// Returns the ids of all intents that this node still manages. They begin after `last`, wrap around, and end with
+    /// `last`.
     pub fn ids_after(&self, last: IntentId) -> impl Iterator<Item = IntentId> {
         let later = self.intents.range((Bound::Excluded(last), Bound::Unbounded));
         later.chain(self.intents.range(..=last)).map(|(id, _)| *id)

@@ -31,8 +31,22 @@ impl Manager {
 
     /// Returns one intent.
     pub fn intent(&self, id: &IntentId) -> Option<IntentView> {
-        let deleted = || self.deleted.iter().rev().find(|view| view.id == *id).cloned();
-        self.intents.get(id).map(|state| state.view(&self.me)).or_else(deleted)
+        match self.intents.get(id) {
+            Some(state) => Some(state.view(&self.me)),
+            None => self.deleted_view(id).cloned(),
+        }
+    }
+
+    /// Returns the last view of a recently deleted intent.
+    fn deleted_view(&self, id: &IntentId) -> Option<&IntentView> {
+        self.deleted.iter().rev().find(|view| view.id == *id)
+    }
+
+    /// Returns the intent that has made a request, and the index of the request's replica.
+    fn owner_of(&self, request: RequestId) -> Option<(&IntentState, usize)> {
+        let owner = self.requests.owner(request)?;
+        let state = self.intents.get(&owner.intent)?;
+        Some((state, owner.replica))
     }
 
     /// Returns the phases of all live intents, each with the time for which it has waited to run.
@@ -40,29 +54,38 @@ impl Manager {
         self.intents.values().map(move |state| (state.phase(), state.set.waited(now)))
     }
 
-    /// Returns the intents that wait to run: the id, for how long, and whether a replica lacks a place.
+    /// Returns the intents that wait to run, other than those that only buy capacity. Each has its id, the time for
+    /// which it has waited, and whether a replica lacks a place.
     pub fn waiting(&self, now: Time) -> impl Iterator<Item = (IntentId, kernel::Span, bool)> {
-        let by_people = self.intents.values().filter(|state| !state.set.buys_capacity());
-        by_people.filter_map(move |state| Some((state.set.id(), state.set.waited(now)?, state.set.lacks_place())))
+        self.intents.values().filter(|state| !state.set.buys_capacity()).filter_map(move |state| {
+            let waited = state.set.waited(now)?;
+            Some((state.set.id(), waited, state.set.lacks_place()))
+        })
     }
 
     /// Returns the schedules whose latest run has failed, each with the id of that run.
     pub fn failed_schedules(&self) -> Vec<(&str, IntentId)> {
-        let mut latest = BTreeMap::new();
+        let mut latest_runs = BTreeMap::new();
         for state in self.intents.values() {
             let Some(run) = &state.intent().run else { continue };
-            // One that still runs says nothing yet.
-            let result = Some(state.phase()).filter(|phase| matches!(phase, Phase::Succeeded | Phase::Failed));
-            let Some(phase) = result.filter(|_| self.intents.get(&run.of).is_some_and(applications::is_live)) else {
+            // A run that hasn't ended says nothing about its schedule yet.
+            let phase = state.phase();
+            if !matches!(phase, Phase::Succeeded | Phase::Failed) {
                 continue;
-            };
+            }
+            if !self.intents.get(&run.of).is_some_and(applications::is_live) {
+                continue;
+            }
+
+            let schedule = (run.of, &*run.schedule);
             let order = (state.set.timeline.arrived(), run.at);
-            let known = latest.entry((run.of, &*run.schedule)).or_insert((order, phase, state.set.id()));
-            if known.0 < order {
-                *known = (order, phase, state.set.id());
+            let is_latest = latest_runs.get(&schedule).is_none_or(|(known_order, _, _)| *known_order < order);
+            if is_latest {
+                latest_runs.insert(schedule, (order, phase, state.set.id()));
             }
         }
-        let failed = latest.into_iter().filter(|(_, (_, phase, _))| *phase == Phase::Failed);
+
+        let failed = latest_runs.into_iter().filter(|(_, (_, phase, _))| *phase == Phase::Failed);
         failed.map(|((_, schedule), (.., run))| (schedule, run)).collect()
     }
 
@@ -70,14 +93,17 @@ impl Manager {
     pub fn silent(&self, now: Time) -> impl Iterator<Item = (IntentId, kernel::Span)> {
         self.intents.values().filter_map(move |state| {
             let silences = state.set.replicas.iter().filter_map(|replica| replica.silence());
-            Some((state.set.id(), silences.map(|silence| silence.lasts(now)).max()?))
+            let longest = silences.map(|silence| silence.lasts(now)).max()?;
+            Some((state.set.id(), longest))
         })
     }
 
     /// Returns the input of a job that scatters files.
     pub fn scattered_input(&self, id: &IntentId) -> Option<rear_proto::library::Reference> {
         let intent = self.intents.get(id)?.intent();
-        intent.job()?.1.worker.as_ref().filter(|worker| worker.scatter).and_then(|_| intent.input())
+        let (_, tasks) = intent.job()?;
+        let scatters = tasks.worker.as_ref().is_some_and(|worker| worker.scatter);
+        if scatters { intent.input() } else { None }
     }
 
     /// Returns the positions of the intents that wait in the queue.
@@ -87,7 +113,7 @@ impl Manager {
 
     /// Returns whether a provider is making room for an intent.
     pub fn stands_by(&self, id: &IntentId) -> bool {
-        self.intents.get(id).is_some_and(|state| state.set.replicas.iter().any(|it| it.stands_by()))
+        self.intents.get(id).is_some_and(|state| state.set.replicas.iter().any(|replica| replica.stands_by()))
     }
 
     /// Returns the counts of an intent's tasks; cheaper than [`intent`](Self::intent).
@@ -95,7 +121,8 @@ impl Manager {
         self.intents.get(id)?.tasks()
     }
 
-    /// Returns the tasks that have ended, each failed one with the number of its last attempt, or 0 if its result was lost.
+    /// Returns the tasks that have ended. A failed task comes with the number of its last attempt, or with 0 if its
+    /// result was lost.
     pub fn ended_tasks(&self, id: &IntentId) -> Vec<(u32, Option<u32>)> {
         self.intents.get(id).and_then(|state| state.batch.as_ref()).map(|batch| batch.ended_tasks()).unwrap_or_default()
     }
@@ -129,7 +156,8 @@ impl Manager {
         self.intents.get(id).map(|state| state.set.timeline.arrived())
     }
 
-    /// Returns how long an intent has waited to run, and how long it goes on waiting; one that has run never gives up.
+    /// Returns how long an intent has waited to run, and how much longer it will wait. The latter is `None` for an
+    /// intent that never gives up, because it has run.
     pub fn wait(&self, id: &IntentId, now: Time) -> Option<(kernel::Span, Option<kernel::Span>)> {
         let state = self.intents.get(id)?;
         Some((state.set.waited(now)?, state.placer.queue.remaining_wait(&state.set, now)))
@@ -137,32 +165,32 @@ impl Manager {
 
     /// Returns whether a replica of an intent waits for the provider that has its data.
     pub fn awaits_data(&self, intent: &IntentId) -> bool {
-        self.intents.get(intent).is_some_and(|state| state.set.replicas.iter().any(|it| it.awaits_data()))
+        self.intents.get(intent).is_some_and(|state| state.set.replicas.iter().any(|replica| replica.awaits_data()))
     }
 
     /// Returns the phase of an intent; cheaper than [`intent`](Self::intent).
     pub fn phase(&self, id: &IntentId) -> Option<crate::Phase> {
-        let deleted = || self.deleted.iter().rev().find(|view| view.id == *id).map(|view| view.phase);
-        self.intents.get(id).map(|state| state.phase()).or_else(deleted)
+        match self.intents.get(id) {
+            Some(state) => Some(state.phase()),
+            None => self.deleted_view(id).map(|view| view.phase),
+        }
     }
 
     /// Returns the replicas of an intent; cheaper than [`intent`](Self::intent).
     pub fn workloads(&self, id: &IntentId) -> Vec<WorkloadView> {
-        let deleted = || self.deleted.iter().rev().find(|view| view.id == *id).map(|view| view.workloads.clone());
-        self.intents.get(id).map(|state| state.workloads()).or_else(deleted).unwrap_or_default()
+        match self.intents.get(id) {
+            Some(state) => state.workloads(),
+            None => self.deleted_view(id).map(|view| view.workloads.clone()).unwrap_or_default(),
+        }
     }
 
     /// Returns when each phase of an intent ended, and the reason for its current phase; cheaper than
     /// [`intent`](Self::intent).
     pub fn times(&self, id: &IntentId) -> Option<(Times, Option<&str>)> {
-        let deleted = || {
-            let view = self.deleted.iter().rev().find(|view| view.id == *id)?;
-            Some((view.times, view.reason.as_deref()))
-        };
-        self.intents
-            .get(id)
-            .map(|state| (state.set.timeline.times(&state.set.replicas), state.reason()))
-            .or_else(deleted)
+        match self.intents.get(id) {
+            Some(state) => Some((state.set.timeline.times(&state.set.replicas), state.reason())),
+            None => self.deleted_view(id).map(|view| (view.times, view.reason.as_deref())),
+        }
     }
 
     /// Returns the cause for which an intent lacks a place.
@@ -184,14 +212,12 @@ impl Manager {
     pub fn waiting_hint(&self, intent: &IntentId, workload: Option<&str>) -> Option<String> {
         let state = self.intents.get(intent)?;
         let name = workload.unwrap_or(&state.intent().name);
-        Some(format!(
-            "'{name}' isn't running, but will start automatically as soon as possible: {}",
-            state.wait_of(workload)?
-        ))
+        let why = state.wait_of(workload)?;
+        Some(format!("'{name}' isn't running, but will start automatically as soon as possible: {why}"))
     }
 
-    /// Returns the request of the first replica that has a place, or of the first such one of the named workload or
-    /// replica.
+    /// Returns the request of the first replica that has a place, among all replicas or those that match the name
+    /// `workload`.
     pub fn request_of(&self, intent: &IntentId, workload: Option<&str>) -> Option<RequestId> {
         match self.log_of(intent, workload)?.place {
             LogPlace::Live(request) => Some(request),
@@ -199,16 +225,22 @@ impl Manager {
         }
     }
 
-    /// Returns the services of the intent to which a request belongs; `None` for a pod of a virtual node, whose cluster has them.
+    /// Returns the services of the intent to which a request belongs. Returns `None` for a pod of a virtual node, since
+    /// the pod's cluster provides its services.
     pub fn services(&self, request: RequestId) -> Option<Services> {
-        let owner = self.requests.owner(request)?;
-        let state = self.intents.get(&owner.intent)?;
+        let (state, index) = self.owner_of(request)?;
+        if state.intent().within.is_some() {
+            return None;
+        }
+
         // A run of a schedule uses the services of its application.
-        let application = state.intent().run.as_ref().and_then(|run| self.intents.get(&run.of));
-        let replica = state.set.replicas.get(owner.replica);
-        let networks = replica.map(|replica| state.intent().networks_of(replica.component()).to_vec());
-        let services = state.intent().within.is_none().then(|| services(&application.unwrap_or(state).set, replica))?;
-        Some(Services { networks: networks.unwrap_or_default(), ..services })
+        let application = state.intent().run.as_ref().and_then(|run| self.intents.get(&run.of)).unwrap_or(state);
+        let replica = state.set.replicas.get(index);
+        let networks = match replica {
+            Some(replica) => state.intent().networks_of(replica.component()).to_vec(),
+            None => Vec::new(),
+        };
+        Some(Services { networks, ..services(&application.set, replica) })
     }
 
     /// Returns whether an intent shares a port in a network.
@@ -216,44 +248,50 @@ impl Manager {
         self.intents.get(id).is_some_and(|state| shared_ports(&state.set).next().is_some())
     }
 
-    /// Returns the names that this node's intents share in networks, with the replicas that serve them. Workloads with the same
-    /// name serve it together.
+    /// Returns the names that this node's intents share in networks, with the replicas that serve them. Workloads with
+    /// the same name serve that name together.
     pub fn shared_names(&self) -> Vec<SharedName> {
         let mut names = BTreeMap::<_, BTreeMap<u16, Vec<Backend>>>::new();
-        for (network, name, PortView { port, backends }) in
-            self.intents.values().flat_map(|state| shared_ports(&state.set))
-        {
-            names.entry((network, name)).or_default().entry(port).or_default().extend(backends);
+        for state in self.intents.values() {
+            for (network, name, PortView { port, backends }) in shared_ports(&state.set) {
+                names.entry((network, name)).or_default().entry(port).or_default().extend(backends);
+            }
         }
-        let shared = |((network, name), ports): ((&str, &str), BTreeMap<_, _>)| {
+
+        let mut shared = Vec::new();
+        for ((network, name), ports) in names {
             let ports = ports.into_iter().take(MAX_SHARED_PORTS).map(|(port, backends)| PortView { port, backends });
-            SharedName { network: network.to_owned(), name: name.to_owned(), ports: ports.collect() }
-        };
-        names.into_iter().map(shared).collect()
+            shared.push(SharedName { network: network.to_owned(), name: name.to_owned(), ports: ports.collect() });
+        }
+        shared
     }
 
-    /// Returns the services that the workload of a request uses, each with its name and its place; `None` if this node lacks the
-    /// account of one.
+    /// Returns the services that the workload of a request uses, each with its name and its place. Returns `None` if
+    /// this node still lacks the account at any of these services.
     pub fn accounts_for(&self, request: RequestId) -> Option<Vec<(String, Placement)>> {
-        let state =
-            self.requests.owner(request).and_then(|owner| Some((self.intents.get(&owner.intent)?, owner.replica)));
-        state.map_or(Some(Vec::new()), |(state, index)| state.set.replicas.accounts_for(index))
+        match self.owner_of(request) {
+            Some((state, index)) => state.set.replicas.accounts_for(index),
+            None => Some(Vec::new()),
+        }
     }
 
     /// Returns the key of a replica's submission, and the bundle with the registry logins that its provider may use.
     pub fn registry_access(&self, request: RequestId, on: Placement) -> Option<(kernel::Key, Option<Digest>)> {
-        let owner = self.requests.owner(request)?;
-        let state =
-            self.intents.get(&owner.intent).filter(|state| state.set.replicas.is_current(owner.replica, request))?;
-        Some((state.submissions.submission_key(&state.set, self.clock_since), logins(&state.set, owner.replica, on)))
+        let (state, index) = self.owner_of(request)?;
+        if !state.set.replicas.is_current(index, request) {
+            return None;
+        }
+        let key = state.submissions.submission_key(&state.set, self.clock_since);
+        Some((key, logins(&state.set, index, on)))
     }
 
-    /// Returns the intents that use the capacity of another one.
+    /// Returns the intents that run within the capacity that another intent has bought.
     pub fn inside(&self, capacity: IntentId) -> impl Iterator<Item = IntentId> {
         self.intents.iter().filter(move |(_, state)| state.intent().within == Some(capacity)).map(|(id, _)| *id)
     }
 
-    /// Returns whether the provider of an intent's capacity has given notice. It only tells the workloads that use it.
+    /// Returns whether the provider of an intent's capacity has given notice. The provider only tells the workloads
+    /// that run within the capacity, so this checks their intents.
     pub fn has_notice(&self, capacity: IntentId) -> bool {
         self.intents.values().any(|state| state.intent().within == Some(capacity) && state.set.replicas.has_notice())
     }
@@ -283,9 +321,12 @@ impl Manager {
 
     /// Returns the digests of the bundles that all intents use.
     pub fn bundles(&self) -> BTreeSet<Digest> {
-        let intents = || self.intents.values().flat_map(IntentState::versions);
-        let logins = intents().flat_map(Intent::all_workloads).filter_map(|it| it.image_needs.logins);
-        intents().flat_map(Intent::bundles).map(|(_, bundle)| bundle).chain(logins).collect()
+        let mut bundles = BTreeSet::new();
+        for intent in self.intents.values().flat_map(IntentState::versions) {
+            bundles.extend(intent.bundles().map(|(_, bundle)| bundle));
+            bundles.extend(intent.all_workloads().filter_map(|workload| workload.image_needs.logins));
+        }
+        bundles
     }
 
     /// Returns the bundles that an intent uses, by the names of its workloads.
@@ -295,13 +336,10 @@ impl Manager {
         bundles.map(|(workload, bundle)| (workload.to_owned(), bundle)).collect()
     }
 
-    /// Returns whether the replica of a request replaces that of an older one.
+    /// Returns whether the replica of a request replaces the replica of an `older` request.
     pub fn replaces(&self, request: RequestId, older: RequestId) -> bool {
-        let state =
-            self.requests.owner(request).and_then(|owner| Some((self.intents.get(&owner.intent)?, owner.replica)));
-        state.is_some_and(|(state, index)| {
-            state.set.has_replaced(index, older) && !state.set.old_copies.is_open_early(&state.set.replicas, index)
-        })
+        let Some((state, index)) = self.owner_of(request) else { return false };
+        state.set.has_replaced(index, older) && !state.set.old_copies.is_open_early(&state.set.replicas, index)
     }
 
     /// Returns the ports of an intent whose connections the daemon spreads over several replicas.
@@ -322,23 +360,26 @@ impl Manager {
 
     /// Returns the host name of a replica's pages.
     pub fn page_host(&self, request: RequestId) -> Option<String> {
-        let owner = self.requests.owner(request)?;
-        self.intents.get(&owner.intent)?.page_host(owner.replica)
+        let (state, index) = self.owner_of(request)?;
+        state.page_host(index)
     }
 
     /// Returns the protocol of a replica's port.
     pub fn protocol(&self, request: RequestId, name: &str) -> Protocol {
-        let protocol = self.requests.owner(request).and_then(|owner| {
-            let state = self.intents.get(&owner.intent)?;
-            Some(state.intent().protocol(state.set.replicas.get(owner.replica)?.component(), name))
-        });
-        protocol.unwrap_or_default()
+        if let Some((state, index)) = self.owner_of(request)
+            && let Some(replica) = state.set.replicas.get(index)
+        {
+            state.intent().protocol(replica.component(), name)
+        } else {
+            Protocol::default()
+        }
     }
 
     /// Returns the port of this machine on which a replica's port should be reachable.
     pub fn local_port(&self, request: RequestId, name: &str) -> LocalPort {
-        let state =
-            self.requests.owner(request).and_then(|owner| Some((self.intents.get(&owner.intent)?, owner.replica)));
-        state.map_or(LocalPort::Free, |(state, index)| state.endpoints.local_port(&state.set, index, name))
+        match self.owner_of(request) {
+            Some((state, index)) => state.endpoints.local_port(&state.set, index, name),
+            None => LocalPort::Free,
+        }
     }
 }

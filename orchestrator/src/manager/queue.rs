@@ -1,4 +1,7 @@
-//! Tells the intents in the queue why they wait, from [surveys](crate::survey) and from the searches of those ahead.
+//! Tells waiting intents why they wait.
+//!
+//! Only the first intent of a queue, its *head*, searches for capacity. The other intents learn the reason from the
+//! head's searches, and from [surveys](crate::survey) of the providers.
 
 use kernel::IntentId;
 use rear_proto::{Refusal, Selector};
@@ -11,20 +14,31 @@ use crate::{
 };
 
 impl Manager {
-    /// Returns the first intent of each queue that needs a survey, and whether that queue has intents that no survey has reached.
+    /// Returns, for each queue, the first intent that needs a survey, and whether the queue has an intent that no
+    /// survey has reached yet.
     pub fn intents_to_survey(&self) -> Vec<(IntentId, bool)> {
-        let first = |head| {
-            let states = self.line.queue_of(head).filter_map(|id| self.intents.get(&id));
-            let waiting = states.filter_map(|state| {
-                let (queue, set) = (&state.placer.queue, &state.set);
-                let as_job = queue.is_queued_job(set).then(|| queue.survey().is_none());
-                let as_other = set.replicas.unplaced().next().map(|_| queue.unsuitable().is_none());
-                Some((set.id(), as_job.max(as_other)?))
-            });
-            let mut waiting = waiting.peekable();
-            Some((waiting.peek()?.0, waiting.any(|(_, is_new)| is_new)))
-        };
-        self.line.heads().into_iter().filter_map(first).collect()
+        self.line.heads().into_iter().filter_map(|head| self.first_to_survey(head)).collect()
+    }
+
+    /// Returns the entry of [`intents_to_survey`](Self::intents_to_survey) for the queue of `head`.
+    fn first_to_survey(&self, head: IntentId) -> Option<(IntentId, bool)> {
+        let mut first = None;
+        for state in self.line.queue_of(head).filter_map(|id| self.intents.get(&id)) {
+            let queue = &state.placer.queue;
+            let is_queued_job = queue.is_queued_job(&state.set);
+            let has_unplaced_replica = state.set.replicas.unplaced().next().is_some();
+            if !is_queued_job && !has_unplaced_replica {
+                continue;
+            }
+
+            let first_id = *first.get_or_insert(state.set.id());
+            let lacks_survey =
+                (is_queued_job && queue.survey().is_none()) || (has_unplaced_replica && queue.unsuitable().is_none());
+            if lacks_survey {
+                return Some((first_id, true));
+            }
+        }
+        first.map(|id| (id, false))
     }
 
     /// Returns whether an intent needs something that no known provider can do.
@@ -32,67 +46,99 @@ impl Manager {
         self.intents.get(id).and_then(|state| state.placer.queue.unsuitable()).is_some_and(|found| !found.is_empty())
     }
 
-    /// Passes news of a closed lender from the first intent of a queue to the others, which don't search.
+    /// Passes the news that a lender is closed, or no longer closed, from the head of a queue to the other intents,
+    /// which don't search.
     pub(super) fn share_closure(&mut self, cx: &mut kernel::Context<'_, Effect>, head: IntentId, refusal: &Refusal) {
-        let Some(first) = self.intents.get(&head).filter(|_| self.line.is_head(head)) else { return };
+        let Some(first) = self.intents.get(&head) else { return };
+        if !self.line.is_head(head) {
+            return;
+        }
+
         let closure = first.set.replicas.closure();
         let others = self.line.queue_of(head).skip(1).filter_map(|id| self.intents.get(&id));
-        // Those that have heard of a closure are at the front.
-        let concerned = others.take_while(|it| closure.or(it.set.replicas.closure()).is_some());
-        for id in concerned.map(|it| it.set.id()).collect::<Vec<_>>() {
+        // If the head has found no closure, only the intents that have heard of an earlier closure need the news.
+        // They are at the front of the queue, so the rest needn't be scanned.
+        let concerned = others.take_while(|other| closure.is_some() || other.set.replicas.closure().is_some());
+        let concerned: Vec<_> = concerned.map(|other| other.set.id()).collect();
+        for id in concerned {
             self.with(cx, id, |state, cx| state.placer.share_closure(cx, &mut state.set, closure, refusal));
         }
     }
 
+    /// Applies a survey of the providers to all intents in the same queue as intent `id`.
     pub(super) fn apply_survey(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, providers: &[Provider]) {
         self.survey_jobs(cx, id, providers);
         self.survey_others(cx, id, providers);
     }
 
-    /// Tells the replicas of a queue, other than slots, if no provider suits them.
+    /// Records which replicas in the queue of intent `id`, other than slots, no provider suits.
     fn survey_others(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, providers: &[Provider]) {
-        // The intents of a queue mostly have the same needs.
-        let mut known = Vec::<((Selector, Option<LocalBuild>), Option<Diagnosis>)>::new();
-        for id in self.line.queue_of(id).collect::<Vec<_>>() {
+        // The intents of a queue mostly have the same needs, so each need is diagnosed only once.
+        let mut diagnosed = Vec::<((Selector, Option<LocalBuild>), Option<Diagnosis>)>::new();
+        let queue: Vec<_> = self.line.queue_of(id).collect();
+        for id in queue {
             let Some(state) = self.intents.get(&id) else { continue };
-            let mut found = Vec::<(Selector, Diagnosis)>::new();
+            let mut unsuitable = Vec::<(Selector, Diagnosis)>::new();
             for index in state.set.replicas.unplaced() {
                 let replica = &state.set[index];
                 let selector = state.intent().selector(replica.component(), replica.workload());
-                let need = (selector, state.set.local_build(index));
-                let place = known.iter().position(|(other, _)| *other == need).unwrap_or_else(|| {
-                    known.push((need.clone(), Diagnosis::of_unsuitable(&need.0, need.1.clone(), providers)));
-                    known.len() - 1
+                let build = state.set.local_build(index);
+
+                let earlier = diagnosed.iter().position(|((other_selector, other_build), _)| {
+                    *other_selector == selector && *other_build == build
                 });
-                if found.iter().all(|(selector, _)| *selector != need.0) {
-                    found.extend(known[place].1.clone().map(|diagnosis| (need.0, diagnosis)));
+                let position = match earlier {
+                    Some(position) => position,
+                    None => {
+                        let diagnosis = Diagnosis::of_unsuitable(&selector, build.clone(), providers);
+                        diagnosed.push(((selector.clone(), build), diagnosis));
+                        diagnosed.len() - 1
+                    }
+                };
+
+                let (_, diagnosis) = &diagnosed[position];
+                let is_listed = unsuitable.iter().any(|(listed, _)| *listed == selector);
+                if !is_listed && let Some(diagnosis) = diagnosis {
+                    unsuitable.push((selector, diagnosis.clone()));
                 }
             }
-            if state.placer.queue.unsuitable() != Some(&found) {
-                self.with(cx, id, |state, cx| state.placer.queue.record_unsuitable(cx, found));
+
+            if state.placer.queue.unsuitable() != Some(&unsuitable) {
+                self.with(cx, id, |state, cx| state.placer.queue.record_unsuitable(cx, unsuitable));
             }
         }
     }
 
+    /// Records why the jobs in the queue of intent `id` have no slot. A job that only lacks a provider for its worker,
+    /// and can do without one, is changed to run without it.
     fn survey_jobs(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, providers: &[Provider]) {
-        let jobs = self
+        let jobs: Vec<_> = self
             .line
             .queue_of(id)
             .filter_map(|id| self.intents.get(&id))
-            .filter(|it| it.placer.queue.is_queued_job(&it.set));
-        let jobs: Vec<_> = jobs.collect();
-        // They have the same needs, so one of them answers for all.
+            .filter(|state| state.placer.queue.is_queued_job(&state.set))
+            .collect();
+
+        // The jobs of a queue have the same needs, so the diagnosis of the first job applies to all of them.
         let Some(first) = jobs.first() else { return };
         let diagnosis = Diagnosis::of(first.intent(), providers, cx.now);
-        let simple = jobs.iter().map(|state| state.intent()).find(|intent| intent.can_do_without_worker());
-        let drops_workers = simple.is_some_and(|intent| without_worker(intent, providers).is_some());
-        let outdated =
-            jobs.into_iter().filter(|state| drops_workers || state.placer.queue.survey() != Some(&diagnosis));
-        for id in outdated.map(|state| state.set.id()).collect::<Vec<_>>() {
-            let untouched = self.intents.get(&id).filter(|state| drops_workers && state.is_untouched());
-            match untouched.and_then(|state| without_worker(state.intent(), providers)) {
-                Some(plain) => self.with(cx, id, |state, cx| state.drop_worker(cx, plain)),
-                None => self.with(cx, id, |state, cx| state.placer.note_survey(cx, &mut state.set, diagnosis.clone())),
+        let simple_job = jobs.iter().map(|state| state.intent()).find(|intent| intent.can_do_without_worker());
+        let drops_workers = simple_job.is_some_and(|intent| without_worker(intent, providers).is_some());
+
+        let outdated: Vec<_> = jobs
+            .into_iter()
+            .filter(|state| drops_workers || state.placer.queue.survey() != Some(&diagnosis))
+            .map(|state| state.set.id())
+            .collect();
+        for id in outdated {
+            if drops_workers
+                && let Some(state) = self.intents.get(&id)
+                && state.is_untouched()
+                && let Some(plain) = without_worker(state.intent(), providers)
+            {
+                self.with(cx, id, |state, cx| state.drop_worker(cx, plain));
+            } else {
+                self.with(cx, id, |state, cx| state.placer.note_survey(cx, &mut state.set, diagnosis.clone()));
             }
         }
     }

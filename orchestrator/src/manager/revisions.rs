@@ -1,4 +1,4 @@
-//! Tracks which intents have changed since a given revision, so that callers that poll only read those.
+//! Tracks which intents have changed since a given revision, so that callers that poll only read the changed intents.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,7 @@ impl Revisions {
 pub struct Changes {
     /// All intents, in the order of [`Manager::intents`].
     pub all: Vec<IntentId>,
-    /// Intents that an event has reached since.
+    /// The intents that an event has reached since that revision.
     pub changed: Vec<IntentView>,
     /// The positions of all waiting intents.
     pub positions: BTreeMap<IntentId, Position>,
@@ -53,8 +53,11 @@ impl Manager {
     /// Returns the changes after change number `since`, or everything if it is 0.
     pub fn changes(&self, since: u64) -> Changes {
         let all: Vec<_> = self.intents.keys().copied().chain(self.deleted.iter().map(|view| view.id)).collect();
-        let is_new = |id: &&IntentId| since == 0 || self.revisions.of.get(id).is_some_and(|number| *number > since);
-        let changed = all.iter().filter(is_new).filter_map(|id| self.intent(id)).collect();
+        let changed = all
+            .iter()
+            .filter(|id| since == 0 || self.revisions.of.get(id).is_some_and(|number| *number > since))
+            .filter_map(|id| self.intent(id))
+            .collect();
         Changes { all, changed, positions: self.positions(), latest: self.revisions.latest }
     }
 }

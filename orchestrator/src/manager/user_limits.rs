@@ -20,8 +20,9 @@ impl Manager {
     /// Returns the resources of a user's replicas that have a place.
     pub fn held_by(&self, user: UserName) -> Resources {
         let shares = &self.line.shares;
-        // On a user's own node, intents need no name.
-        shares.of((shares.node_user != Some(user)).then_some(user)).placed
+        // On the node that was invited for this user, the user's intents carry no user name.
+        let name = if shares.node_user == Some(user) { None } else { Some(user) };
+        shares.of(name).placed
     }
 
     /// Returns whether an intent waits because of its user's limit.
@@ -29,11 +30,13 @@ impl Manager {
         self.intents.get(id).is_some_and(|state| state.set.replicas.is_over_limit())
     }
 
-    /// Takes new limits. Slots beyond them close after their tasks, and everything else keeps running.
+    /// Applies new limits. Slots that exceed a limit close after their tasks, and everything else keeps running.
     pub(super) fn apply_limits(&mut self, cx: &mut kernel::Context<'_, Effect>, limits: BTreeMap<UserName, Resources>) {
         self.line.shares.limits = limits;
         self.line.nudge_all();
+
         let shares = &self.line.shares;
+        // What each user will hold once the surplus slots have closed.
         let mut remaining = BTreeMap::new();
         let mut surplus = Vec::new();
         for (id, job) in self.known() {
@@ -48,6 +51,7 @@ impl Manager {
                 }
             }
         }
+
         for (id, slot) in surplus {
             self.retire(cx, id, &[slot]);
         }
@@ -56,38 +60,62 @@ impl Manager {
     /// Refuses an intent that exceeds its user's limit on its own.
     pub(super) fn check_submission_limit(&self, intent: &Intent) -> Result<(), Refusal> {
         let scheduled = intent.schedules.iter().map(|schedule| least_need(&schedule.workloads));
-        let mut needs = scheduled.chain(intent.capacity).chain([least_need(&intent.workloads)]);
-        let Some(limit) = needs.find_map(|need| self.line.shares.exceeded(intent.user, &Resources::default(), &need))
-        else {
-            return Ok(());
-        };
-        Err(Refusal::new(Code::QuotaExceeded, format!("'{}' needs more than {limit}: {REMEDY}", intent.name)))
+        for need in scheduled.chain(intent.capacity).chain([least_need(&intent.workloads)]) {
+            if let Some(limit) = self.line.shares.exceeded(intent.user, &Resources::default(), &need) {
+                let text = format!("'{}' needs more than {limit}: {REMEDY}", intent.name);
+                return Err(Refusal::new(Code::QuotaExceeded, text));
+            }
+        }
+        Ok(())
     }
 
-    /// Refuses a change that doesn't fit beside the user's other intents, before it stops anything. Slots can give way.
+    /// Refuses a change that doesn't fit beside the user's other intents, before the change stops anything.
     pub(super) fn check_growth_limit(&self, id: IntentId, next: &Revision) -> Result<(), Refusal> {
-        let Some(state) = self.intents.get(&id).filter(|_| !self.line.shares.limits.is_empty()) else { return Ok(()) };
+        if self.line.shares.limits.is_empty() {
+            return Ok(());
+        }
+        let Some(state) = self.intents.get(&id) else { return Ok(()) };
         let user = state.intent().user;
         let wanted = next.intent.clone().without_services(&next.stopped).workloads;
-        // A replica whose size changes gives up its place. It must fit anew even if it shrinks, since the limit may have been lowered.
-        let staying = |new: &Component| {
-            let old = state.intent().component(&new.workload.name)?;
-            let replicas = new.replicas.min(old.replicas);
-            (old.workload.resources == new.workload.resources).then(|| Component { replicas, ..new.clone() })
-        };
-        let kept = least_need(&Vec::from_iter(wanted.iter().filter_map(staying)));
+
+        // A replica whose size changes gives up its place. It must fit anew even if it shrinks, since the limit may
+        // have been lowered.
+        let mut staying = Vec::new();
+        for new in &wanted {
+            if let Some(old) = state.intent().component(&new.workload.name)
+                && old.workload.resources == new.workload.resources
+            {
+                staying.push(Component { replicas: new.replicas.min(old.replicas), ..new.clone() });
+            }
+        }
+        let kept = least_need(&staying);
         let growth = least_need(&wanted).saturating_sub(&kept);
-        let others = self.known().filter(|(other, it)| *other != id && it.intent().user == user);
-        let held = others.map(|(_, other)| sum(&other.set, |it| it.on().is_some() && !it.is_slot()));
-        let held = held.fold(kept, |all, it| all.saturating_add(&it));
-        let Some(limit) = self.line.shares.exceeded(user, &held, &growth) else { return Ok(()) };
-        Err(Refusal::new(Code::QuotaExceeded, format!("this change would exceed {limit}: {REMEDY}")))
+
+        // The slots of the user's other intents don't count, since they can give way.
+        let mut held = kept;
+        for (other_id, other) in self.known() {
+            if other_id != id && other.intent().user == user {
+                held = held.saturating_add(&sum(&other.set, |replica| replica.on().is_some() && !replica.is_slot()));
+            }
+        }
+
+        match self.line.shares.exceeded(user, &held, &growth) {
+            Some(limit) => {
+                Err(Refusal::new(Code::QuotaExceeded, format!("this change would exceed {limit}: {REMEDY}")))
+            }
+            None => Ok(()),
+        }
     }
 }
 
 /// Returns the resources without which these workloads can't start. A job needs only one slot.
 fn least_need(workloads: &[Component]) -> Resources {
-    let copies = |it: &Component| if it.tasks.is_some() { it.replicas.min(1) } else { it.replicas };
-    let replicas = workloads.iter().flat_map(|it| std::iter::repeat_n(&it.workload.resources, copies(it).into()));
-    replicas.fold(Resources::default(), |all, it| all.saturating_add(it))
+    let mut total = Resources::default();
+    for component in workloads {
+        let replicas = if component.tasks.is_some() { component.replicas.min(1) } else { component.replicas };
+        for _ in 0..replicas {
+            total = total.saturating_add(&component.workload.resources);
+        }
+    }
+    total
 }

@@ -1,4 +1,6 @@
 //! The capacity that an intent needs or will free, and its rank in the queue.
+//!
+//! A *need* is a hash of an intent's requirements and its user. Intents with the same need wait in the same queue.
 
 use std::cmp::Reverse;
 
@@ -14,9 +16,28 @@ use crate::{
     replica::{set::ReplicaSet, state::Replica},
 };
 
+/// The capacity that the replicas without a place need.
+pub(crate) struct Lack {
+    /// The runtime of the largest of these replicas.
+    pub(crate) runtime: &'static str,
+    /// The resources of the largest of these replicas.
+    pub(crate) largest: Resources,
+    /// The resources of all these replicas together.
+    pub(crate) total: Resources,
+}
+
+/// A place that its intent will give up by itself, because a slot or a job occupies it.
+pub(crate) struct PassingPlace {
+    /// The machine, if it is known.
+    pub(crate) site: Option<Site>,
+    pub(crate) runtime: &'static str,
+    pub(crate) resources: Resources,
+}
+
+/// Returns the rank with which an intent waits for places.
 pub(crate) fn rank(set: &ReplicaSet) -> Rank {
-    let others_lack = set.replicas.iter().any(|replica| !replica.is_slot() && replica.needs_place());
-    let claim = if set.replicas.placed_slots() > 0 && !others_lack {
+    let lacks_more_than_slots = set.replicas.iter().any(|replica| !replica.is_slot() && replica.needs_place());
+    let claim = if set.replicas.placed_slots() > 0 && !lacks_more_than_slots {
         Claim::MoreSlots
     } else if set.timeline.has_run() {
         Claim::Replacement
@@ -32,36 +53,47 @@ pub(crate) fn rank(set: &ReplicaSet) -> Rank {
     }
 }
 
-/// Returns the rank by which an intent that has places gives them up. For a single job, only its age counts.
+/// Returns the rank that decides whether an intent gives up its places for a waiting intent. A job without slots gains
+/// nothing from having run: among the intents with its priority, only its age counts.
 pub(crate) fn rank_when_running(set: &ReplicaSet) -> Rank {
     let claim = if set.replicas.placed_slots() > 0 { Claim::MoreSlots } else { Claim::FirstPlace };
     Rank { claim, ..rank(set) }
 }
 
-/// Returns a key that is the same for a user's intents that the same places suit. Before their first start, all replicas count.
+/// Returns the need of a replica: a key that is the same for all of a user's intents that the same places suit. Until
+/// the intent has been placed once, the key covers all its replicas, since they are placed together.
 pub(super) fn need(set: &ReplicaSet, index: usize) -> Key {
     need_as(set, index, set.intent().user)
 }
 
-/// Returns whether another user who is ahead is searching for the same as a replica. Chance would decide a race between them.
+/// Returns whether an intent of another user is ahead, and is searching for the same capacity as a replica. If both
+/// searched at the same time, chance would decide which gets the capacity.
 pub(crate) fn has_rival(line: &Line, set: &ReplicaSet, index: usize) -> bool {
     line.searches_ahead_of(rank(set)).any(|(user, need)| need == need_as(set, index, user))
 }
 
+/// Returns the [`need`] that a replica would have if its intent belonged to `user`.
 fn need_as(set: &ReplicaSet, index: usize, user: Option<UserName>) -> Key {
-    let of = |index: usize| {
-        let selector = set.intent().selector(set[index].component(), set[index].workload());
-        let pinned = set.local_build(index).map(|build| build.name).unwrap_or_default();
-        let ceiling = set.ceiling(index).map(|rate| rate.to_string()).unwrap_or_default();
-        format!("{selector}; {ceiling}; {};{pinned}", set.intent().term)
+    let text: String = if set.was_placed() {
+        requirements(set, index)
+    } else {
+        let placed_together = (0..set.replicas.len()).filter(|other| !set[*other].is_slot());
+        placed_together.map(|other| requirements(set, other)).collect()
     };
-    let together = (0..set.replicas.len()).filter(|other| !set[*other].is_slot());
-    let text: String = if set.was_placed() { of(index) } else { together.map(of).collect() };
     let user = user.as_ref().map_or("", |user| user.as_str());
     Key::derive("need", &[text.as_bytes(), user.as_bytes()])
 }
 
-/// Returns whether other places than those of the queue decide about a replica.
+/// Returns a text with everything that decides which places suit a replica.
+fn requirements(set: &ReplicaSet, index: usize) -> String {
+    let selector = set.intent().selector(set[index].component(), set[index].workload());
+    let pinned = set.local_build(index).map(|build| build.name).unwrap_or_default();
+    let ceiling = set.ceiling(index).map(|rate| rate.to_string()).unwrap_or_default();
+    format!("{selector}; {ceiling}; {};{pinned}", set.intent().term)
+}
+
+/// Returns whether a replica stays out of the queue, because it doesn't compete for the same places as the intents
+/// there: it can only use one particular place, or room is already being made for it.
 pub(super) fn is_exempt(set: &ReplicaSet, index: usize) -> bool {
     set.intent().within.is_some()
         || set.contract().is_some()
@@ -69,17 +101,24 @@ pub(super) fn is_exempt(set: &ReplicaSet, index: usize) -> bool {
         || set[index].is_preempting()
 }
 
-/// Returns whether a replica skips the queue: something that has run gets a new place at once, and a single try can't wait.
+/// Returns whether a replica may search without waiting for the intents ahead.
 pub(super) fn is_urgent(set: &ReplicaSet, index: usize) -> bool {
-    set.timeline.has_run() && !set[index].is_slot() || set.intent().wait == Some(Span::ZERO)
+    // A workload that has run gets a new place at once, and an intent that tries only once can't wait.
+    let is_replacement = set.timeline.has_run() && !set[index].is_slot();
+    let tries_once = set.intent().wait == Some(Span::ZERO);
+    is_replacement || tries_once
 }
 
-/// Returns the runtime and the resources of the largest replica that needs a place, and the resources of all of them.
-pub(crate) fn lacking(set: &ReplicaSet) -> Option<(&'static str, Resources, Resources)> {
-    let lacking = || set.replicas.iter().filter(|replica| replica.needs_place()).map(|replica| replica.workload());
-    let largest = lacking().max_by_key(|it| (it.resources.gpu, it.resources.cpu, it.resources.memory))?;
-    let all = lacking().fold(Resources::default(), |all, workload| all.saturating_add(&workload.resources));
-    Some((largest.runtime(), largest.resources, all))
+/// Returns the capacity that an intent lacks, or `None` if no replica needs a place.
+pub(crate) fn lacking(set: &ReplicaSet) -> Option<Lack> {
+    let workloads: Vec<_> =
+        set.replicas.iter().filter(|replica| replica.needs_place()).map(|replica| replica.workload()).collect();
+    let largest = workloads
+        .iter()
+        .max_by_key(|workload| (workload.resources.gpu, workload.resources.cpu, workload.resources.memory))?;
+    let total =
+        workloads.iter().fold(Resources::default(), |total, workload| total.saturating_add(&workload.resources));
+    Some(Lack { runtime: largest.runtime(), largest: largest.resources, total })
 }
 
 /// Returns the number of replicas that have a place.
@@ -87,27 +126,48 @@ pub(crate) fn placed(set: &ReplicaSet) -> usize {
     set.replicas.iter().filter(|replica| replica.on().is_some()).count()
 }
 
-/// Returns the places that it will give up by itself, those of slots and jobs: each with its machine, runtime and resources.
-pub(crate) fn passing_places(set: &ReplicaSet) -> impl Iterator<Item = (Option<Site>, &'static str, Resources)> {
-    let passing = set.replicas.iter().filter(|it| it.policy().ends_by_itself() && it.place().is_some());
-    passing.map(|it| (it.site(), it.workload().runtime(), it.workload().resources))
+/// Returns the places that an intent will give up by itself.
+pub(crate) fn passing_places(set: &ReplicaSet) -> impl Iterator<Item = PassingPlace> {
+    let passing = set.replicas.iter().filter(|replica| replica.policy().ends_by_itself() && replica.place().is_some());
+    passing.map(|replica| PassingPlace {
+        site: replica.site(),
+        runtime: replica.workload().runtime(),
+        resources: replica.workload().resources,
+    })
 }
 
-/// Returns the resources of some of its replicas. The capacity of another intent counts for that intent.
+/// Returns the total resources of the replicas for which `counts` is true, other than accounts at services.
 pub(crate) fn sum(set: &ReplicaSet, counts: impl Fn(&Replica) -> bool) -> Resources {
-    let counted = set.replicas.iter().filter(|it| set.intent().within.is_none() && !it.is_service() && counts(it));
-    counted.fold(Resources::default(), |sum, it| sum.saturating_add(&it.workload().resources))
+    // Capacity that another intent has bought is counted for that intent.
+    if set.intent().within.is_some() {
+        return Resources::default();
+    }
+    let counted = set.replicas.iter().filter(|replica| !replica.is_service() && counts(replica));
+    counted.fold(Resources::default(), |sum, replica| sum.saturating_add(&replica.workload().resources))
 }
 
+/// Returns the capacity that an intent adds to its user's share.
 pub(crate) fn held(set: &ReplicaSet) -> Held {
-    Held { placed: sum(set, |it| it.on().is_some()), claimed: sum(set, Replica::may_get_capacity) }
+    Held { placed: sum(set, |replica| replica.on().is_some()), claimed: sum(set, Replica::may_get_capacity) }
 }
 
-/// Describes the user's limit, if it keeps a replica from searching. Before their first start, all replicas must fit.
+/// Describes the user's limit, if it keeps a replica from searching.
 pub(crate) fn exceeded_limit(shares: &Shares, set: &ReplicaSet, index: usize) -> Option<String> {
     let user = set.intent().user;
-    shares.node_user.or(user)?;
-    let is_wanted = |it: &Replica| it.origin() == set[index].origin() || !set.was_placed() && !it.is_slot();
-    let held = shares.beside(set.id(), user).saturating_add(&sum(set, |it| it.may_get_capacity() && !is_wanted(it)));
-    shares.exceeded(user, &held, &sum(set, |it| is_wanted(it) && !it.is_collector()))
+    // Only users have limits.
+    if shares.node_user.is_none() && user.is_none() {
+        return None;
+    }
+
+    let searching = &set[index];
+    let held_by_others = shares.beside(set.id(), user);
+    let held_by_siblings = sum(set, |replica| replica.may_get_capacity() && !must_fit_with(set, searching, replica));
+    let wanted = sum(set, |replica| must_fit_with(set, searching, replica) && !replica.is_collector());
+    shares.exceeded(user, &held_by_others.saturating_add(&held_by_siblings), &wanted)
+}
+
+/// Returns whether `replica` must fit into the user's limit before the `searching` replica may search. Until an intent
+/// has been placed once, all its replicas other than slots must fit, since they are placed together.
+fn must_fit_with(set: &ReplicaSet, searching: &Replica, replica: &Replica) -> bool {
+    replica.origin() == searching.origin() || (!set.was_placed() && !replica.is_slot())
 }

@@ -1,4 +1,7 @@
-//! The contents of an intent's row. A new field needs a default that suits older rows. Never rename a field or a variant.
+//! The contents of an intent's row.
+//!
+//! Rows of earlier releases must stay readable: a new field needs a default that suits them, and no field or variant
+//! may ever be renamed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,12 +56,12 @@ pub(crate) struct Progress {
     pub(crate) stopped: Option<Box<Stopped>>,
     pub(crate) deletes_data: bool,
     pub(crate) implied_restarts: BTreeSet<String>,
-    /// The time from its arrival until the lender for which it waits reopens.
+    /// The time from the intent's arrival until the lender for which it waits reopens.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) closed_for: Option<Span>,
     #[serde(skip_serializing_if = "Spending::is_empty")]
     pub(crate) spending: Spending,
-    /// Stored after the JSON.
+    /// Stored in binary form, after the JSON.
     #[serde(skip)]
     pub(crate) steps: Vec<StoredStep>,
     /// Whether the row is older than version 14.
@@ -74,14 +77,15 @@ pub(crate) struct ReplicaRecord {
     pub(crate) attempt: u32,
     pub(crate) failures: Failures,
     pub(crate) on: Option<Placement>,
-    /// Whether it still waits for other workloads, or its new version is on trial.
+    /// Whether the replica still waits for other workloads, or its new version is on trial.
     pub(crate) is_unstarted: bool,
     pub(crate) last_ports: BTreeMap<String, u16>,
     pub(crate) data: Option<ReplicaData>,
     /// For a slot with long tasks: the start of the work that a move would lose.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) working_since: Option<Time>,
-    /// The price of the free loan that it has or has lost. The loan may end while this node is down.
+    /// The price of the free loan that the replica has or has lost. It is stored because the loan may end while this
+    /// node is down.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) loan_price: Option<Rate>,
 }
@@ -103,14 +107,14 @@ pub(crate) struct IdleRecord {
     pub(crate) service: Option<String>,
     pub(crate) data: ReplicaData,
     pub(crate) keep: StoredKeep,
-    /// Where its replica is being stopped.
+    /// The place in which the data's replica is being stopped.
     pub(crate) stopping: Option<Placement>,
     pub(crate) is_confirmed: bool,
     #[serde(default)]
     pub(crate) is_stale: bool,
 }
 
-// The remaining types are also read without field names, so they must never change.
+// The remaining types are also stored in binary form, without field names, so they must never change.
 
 /// What should stay of idle data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

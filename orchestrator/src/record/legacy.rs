@@ -1,4 +1,6 @@
-//! Reads the rows of intents in versions 1 to 15. These have no field names, so the types in this file must never change.
+//! Reads the rows of intents in versions 1 to 15.
+//!
+//! These rows are stored without field names, so the types in this file must never change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +25,8 @@ use crate::{
 };
 
 pub(super) fn read(version: u16, bytes: &[u8]) -> Result<IntentRecord, String> {
-    // The fields that each version added.
+    // Each version appended fields to the row. Appending the encoded defaults of the fields that a row lacks turns it
+    // into a row of version 15.
     let added = [
         (2, codec::encode(&Added::default())),
         (3, codec::encode(&Names::default())),
@@ -43,7 +46,8 @@ pub(super) fn read(version: u16, bytes: &[u8]) -> Result<IntentRecord, String> {
     if version == 0 {
         return Err(format!("unknown version {version}"));
     }
-    let lacking = added.into_iter().filter(|(by, _)| *by > version).flat_map(|(_, bytes)| bytes).collect::<Vec<_>>();
+    let lacking: Vec<_> =
+        added.into_iter().filter(|(since, _)| *since > version).flat_map(|(_, bytes)| bytes).collect();
     let row: LegacyRecord = codec::decode(&[bytes, &lacking].concat()).map_err(|error| error.to_string())?;
     Ok(IntentRecord { intent: row.clone().intent()?, progress: row.progress() })
 }
@@ -52,10 +56,13 @@ impl LegacyRecord {
     fn intent(self) -> Result<Intent, String> {
         let StoredIntent { name, mut workloads, place, ceiling, term } = self.intent;
         let capacity = workloads.pop_if(|component| component.workload.image == stored::Image::Capacity);
-        let component = |(at, StoredComponent { workload, replicas })| {
-            let local = self.added.chosen_ports.get(at).cloned().unwrap_or_default();
-            Ok(Component { local, ..Component::new(restored_workload(workload)?, replicas) })
-        };
+        let schedules = self.scheduled.schedules.into_iter().map(Schedule::try_from).collect::<Result<_, _>>()?;
+        let mut components = Vec::new();
+        for (index, stored) in workloads.into_iter().enumerate() {
+            let local = self.added.chosen_ports.get(index).cloned().unwrap_or_default();
+            components.push(Component { local, ..restored_component(stored)? });
+        }
+
         let mut intent = Intent {
             place: place.into(),
             ceiling: ceiling.map(Into::into),
@@ -66,12 +73,13 @@ impl LegacyRecord {
             namespace: self.names.namespace,
             capacity: capacity.map(|component| component.workload.resources.into()),
             within: self.capacity.within,
-            schedules: self.scheduled.schedules.into_iter().map(Schedule::try_from).collect::<Result<_, _>>()?,
+            schedules,
             run: self.scheduled.run.map(|(of, schedule, at)| Run { of, schedule, at }),
             uses: self.uses.services.into_iter().map(Into::into).collect(),
             user: None,
-            ..Intent::new(name, workloads.into_iter().enumerate().map(component).collect::<Result<_, String>>()?)
+            ..Intent::new(name, components)
         };
+
         self.programs.add_to(&mut intent);
         self.protocols.add_to(&mut intent);
         self.networks.add_to(&mut intent);
@@ -87,7 +95,8 @@ impl LegacyRecord {
     }
 
     fn progress(self) -> Progress {
-        let release = |StoredRelease { replica, origin, on }| ReleaseRecord { replica, origin, on };
+        let releases =
+            self.leaving.into_iter().map(|StoredRelease { replica, origin, on }| ReleaseRecord { replica, origin, on });
         let mut progress = Progress {
             arrived: self.arrived,
             number: self.jobs.number,
@@ -97,7 +106,7 @@ impl LegacyRecord {
             has_run: self.ran,
             was_placed: self.established,
             times: self.times,
-            releases: self.leaving.into_iter().map(release).collect(),
+            releases: releases.collect(),
             steps: self.steps,
             scheduled: self.scheduled.latest,
             accounts: self.uses.accounts,
@@ -105,18 +114,22 @@ impl LegacyRecord {
             lacks_data_details: self.custody.is_none(),
             ..Progress::default()
         };
+
         for (index, replica) in self.replicas.iter().enumerate() {
-            let details = self.custody.as_ref().and_then(|it| it.details.get(index).copied()).unwrap_or_default();
+            let details =
+                self.custody.as_ref().and_then(|custody| custody.details.get(index).copied()).unwrap_or_default();
             progress.replicas.push(ReplicaRecord {
                 attempt: replica.round,
                 on: replica.on,
-                is_unstarted: self.relations.unstarted.iter().any(|it| usize::from(*it) == index),
+                is_unstarted: self.relations.unstarted.iter().any(|unstarted| usize::from(*unstarted) == index),
                 last_ports: self.added.last_ports.get(index).cloned().unwrap_or_default(),
                 data: self.contact.data.get(index).cloned().flatten().map(|data| restored_data((data, details))),
                 ..ReplicaRecord::default()
             });
         }
-        // One more entry has `WORKLOAD/PORT` for each address, and `WORKLOAD=NAME` for each first replica with an earlier name.
+
+        // After the entries of the replicas, `last_ports` has one more entry. Its keys are `WORKLOAD/PORT` for each
+        // address, and `WORKLOAD=NAME` for each first replica that has kept an earlier name.
         for (key, number) in self.added.last_ports.get(self.replicas.len()).into_iter().flatten() {
             if let Some((workload, port)) = key.split_once('/') {
                 progress.addresses.push((workload.to_owned(), port.to_owned(), *number));
@@ -124,12 +137,12 @@ impl LegacyRecord {
                 progress.kept_names.insert(workload.to_owned(), name.to_owned());
             }
         }
+
         if let Some(custody) = self.custody {
             progress.implied_restarts = custody.implied_restarts;
             for StoredIdleData { component, number, name, service, data, keep, stopping, is_confirmed } in custody.idle
             {
                 let data = restored_data(data);
-
                 progress.idle.push(IdleRecord {
                     is_stale: false,
                     component,
@@ -152,12 +165,16 @@ fn restored_data((data, details): (StoredData, DataDetails)) -> ReplicaData {
         StoredDataPlace::Local(allocation) => DataPlace::Local(allocation),
         StoredDataPlace::Remote { origin, channel } => DataPlace::Remote(RemoteData { origin, channel }),
     };
-    let volumes = |is_certain| if is_certain { Volumes::Certain } else { Volumes::Likely };
+    let volumes = match details.volumes {
+        Some(true) => Volumes::Certain,
+        Some(false) => Volumes::Likely,
+        None => Volumes::None,
+    };
     ReplicaData {
         is_written: data.is_written,
         until: data.until,
         is_gone: data.is_gone,
-        volumes: details.volumes.map_or(Volumes::None, volumes),
+        volumes,
         becomes_overdue: details.becomes_overdue,
         is_claimed: details.is_claimed,
         is_in_engine: details.is_in_engine,
@@ -241,7 +258,7 @@ struct Unready {
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Scheduled {
     schedules: Vec<StoredSchedule>,
-    /// For each schedule, the time of its latest run, or that from which on it applies.
+    /// For each schedule, the time of its latest run. If there has been none, the time from which the schedule applies.
     latest: BTreeMap<String, Time>,
     /// The intent, the schedule and the time of a run.
     run: Option<(IntentId, String, Time)>,
@@ -330,7 +347,7 @@ struct Jobs {
     priority: StoredPriority,
     /// The number of the intent's submission.
     number: u64,
-    /// The workload that has tasks, and these as JSON.
+    /// The name of the workload that has tasks, and its tasks as JSON.
     tasks: Option<(String, String)>,
 }
 
@@ -374,7 +391,7 @@ struct StoredRules {
 /// The parts of a replica's data that [`StoredData`] lacks.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 struct DataDetails {
-    /// If it has volumes, whether that is certain.
+    /// `Some(true)` if the replica certainly has volumes, and `Some(false)` if it probably has.
     volumes: Option<bool>,
     becomes_overdue: bool,
     is_claimed: bool,
@@ -542,7 +559,8 @@ impl Programs {
         let all = std::iter::once(&mut intent.workloads).chain(scheduled);
         for (components, programs) in all.zip(std::iter::once(self.workloads).chain(self.scheduled)) {
             for (component, Program { retries, images }) in components.iter_mut().zip(programs) {
-                (component.workload.retries, component.workload.images) = (retries, images);
+                component.workload.retries = retries;
+                component.workload.images = images;
             }
         }
     }
@@ -554,11 +572,14 @@ impl Protocols {
         for (Component { workload, .. }, stored) in intent.workloads.iter_mut().chain(scheduled).zip(self.workloads) {
             workload.all_ports = stored.all;
             for (port, (protocol, optional)) in workload.ports.iter_mut().zip(stored.listed) {
-                (port.protocol, port.optional) = (protocol.into(), optional);
+                port.protocol = protocol.into();
+                port.optional = optional;
             }
         }
         for (service, protocols) in intent.services.iter_mut().zip(self.services) {
-            service.ports.iter_mut().zip(protocols).for_each(|(port, protocol)| port.protocol = protocol.into());
+            for (port, protocol) in service.ports.iter_mut().zip(protocols) {
+                port.protocol = protocol.into();
+            }
         }
     }
 }
@@ -573,7 +594,8 @@ impl Networks {
 
 impl Gpus {
     fn add_to(self, intent: &mut Intent) -> Result<(), String> {
-        (intent.place.gpu, intent.gpu_ceiling) = (self.filters.parse()?, self.ceiling.map(Into::into));
+        intent.place.gpu = self.filters.parse()?;
+        intent.gpu_ceiling = self.ceiling.map(Into::into);
         Ok(())
     }
 }
@@ -588,21 +610,20 @@ impl Jobs {
         let Some((name, text)) = &self.tasks else { return Ok(()) };
         let tasks =
             serde_json::from_str(text).map_err(|error| format!("the tasks of '{name}' are unreadable: {error}"))?;
-        let component = intent.workloads.iter_mut().find(|component| component.workload.name == *name);
-        component.ok_or_else(|| format!("there is no workload '{name}' for the stored tasks"))?.tasks = Some(tasks);
+        let Some(component) = intent.workloads.iter_mut().find(|component| component.workload.name == *name) else {
+            return Err(format!("there is no workload '{name}' for the stored tasks"));
+        };
+        component.tasks = Some(tasks);
         Ok(())
     }
 }
 
 impl Relations {
     fn add_to(&self, intent: &mut Intent) {
-        let entry = |(name, condition): (&String, &StoredCondition)| match condition {
-            StoredCondition::Ready => (name.clone(), Condition::Ready),
-            StoredCondition::Succeeded => (name.clone(), Condition::Succeeded),
-        };
         for component in &mut intent.workloads {
             if let Some((after, aliases)) = self.workloads.get(&component.workload.name) {
-                (component.after, component.aliases) = (after.iter().map(entry).collect(), aliases.clone());
+                component.after = after.iter().map(|(name, condition)| (name.clone(), (*condition).into())).collect();
+                component.aliases.clone_from(aliases);
             }
         }
     }
@@ -628,9 +649,18 @@ impl StoredImageNeeds {
     }
 }
 
+impl From<StoredCondition> for Condition {
+    fn from(stored: StoredCondition) -> Self {
+        match stored {
+            StoredCondition::Ready => Self::Ready,
+            StoredCondition::Succeeded => Self::Succeeded,
+        }
+    }
+}
+
 impl From<StoredProtocol> for Protocol {
-    fn from(it: StoredProtocol) -> Self {
-        match it {
+    fn from(stored: StoredProtocol) -> Self {
+        match stored {
             StoredProtocol::Tcp => Self::Tcp,
             StoredProtocol::Udp => Self::Udp,
         }
@@ -638,8 +668,8 @@ impl From<StoredProtocol> for Protocol {
 }
 
 impl From<StoredUse> for UsedService {
-    fn from(it: StoredUse) -> Self {
-        let StoredUse { name, service, ceiling } = it;
+    fn from(stored: StoredUse) -> Self {
+        let StoredUse { name, service, ceiling } = stored;
         Self { name, service, ceiling: ceiling.map(Into::into) }
     }
 }
@@ -647,7 +677,7 @@ impl From<StoredUse> for UsedService {
 impl TryFrom<StoredSchedule> for Schedule {
     type Error = String;
 
-    fn try_from(it: StoredSchedule) -> Result<Self, String> {
+    fn try_from(stored: StoredSchedule) -> Result<Self, String> {
         let StoredSchedule {
             name,
             times,
@@ -658,40 +688,42 @@ impl TryFrom<StoredSchedule> for Schedule {
             keep_succeeded,
             keep_failed,
             suspended,
-        } = it;
+        } = stored;
         let overlap = match overlap {
             StoredOverlap::Allow => Overlap::Allow,
             StoredOverlap::Forbid => Overlap::Forbid,
             StoredOverlap::Replace => Overlap::Replace,
         };
-        let component =
-            |StoredComponent { workload, replicas }| Ok(Component::new(restored_workload(workload)?, replicas));
-        let workloads = workloads.into_iter().map(component).collect::<Result<_, String>>()?;
+        let workloads = workloads.into_iter().map(restored_component).collect::<Result<_, String>>()?;
         Ok(Self { name, times, time_zone, workloads, overlap, start_within, keep_succeeded, keep_failed, suspended })
     }
 }
 
-fn restored_service(it: StoredService, unready: &Unready) -> Service {
-    let StoredService { name, ports, workloads } = it;
+fn restored_component(StoredComponent { workload, replicas }: StoredComponent) -> Result<Component, String> {
+    Ok(Component::new(restored_workload(workload)?, replicas))
+}
+
+fn restored_service(stored: StoredService, unready: &Unready) -> Service {
+    let StoredService { name, ports, workloads } = stored;
     let ports = ports.into_iter().map(|(port, target)| ServicePort::tcp(port, target)).collect();
     Service { unready: unready.services.contains(&name), name, ports, workloads }
 }
 
 impl From<StoredPlace> for Constraints {
-    fn from(it: StoredPlace) -> Self {
-        let StoredPlace { location, latency_ms, domains, not_domains, architecture, tags } = it;
+    fn from(stored: StoredPlace) -> Self {
+        let StoredPlace { location, latency_ms, domains, not_domains, architecture, tags } = stored;
         Self { location, latency_ms, domains, not_domains, architecture, tags, ..Self::default() }
     }
 }
 
-fn restored_workload(it: stored::Workload) -> Result<Workload, String> {
-    let stored::Workload { name, image, resources, ports, args, env, restart, wall, reach } = it;
+fn restored_workload(workload: stored::Workload) -> Result<Workload, String> {
+    let stored::Workload { name, image, resources, ports, args, env, restart, wall, reach } = workload;
     let image = match image {
         stored::Image::Wasm { digest, size } => Image::Wasm { digest, size, mounts: BTreeMap::new() },
         stored::Image::Component { digest, size, mounts } => Image::Wasm { digest, size, mounts },
         stored::Image::Oci(reference) => Image::Oci(reference),
-        // `Pod::from_json` would apply today's checks, so a pod that an earlier version accepted could keep the node from
-        // starting. Its provider checks it.
+        // Don't use `Pod::from_json`, which applies the current checks: a pod that an earlier release accepted could
+        // then keep the node from starting. The pod's provider still checks it.
         stored::Image::Pod(text) => {
             Image::Pod(serde_json::from_str(&text).map_err(|error| format!("the pod '{name}' is unreadable: {error}"))?)
         }

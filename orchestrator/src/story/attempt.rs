@@ -28,16 +28,22 @@ pub(crate) struct Attempt<'a> {
 impl<'a> Attempt<'a> {
     /// Adds a step.
     pub(crate) fn add_step(&mut self, me: &NodeId, recorded: &'a RecordedStep) {
-        self.is_remote |= recorded.is_remote;
-        let elsewhere = recorded.node != StepNode::Node(*me);
-        let behind = matches!(recorded.node, StepNode::Behind(_));
-        self.is_over_border |= behind && recorded.action.manager() != StepManager::DM;
+        if recorded.is_remote {
+            self.is_remote = true;
+        }
+        // Steps of Discovery (DM) don't count, since a domain may be asked for offers without getting the order.
+        let is_behind_border = matches!(recorded.node, StepNode::Behind(_));
+        if is_behind_border && recorded.action.manager() != StepManager::DM {
+            self.is_over_border = true;
+        }
+
+        let is_other_node_of_domain = recorded.is_elsewhere(me) && !is_behind_border;
         match recorded.action {
             Action::ContractDrawn => self.provider = Some(&recorded.node),
             Action::PublishedLookedUp => self.catalogues.push(&recorded.node),
-            Action::OffersLookedUp => self.partner_asked |= behind && letter(&recorded.node) == Some(Role::SP),
-            Action::AdvertisedLookedUp | Action::PartnersAsked | Action::ReserveSent => {
-                self.supernode |= elsewhere && !behind;
+            Action::OffersLookedUp if role_of_letter(&recorded.node) == Some(Role::SP) => self.partner_asked = true,
+            Action::AdvertisedLookedUp | Action::PartnersAsked | Action::ReserveSent if is_other_node_of_domain => {
+                self.supernode = true;
             }
             _ => {}
         }
@@ -54,16 +60,21 @@ impl<'a> Attempt<'a> {
         }
     }
 
-    /// Returns the story that a step belongs to and its number there. That is this attempt's story, unless only another
-    /// one has the step: requests to partners are shown even if the domain itself had capacity. A step of no story has
-    /// the number 0.
+    /// Returns the story that a step belongs to, and the step's number there.
+    ///
+    /// That is this attempt's story, unless only another story has the step: requests to partners are shown even if the
+    /// domain itself had capacity. A step that no story has gets the number 0.
     pub(crate) fn number(&self, me: &NodeId, action: Action, node: &StepNode) -> (u8, u8) {
         let own = self.story();
         let others: &[u8] = if own == 0 { &[] } else { &[3, 4, 2, 1] };
-        std::iter::once(own)
-            .chain(others.iter().copied())
-            .find_map(|story| Some((story, number(story, action, self.role_of(me, story, action, node)?)?)))
-            .unwrap_or((own, 0))
+        for story in std::iter::once(own).chain(others.iter().copied()) {
+            if let Some(role) = self.role_of(me, story, action, node)
+                && let Some(step) = number(story, action, role)
+            {
+                return (story, step);
+            }
+        }
+        (own, 0)
     }
 
     /// Returns the role of the node that did a step.
@@ -71,16 +82,17 @@ impl<'a> Attempt<'a> {
         match node {
             StepNode::Node(node) if node == me => Some(Role::C),
             _ if self.catalogues.contains(&node) => Some(Role::K),
-            StepNode::Behind(_) => letter(node),
+            StepNode::Behind(_) => role_of_letter(node),
             StepNode::Node(_) if story == 1 => Some(Role::P),
             StepNode::Node(_) if action.manager() == StepManager::DM || action == Action::ReserveSent => Some(Role::S),
-            StepNode::Node(_) => Some(if self.provider.is_none_or(|it| it == node) { Role::P } else { Role::S }),
+            StepNode::Node(_) if self.provider.is_none_or(|provider| provider == node) => Some(Role::P),
+            StepNode::Node(_) => Some(Role::S),
         }
     }
 }
 
-/// Returns the role that a letter stands for.
-fn letter(node: &StepNode) -> Option<Role> {
+/// Returns the role of a node behind a border, which is only known by the role's letter.
+fn role_of_letter(node: &StepNode) -> Option<Role> {
     match node {
         StepNode::Node(_) => None,
         StepNode::Behind(letter) => match letter.as_str() {

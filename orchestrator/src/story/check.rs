@@ -27,36 +27,36 @@ pub fn check_story(story: u8, steps: &[StepView]) -> Result<(), String> {
         return Err(format!("there is no story {story}"));
     }
     let roles = Roles::of(story, steps)?;
+
     let mut remaining = steps.iter();
     for &(number, role, actions) in table(story).filter(|(_, role, actions)| roles.is_expected(story, *role, actions)) {
         let node = roles.node(role);
         let mut missing = actions.to_vec();
         while !missing.is_empty() {
-            let expected = || {
-                let names: Vec<_> = missing.iter().map(|action| format!("{:?}", action.manager())).collect();
-                format!("expected step {number} by {} of the {} {node}", names.join(" or "), role.name())
+            let next = remaining.find(|step| {
+                let is_expected = step.step == number && step.node == node && missing.contains(&step.action);
+                is_expected || !roles.may_skip(story, step)
+            });
+            let Some(step) = next else {
+                return Err(format!("{}, but the story ends there", expectation(number, &missing, role, node)));
             };
-            let step = loop {
-                let Some(step) = remaining.next() else {
-                    return Err(format!("{}, but the story ends there", expected()));
-                };
-                let is_this = step.step == number && step.node == node;
-                if is_this && missing.contains(&step.action) || !roles.may_skip(story, step) {
-                    break step;
-                }
-            };
-            let at = missing.iter().position(|action| *action == step.action && action.manager() == step.manager);
-            let (Some(at), true) = (at, step.step == number && step.node == node) else {
-                return Err(format!("{}, found {}", expected(), what(step)));
+
+            let position = missing.iter().position(|action| *action == step.action && action.manager() == step.manager);
+            let position = match position {
+                Some(position) if step.step == number && step.node == node => position,
+                _ => return Err(format!("{}, found {}", expectation(number, &missing, role, node), describe(step))),
             };
             if step.story != story {
-                return Err(format!("{} is listed as part of story {}, not {story}", what(step), step.story));
+                return Err(format!("{} is listed as part of story {}, not {story}", describe(step), step.story));
             }
-            missing.remove(at);
+            missing.remove(position);
         }
     }
-    let more = remaining.find(|step| !roles.may_skip(story, step));
-    more.map_or(Ok(()), |step| Err(format!("unexpected step after the last one: {}", what(step))))
+
+    match remaining.find(|step| !roles.may_skip(story, step)) {
+        Some(step) => Err(format!("unexpected step after the last one: {}", describe(step))),
+        None => Ok(()),
+    }
 }
 
 /// Maps the roles of a story to nodes.
@@ -71,18 +71,22 @@ struct Roles<'a> {
 
 impl<'a> Roles<'a> {
     fn of(story: u8, steps: &'a [StepView]) -> Result<Self, String> {
-        let by = |is: &dyn Fn(&StepView) -> bool| steps.iter().find(|step| is(step)).map(|step| step.node.as_str());
-        let consumer = by(&|step| step.step == 1).ok_or("step 1 is missing: no intent arrived")?;
-        let provider = by(&|step| step.action == Action::ContractDrawn).unwrap_or("nobody");
-        let catalogue = by(&|step| step.action == Action::PublishedLookedUp).unwrap_or("K");
-        let ours = |step: &StepView| step.node != consumer && !matches!(step.node.as_str(), "SP" | "P" | "K");
-        let advertised = |step: &StepView| step.action == Action::AdvertisedLookedUp && ours(step);
-        let relay = by(&|step| step.action == Action::ReserveSent && ours(step));
-        let supernode = relay
-            .or_else(|| by(&|step| advertised(step) && step.node == provider))
-            .or_else(|| by(&advertised))
-            .unwrap_or("nobody");
+        let first_step = steps.iter().find(|step| step.step == 1).ok_or("step 1 is missing: no intent arrived")?;
+        let consumer = first_step.node.as_str();
+        let provider = nodes_that_did(steps, Action::ContractDrawn).next().unwrap_or("nobody");
+        let catalogue = nodes_that_did(steps, Action::PublishedLookedUp).next().unwrap_or("K");
+
+        let relay = nodes_that_did(steps, Action::ReserveSent).find(|node| is_other_node_of_domain(node, consumer));
+        let advertisers: Vec<_> = nodes_that_did(steps, Action::AdvertisedLookedUp)
+            .filter(|node| is_other_node_of_domain(node, consumer))
+            .collect();
+        let supernode = match relay {
+            Some(relay) => relay,
+            None if advertisers.contains(&provider) => provider,
+            None => advertisers.first().copied().unwrap_or("nobody"),
+        };
         let roles = Self { consumer, provider, supernode, catalogue, relayed: relay.is_some() };
+
         for (one, other, what) in [
             (consumer, provider, "consumer and provider"),
             (consumer, supernode, "consumer and supernode"),
@@ -116,7 +120,7 @@ impl<'a> Roles<'a> {
         story != 2 || !relays || self.relayed
     }
 
-    /// Returns whether to skip a step that is not the expected one.
+    /// Returns whether a step may be skipped if it is not the step that the table expects next.
     fn may_skip(&self, story: u8, step: &StepView) -> bool {
         if step.manager != StepManager::DM || step.action.manager() != StepManager::DM || step.node == self.consumer {
             return false;
@@ -133,10 +137,27 @@ impl<'a> Roles<'a> {
 
 /// Returns whether a step of the supernode belongs to another story only, and is labelled so.
 fn belongs_elsewhere(story: u8, step: &StepView) -> bool {
-    let only_number = |other| number(other, step.action, Role::S);
-    only_number(story).is_none() && step.story != story && only_number(step.story) == Some(step.step)
+    number(story, step.action, Role::S).is_none()
+        && step.story != story
+        && number(step.story, step.action, Role::S) == Some(step.step)
 }
 
-fn what(step: &StepView) -> String {
+/// Returns the nodes that have done an action, in the order of the steps.
+fn nodes_that_did(steps: &[StepView], action: Action) -> impl Iterator<Item = &str> {
+    steps.iter().filter(move |step| step.action == action).map(|step| step.node.as_str())
+}
+
+/// Returns whether a node is neither the consumer nor the letter of a party behind a border.
+fn is_other_node_of_domain(node: &str, consumer: &str) -> bool {
+    node != consumer && !matches!(node, "SP" | "P" | "K")
+}
+
+/// Describes the step that the table expects, for an error message.
+fn expectation(number: u8, missing: &[Action], role: Role, node: &str) -> String {
+    let managers: Vec<_> = missing.iter().map(|action| format!("{:?}", action.manager())).collect();
+    format!("expected step {number} by {} of the {} {node}", managers.join(" or "), role.name())
+}
+
+fn describe(step: &StepView) -> String {
     format!("step {} ({:?}) by {:?} of {}", step.step, step.action, step.manager, step.node)
 }

@@ -21,7 +21,9 @@ fn the_reference_in_docs_is_that_of_the_program() {
         .unwrap();
         for (number, role, actions) in table(story) {
             for action in *actions {
-                let (role, manager, meaning) = (role.name(), action.manager(), action.sentence());
+                let role = role.name();
+                let manager = action.manager();
+                let meaning = action.sentence();
                 writeln!(wanted, "| {number} | {role} | {manager:?} | `{action:?}` | {meaning} |").unwrap();
             }
         }

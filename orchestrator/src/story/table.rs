@@ -109,11 +109,11 @@ const AGREED_WITHIN: &[TableEntry] = &[
 const PASSED_ON: &[TableEntry] =
     &[(8, S, &[Action::OffersLookedUp]), (9, S, &[Action::AdvertisedLookedUp]), (10, S, &[Action::PartnersAsked])];
 
-/// Story 3: it asks a partner's supernode.
+/// Story 3: the supernode asks a partner's supernode.
 const PARTNER_ASKED: &[TableEntry] =
     &[(11, SP, &[Action::OffersLookedUp]), (12, SP, &[Action::AdvertisedLookedUp]), (13, SP, &[Action::ListAnswered])];
 
-/// Story 4: it asks a catalogue.
+/// Story 4: the supernode asks a catalogue.
 const CATALOGUE_ASKED: &[TableEntry] =
     &[(11, K, &[Action::PublishedLookedUp]), (12, K, &[Action::ListAnswered]), (13, S, &[Action::SignaturesChecked])];
 
@@ -160,6 +160,7 @@ pub(crate) fn table(story: u8) -> impl Iterator<Item = &'static TableEntry> {
         4 => [OPENING, PASSED_ON, CATALOGUE_ASKED, AGREED_OVER_BORDER, &[]],
         _ => [&[]; 5],
     };
+    // Story 1 shares its agreement with story 2, but has no supernode.
     parts.into_iter().flatten().filter(move |(_, role, _)| story != 1 || *role != S)
 }
 

@@ -1,4 +1,4 @@
-//! Puts a condition that an offer doesn't meet into plain words, with a remedy. Amounts are left to the survey itself.
+//! Puts a condition that an offer doesn't meet into plain words, with a remedy. `survey.rs` explains amounts.
 
 use std::fmt;
 
@@ -12,12 +12,13 @@ use crate::{
     intent::{Ability, rebuild_remedy},
 };
 
-/// A condition that an offer doesn't meet, however much capacity it has free. Prints as the rest of a sentence about the provider.
+/// A condition that an offer doesn't meet, however much capacity it has free. Prints as the rest of a sentence about
+/// the provider.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unmet {
     problem: String,
     remedy: String,
-    /// Whether the workload itself needs it, and not just its `where`.
+    /// Whether the condition comes from the workload itself, and not just from its `where`.
     pub is_ability: bool,
 }
 
@@ -25,28 +26,33 @@ impl Unmet {
     /// Returns the condition that best explains why an offer is ruled out.
     pub fn find(selector: &Selector, offer: &Flavour, round_trip_ms: Option<u32>) -> Option<Self> {
         let mut failed = selector.failed(offer, round_trip_ms);
-        // The abilities of a domain that the user has excluded don't matter.
+        // Conditions on the domain come first, since the abilities of a domain that the user has excluded don't matter.
         failed.sort_by_key(|filter| !matches!(filter, Filter::Word(Field::Domain, _)));
         failed.into_iter().find_map(|filter| Self::of(filter, offer))
     }
 
+    const fn ability(problem: String, remedy: String) -> Self {
+        Self { problem, remedy, is_ability: true }
+    }
+
+    /// Describes a filter that an offer has failed. Returns `None` for a filter on an amount.
     fn of(filter: &Filter, offer: &Flavour) -> Option<Self> {
         let architecture = offer.kind.architecture().unwrap_or("unknown");
-        let ability = |problem, remedy| Some(Self { problem, remedy, is_ability: true });
         let (problem, key) = match filter {
             Filter::Amount(..) => return None,
             _ if let Some(word) = runtime(filter) => {
-                return ability(format!("can't {}", describe(word)), remedy(word, offer).to_owned());
+                return Some(Self::ability(format!("can't {}", describe(word)), remedy(word, offer).to_owned()));
             }
             _ if Home::is_filter(filter) => {
                 let problem = "can't reach the workload's other services, because services can only connect if \
                      they all run in the same Kubernetes cluster, or all outside Kubernetes";
-                return ability(problem.to_owned(), "use `tombolo move` to move the whole workload".to_owned());
+                let remedy = "use `tombolo move` to move the whole workload";
+                return Some(Self::ability(problem.to_owned(), remedy.to_owned()));
             }
             // This filter comes from the image, and the next one from `where`.
             Filter::Word(Field::Architecture, WordTest::In(needed)) => {
                 let problem = format!("has the architecture {architecture}, which the image isn't built for");
-                return ability(problem, rebuild_remedy(needed, architecture));
+                return Some(Self::ability(problem, rebuild_remedy(needed, architecture)));
             }
             Filter::Word(Field::Architecture, _) => {
                 (format!("has the architecture {architecture}"), "where.architecture")
@@ -76,18 +82,24 @@ impl fmt::Display for Unmet {
 
 /// Returns what a selector needs of a provider besides running its kind of program, in words that follow "can".
 pub(crate) fn special_abilities(selector: &Selector) -> Vec<String> {
-    let words = selector.filters.iter().filter_map(runtime);
     let has_workers = selector.filters.contains(&Ability::Workers.required());
-    let is_special = |word: &&str| match Ability::from_word(word) {
-        Some(Ability::Containers | Ability::Components | Ability::NoVolumes | Ability::NoRoot) => false,
-        // A job's own survey names its details.
-        Some(Ability::LibraryFiles | Ability::TableWorkers) => !has_workers,
-        Some(_) | None => true,
-    };
-    words.filter(is_special).map(describe).collect()
+    let mut abilities = Vec::new();
+    for word in selector.filters.iter().filter_map(runtime) {
+        let is_special = match Ability::from_word(word) {
+            Some(Ability::Containers | Ability::Components | Ability::NoVolumes | Ability::NoRoot) => false,
+            // For a job with workers, the job's own survey names these details.
+            Some(Ability::LibraryFiles | Ability::TableWorkers) => !has_workers,
+            Some(_) | None => true,
+        };
+        if is_special {
+            abilities.push(describe(word));
+        }
+    }
+    abilities
 }
 
-/// Returns the runtime that a filter asks for, or the lack that it rules out. The first of several is the one that the others can stand in for.
+/// Returns the word among an offer's runtimes that a filter asks for or rules out. A word that is ruled out names
+/// something that the provider lacks. Of several words, this returns the first: the others can stand in for it.
 fn runtime(filter: &Filter) -> Option<&str> {
     match filter {
         _ if Home::is_filter(filter) => None,

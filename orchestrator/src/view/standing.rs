@@ -1,8 +1,9 @@
-//! The state of an intent or a replica as people say it, and the events that have led to it.
+//! The state of an intent or a replica in the words that users see, and the events that have led to that state.
 
 use kernel::{NodeId, Time};
 
-/// A state as people say it. The order is that of urgency: an intent has the greatest one of its replicas.
+/// The state of an intent or a replica, as one word for users. The variants are ordered by urgency, and an intent has
+/// the most urgent condition among its replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Condition {
     /// It was deleted.
@@ -46,7 +47,7 @@ impl Condition {
 /// The state of an intent or a replica, for people.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Standing {
-    /// The state.
+    /// The state, as one word.
     pub condition: Condition,
     /// How often its programs have ended and got another try, since the start of this node.
     pub restarts: u32,
@@ -61,13 +62,13 @@ pub struct Standing {
 /// An event in the life of an intent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// Its latest time.
+    /// When the event last occurred.
     pub at: Time,
     /// The replica; `None` for the whole intent.
     pub replica: Option<String>,
-    /// Its content.
+    /// What has happened.
     pub change: Change,
-    /// How often it came in a row.
+    /// How often the event has occurred in a row.
     pub count: u32,
 }
 
@@ -98,7 +99,7 @@ pub enum Change {
     Lost(String),
     /// The provider of a replica does not respond.
     Silent(NodeId),
-    /// It responds again.
+    /// The provider of a replica responds again.
     Heard,
     /// The intent has failed permanently.
     Failed(String),
