@@ -6,7 +6,7 @@
 //!     ▲                                              └──its data is left──► Kept ──its time is over──► Released
 //!     └───────────────────── a later order of the same user ─────────────────┘
 //! ```
-//! A kept allocation takes only the bytes of its data.
+//! A kept allocation takes only the bytes of its data. The *owner* of data is the customer whose workloads wrote it.
 //! An allocation of type Forwarding takes no capacity and has no workloads: it is freed as soon as it is closed.
 
 mod record;
@@ -22,28 +22,29 @@ use crate::config::Config;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Allocation {
     pub id: AllocationId,
-    /// Its type, with the data of that type.
+    /// The allocation's type, with the data of that type.
     pub role: Role,
     pub status: Status,
-    /// Its contract; none for a hold and for local use.
+    /// The allocation's contract; `None` for a hold and for local use.
     pub contract: Option<ContractId>,
     /// The allocated amount.
     pub resources: Resources,
-    /// The data that is here without a user, or was until the user came back.
+    /// The data that earlier workloads have left here. It stays set while its owner is returning, but not yet back.
     pub kept: Option<KeptData>,
-    /// Its GPUs on this machine, by their names for the container engine.
+    /// The allocation's GPUs on this machine, by their names for the container engine.
     pub devices: Vec<String>,
     pub custody: Custody,
-    /// Whether it has run tasks. For this node's own jobs, that is only noted if they take turns.
+    /// Whether the allocation has run tasks. For this node's own jobs, this is only noted if they take turns.
     pub is_slot: bool,
-    /// Whether it is a guest that is known to leave no data behind. The Virtual Fabric reports it again after a restart.
+    /// Whether the allocation is a guest that is known to leave no data behind. This isn't stored, because the Virtual
+    /// Fabric reports it again after a restart.
     #[serde(skip)]
     pub is_stateless: bool,
-    /// `None` unless its contract has a notice.
+    /// Set if the allocation's contract has a notice.
     pub guest: Option<Guest>,
     /// The buyer's id for its workload, if the order had one.
     pub workload: Option<Key>,
-    /// `None` unless it counts in the turns between the users of its domain.
+    /// Set if the allocation counts in the turns between the users of the buyer's domain.
     pub tenure: Option<Tenure>,
 }
 
@@ -54,18 +55,18 @@ pub struct Guest {
     /// The notice in its contract.
     pub notice: Span,
     pub since: Time,
-    /// Whether it was only admitted to fetch the results of earlier tasks.
+    /// Whether the guest was only admitted to fetch the results of earlier tasks.
     pub is_collector: bool,
-    /// The notice that it has been given.
+    /// The notice that the guest has been given, if it has to leave.
     pub leaving: Option<Notice>,
 }
 
-/// A user's hold on an allocation.
+/// Records which user holds an allocation and since when, for the turns between the users of one domain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tenure {
     pub holder: Holder,
     pub since: Time,
-    /// Set when a member of this domain hands it over. A guest's notice is part of [`Guest`].
+    /// Set when a member of this domain has to hand the allocation over. A guest's notice is part of [`Guest`].
     pub leaving: Option<Notice>,
 }
 
@@ -76,19 +77,19 @@ pub struct Custody {
     pub name: Option<AllocationId>,
     /// The owner of the data, if it is known.
     pub customer: Option<Customer>,
-    /// The longest time that the owner was told.
+    /// The longest time for which the owner was ever told that the data would be kept.
     pub kept_for: Span,
-    /// Whether the owner was told that the data becomes overdue after that time.
+    /// Whether the owner was told that the data becomes overdue after `kept_for`, instead of being deleted.
     pub becomes_overdue: bool,
     /// The storage that a returning owner always gets: the most that it has had before.
     pub assured: Quantity,
     /// The reason for which the data is being deleted.
     pub deletion: Option<Deletion>,
-    /// The latest restore of this node that these terms take into account.
+    /// The latest restore of this node from a backup that these terms take into account.
     pub restore: Option<Key>,
 }
 
-/// The terms for data that the present settings give.
+/// The terms for keeping data that follow from this node's current settings.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Promise {
     kept_for: Span,
@@ -105,23 +106,23 @@ impl Promise {
 /// Data that stays after a contract or an intent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeptData {
-    /// Since when nobody uses it.
+    /// When the data was last in use.
     pub since: Time,
-    /// The rest of its time. Only the time in which this node runs counts.
+    /// The rest of the retention period. Only the time in which this node runs counts.
     pub left: Span,
-    /// Its bytes, as far as they are known.
+    /// The size of the data, as far as it is known.
     pub bytes: u64,
     pub expiry: Expiry,
 }
 
-/// What happens to kept data at the end of its time; a later variant protects it better.
+/// What happens to kept data at the end of its retention period. A later variant protects the data better.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Expiry {
-    /// It is deleted.
+    /// The data is deleted.
     Deletion,
-    /// It becomes overdue.
+    /// The data is marked as overdue, and stays until somebody deletes it.
     Overdue,
-    /// It has no time, since nobody knows what its owner was told.
+    /// The data has no retention period, since nobody knows what its owner was told.
     Never,
 }
 
@@ -148,7 +149,7 @@ pub enum Role {
         key: Key,
         seller: NodeId,
         price: Rate,
-        /// The request that it was bought for; `None` if the operator bought it.
+        /// The origin of the request that the capacity was bought for; `None` if the operator bought it.
         origin: Option<Key>,
     },
     /// This node relays between a buyer and a seller.
@@ -157,12 +158,12 @@ pub enum Role {
     Local {
         /// The own flavour.
         flavour: FlavourId,
-        /// The request that uses it.
+        /// The origin of the request that uses the capacity.
         origin: Key,
     },
     /// This node has data that its ledger doesn't explain.
     Found {
-        /// The own flavour whose storage it takes.
+        /// The own flavour whose storage the data takes.
         flavour: Option<FlavourId>,
     },
 }
@@ -200,49 +201,57 @@ impl Allocation {
         }
     }
 
-    /// Returns the notice that it has been given.
+    /// Returns the notice that the allocation has been given, whether as a guest or at the end of a member's turn.
     pub fn notice(&self) -> Option<Notice> {
-        self.guest.and_then(|it| it.leaving).or_else(|| self.tenure?.leaving)
+        let as_guest = self.guest.and_then(|guest| guest.leaving);
+        let as_member = self.tenure.and_then(|tenure| tenure.leaving);
+        as_guest.or(as_member)
     }
 
-    /// Returns whether its capacity is about to be free, or can be freed with a notice.
+    /// Returns whether the allocation's capacity is about to be free, or can be freed with a notice.
     pub(crate) fn is_preemptible(&self) -> bool {
         self.guest.is_some() || self.status == Status::Released
     }
 
-    /// Sets the terms that its owner is told from now on. They never become worse.
+    /// Sets the terms for keeping data that the data's owner is told from now on. The terms never become worse.
     pub(crate) fn promise(&mut self, promise: Promise) {
+        // Only the data of this domain and of borrowers that don't pay outlasts its retention period.
         let is_borrowed = self.share().is_some_and(|share| share.is_loan) && self.is_free();
-        let custody = &mut self.custody;
-        custody.becomes_overdue |=
-            promise.becomes_overdue && (is_borrowed || custody.customer == Some(Customer::Domain));
-        custody.kept_for = custody.kept_for.max(promise.kept_for);
-        custody.restore = promise.restore;
+        let is_of_own_domain = self.custody.customer == Some(Customer::Domain);
+        if promise.becomes_overdue && (is_borrowed || is_of_own_domain) {
+            self.custody.becomes_overdue = true;
+        }
+
+        self.custody.kept_for = self.custody.kept_for.max(promise.kept_for);
+        self.custody.restore = promise.restore;
     }
 
-    /// Returns whether it is sold for nothing. An empty partition doesn't tell, since it has no price in any offer.
+    /// Returns whether the allocation is sold free of charge. An empty partition doesn't count, because it costs
+    /// nothing even in a priced offer.
     pub(crate) fn is_free(&self) -> bool {
         matches!(self.role, Role::Node { price, .. } if price.amount.0 == 0) && !self.resources.is_zero()
     }
 
-    /// Returns whether it is sold without any capacity, only to let an owner read or delete its data.
+    /// Returns whether the allocation is sold without any capacity, only to let an owner read or delete its data.
     pub(crate) fn is_data_only(&self) -> bool {
         matches!(self.role, Role::Node { .. })
             && self.resources.is_zero()
             && matches!(self.status, Status::Inactive | Status::Active)
     }
 
-    /// Returns the rest of the time after which its data is deleted, in spite of such a sale.
+    /// For a data-only sale, returns the time until the data is deleted, which such a sale doesn't postpone. Returns
+    /// `None` for other allocations, and for data that isn't deleted when its time is over.
     pub(crate) fn access_left(&self) -> Option<Span> {
-        self.kept.filter(|kept| kept.expiry == Expiry::Deletion && self.is_data_only()).map(|kept| kept.left)
+        let kept = self.kept?;
+        if kept.expiry == Expiry::Deletion && self.is_data_only() { Some(kept.left) } else { None }
     }
 
-    /// Returns whether its data belongs to this node's own intents.
+    /// Returns whether the allocation and its data belong to this node's own intents.
     pub const fn is_local(&self) -> bool {
         matches!(self.role, Role::Local { .. })
     }
 
-    /// Returns the terms of its customer, if that is a partner that has ordered in a zone.
+    /// Returns the terms of the allocation's customer, if the customer is a partner that has ordered in a zone.
     pub const fn share(&self) -> Option<&Share> {
         match &self.custody.customer {
             Some(Customer::Partner(share)) => Some(share),
@@ -252,19 +261,19 @@ impl Allocation {
 }
 
 impl KeptData {
-    /// Returns whether its time is over, and it stays until somebody deletes it.
+    /// Returns whether the retention period is over, and the data stays until somebody deletes it.
     pub fn is_overdue(&self) -> bool {
         self.expiry == Expiry::Overdue && self.left == Span::ZERO
     }
 
-    /// Returns whether its time is still running.
+    /// Returns whether the retention period is still counting down.
     pub(crate) fn is_timed(&self) -> bool {
         self.expiry != Expiry::Never && !self.is_overdue()
     }
 }
 
 impl Role {
-    /// Returns the customer to whom this node has sold it.
+    /// Returns the node to which this node has sold its own capacity; `None` for all other types of allocation.
     pub const fn buyer(&self) -> Option<NodeId> {
         match self {
             Self::Node { buyer, .. } => Some(*buyer),

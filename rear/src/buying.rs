@@ -1,7 +1,7 @@
-//! Obtains capacity for the orchestrator's requests and the operator's orders, on this node or from others.
+//! Obtains capacity for the orchestrator's requests and the operator's orders, on this node or from other nodes.
 //!
-//! [`Buyer`] leads a request through its stages (`local.rs`, `searching.rs`, `standing_by.rs`, `probing.rs`, `peering.rs` and
-//! `releasing.rs`). Its parts keep the state, and none of them calls it back.
+//! [`Buyer`] leads a request through its stages (`local.rs`, `searching.rs`, `standing_by.rs`, `probing.rs`,
+//! `peering.rs` and `releasing.rs`). The state is in the buyer's fields, none of which calls back into the buyer.
 
 mod attempt;
 mod local;
@@ -36,7 +36,7 @@ use self::{
     waitlists::Waitlists,
 };
 use crate::{
-    allocation::{Allocation, Role},
+    allocation::Role,
     capacity::Capacity,
     config::Config,
     messages::{CommandResponse, Context, Effect},
@@ -120,7 +120,7 @@ impl Buyer {
         self.requests.iter().count() + self.waitlists.needs().count() + self.operator_orders.pending()
     }
 
-    /// Drops the candidates of a node that must not be used any more. Contract ends the open orders with it.
+    /// Drops the candidates of a node that must not be used any more. Contract ends the open orders with that node.
     pub(crate) fn member_gone(&mut self, node: NodeId, removed: bool) {
         self.requests.drop_seller(node);
         self.operator_orders.drop_seller(node);
@@ -129,6 +129,7 @@ impl Buyer {
         }
     }
 
+    /// Begins an operator's order by looking up the sellers of its flavour in the index.
     pub(crate) fn reserve_for_operator(
         &mut self,
         cx: &mut Context<'_>,
@@ -136,7 +137,9 @@ impl Buyer {
         mut order: OperatorOrder,
         provider: Option<NodeId>,
     ) {
-        if self.orders.request_of(&order.key).is_some() || self.virtual_nodes.of_order(&order.key).is_some() {
+        let is_key_in_use =
+            self.orders.request_of(&order.key).is_some() || self.virtual_nodes.of_order(&order.key).is_some();
+        if is_key_in_use {
             let text = format!("idempotency key {} was already used for another order", order.key);
             return order.respond(cx, Err(Refusal::new(Code::KeyReused, text)));
         }
@@ -144,6 +147,7 @@ impl Buyer {
             let text = format!("flavour {} is offered by this node, which can't buy from itself", order.flavour);
             return order.respond(cx, Err(Refusal::new(Code::NotFound, text)));
         }
+
         let id = self.orders.next_operator_id();
         cx.emit(self.sellers.find(id, OfferQuery::Flavour(order.flavour, provider), 0));
         self.operator_orders.insert(id, order);
@@ -157,11 +161,11 @@ impl Buyer {
         key: Key,
     ) {
         if let Some(allocation) = self.virtual_nodes.of_order(&key).and_then(|id| capacity.allocation(&id)) {
-            // A repeated request, perhaps after a lost response: the contract is signed.
-            if let (Allocation { role: Role::VirtualNode { price, .. }, .. }, Some(contract)) =
-                (allocation, allocation.contract)
+            // The contract is signed already, so this is a repeated request, perhaps after a lost response.
+            if let Role::VirtualNode { price, .. } = allocation.role
+                && let Some(contract) = allocation.contract
             {
-                let result = Ok(CommandResponse::Signed { contract, price: *price });
+                let result = Ok(CommandResponse::Signed { contract, price });
                 cx.emit(Effect::Respond { ticket, result });
             }
             return;
@@ -171,7 +175,7 @@ impl Buyer {
         }
     }
 
-    /// Ends the reservation, bought contract or virtual node with this id; returns whether there is one.
+    /// Ends the reservation, bought contract or virtual node with this id. Returns `false` if there is none.
     pub(crate) fn release_for_operator(
         &mut self,
         cx: &mut Context<'_>,
@@ -179,12 +183,15 @@ impl Buyer {
         ticket: Ticket,
         id: [u8; 16],
     ) -> bool {
+        // The id may be the key of an order that has no contract yet.
         let key = Key(id);
         if self.orders.request_of(&key).is_some() && self.virtual_nodes.of_order(&key).is_none() {
             self.orders.await_end(key, ticket);
             cx.emit(Effect::Contract(ToContract::End { key, reason: EndReason::Released }));
             return true;
         }
+
+        // Otherwise it may name a virtual node, by its order, by its contract, or by its allocation.
         let known = self.virtual_nodes.of_order(&key).or_else(|| self.virtual_nodes.of_contract(&ContractId(id)));
         let Some(key) = key_of(capacity, &known.unwrap_or(AllocationId(id))) else { return false };
         self.orders.await_end(key, ticket);

@@ -1,4 +1,4 @@
-//! Available Resources: how much of this node's offers its allocations leave.
+//! Available Resources: the capacity of this node's offers that is not allocated.
 //!
 //! ```text
 //! available = base − (all that is allocated and not freed)      derived each time, never stored
@@ -8,9 +8,9 @@
 //! ```
 //! This module knows neither the purpose of an allocation nor when it ends.
 //!
-//! A part may only read the parts that come before it in [`Capacity`], and gets them as arguments. No part announces an offer,
-//! because an offer shows the state of all of them. `Capacity` does so after each change (`announcing.rs`, `granting.rs`,
-//! `reviewing.rs` and `usage.rs`).
+//! The fields of [`Capacity`] are its parts. A part may only read the parts that come before it, and gets them as
+//! arguments. No part announces an offer, because an offer shows the state of all parts. `Capacity` itself announces
+//! the offer after each change (`announcing.rs`, `granting.rs`, `reviewing.rs` and `usage.rs`).
 
 mod allocations;
 mod announcing;
@@ -55,8 +55,10 @@ pub(crate) struct Capacity {
     storage: Storage,
     burstable: Burstable,
     shortfalls: Shortfalls,
-    /// Whether the room of writers, the budgets of occupants or the spare CPU may have changed since they were told.
+    /// Whether the limits that the Virtual Fabric enforces may have changed since it was last told: the room for
+    /// writing beyond a reservation, the storage budgets of partners, and the spare CPU.
     is_room_stale: bool,
+    /// The terms for keeping data that new allocations get.
     promise: Promise,
 }
 
@@ -64,15 +66,16 @@ pub(crate) struct Capacity {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Account {
     pub flavour: FlavourId,
-    /// Its latest epoch.
+    /// The flavour's latest epoch.
     pub epoch: Epoch,
-    /// Its total capacity.
+    /// The flavour's total capacity.
     pub base: Resources,
-    /// Capacity that is allocated and not freed. Exceeds `base` only by `for_data`, or after the operator has reduced that.
+    /// Capacity that is allocated and not freed. It only exceeds `base` by up to `for_data`, or after the operator has
+    /// reduced the offer.
     pub taken: Resources,
-    /// The storage in it that belongs to kept data, or to owners who have returned to theirs.
+    /// The storage in `taken` that belongs to kept data, or to customers who have returned to their data.
     pub for_data: Quantity,
-    /// Capacity that is available, with that of unused sales that yield.
+    /// Capacity that is available, including unused sales that a new order may displace.
     pub available: Resources,
     /// The part of `available` that is kept for standby orders.
     pub kept_room: Resources,

@@ -148,9 +148,9 @@ impl Config {
     /// # Errors
     /// The first invalid offer or repeated name.
     pub fn check(&self) -> Result<(), BadOffer> {
-        for (i, offer) in self.offers.iter().enumerate() {
+        for (index, offer) in self.offers.iter().enumerate() {
             offer.check()?;
-            if self.offers[..i].iter().any(|other| other.name == offer.name) {
+            if self.offers[..index].iter().any(|other| other.name == offer.name) {
                 return Err(BadOffer { name: offer.name.clone(), why: "is defined twice".to_owned() });
             }
         }

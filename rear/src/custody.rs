@@ -1,4 +1,5 @@
-//! Data that stays after a contract, or after an intent of this node, until its owner comes back or somebody deletes it.
+//! Data that stays after a contract, or after an intent of this node, until its owner comes back or somebody deletes
+//! it.
 //!
 //! ```text
 //! Released ── Cleared, with data left ──► Kept ──┬─ an order for the same allocation ──► Inactive, with the data
@@ -6,7 +7,8 @@
 //!                                                │                     ▼
 //!                                                └─ a command ──► `delete_data` ──► Released ── Cleared ──► freed
 //! ```
-//! The retention period counts down in steps, and only while this node is running. A contract without capacity does not pause it.
+//! The retention period counts down in *steps*, and only while this node is running. A contract without capacity, with
+//! which the owner only reads or deletes the data, does not pause the countdown.
 
 mod recovery;
 
@@ -24,25 +26,25 @@ use crate::{
     capacity::Capacity,
     config::Config,
     messages::{Context, Effect},
-    offer::{Access, AccountSource},
+    offer::AccountSource,
 };
 
-/// Number of steps in which the time of kept data passes.
+/// The number of steps in which a retention period counts down.
 const STEPS: u64 = 100;
-/// Each step stores a row for all kept data.
+/// The shortest step. Steps must not be too frequent, because each stores a row for every allocation with kept data.
 const SHORTEST_STEP: Span = Span::secs(1);
 
 /// Decides how long data stays.
 #[derive(Debug)]
 pub(crate) struct Custodian {
     config: Arc<Config>,
-    /// `None` without kept data whose time is running.
+    /// The current step; `None` if no retention period is counting down.
     step: Option<Step>,
     /// At a supernode: the terms of its partners.
     shares: Option<Vec<Share>>,
 }
 
-/// The present step in the time of kept data.
+/// One step in the countdown, which all retention periods share.
 #[derive(Debug, Clone, Copy)]
 struct Step {
     began: Time,
@@ -64,10 +66,16 @@ impl Custodian {
     /// Ends the use of an allocation of this node's capacity. Its data stays for the time that its owner was told.
     pub(crate) fn release(&self, cx: &mut Context<'_>, capacity: &mut Capacity, id: AllocationId, keep: Keep) {
         let Some(allocation) = capacity.allocation(&id) else { return };
-        let terms = allocation.share().zip(self.shares.as_ref());
-        let is_unshared = terms.is_some_and(|(share, all)| !all.iter().any(|other| other.is_same(share)));
-        let is_mistaken = planted::is(Bug::DropAtEnd) || is_unshared && Mutation::DeleteAtLoanEnd.is_active();
-        if keeps_data(capacity, &id) && allocation.access_left() != Some(Span::ZERO) && !is_mistaken {
+
+        // The end of a loan is no reason to delete data. Only the planted mistake takes it for one.
+        let has_loan_ended = match (allocation.share(), &self.shares) {
+            (Some(share), Some(current)) => !current.iter().any(|other| other.is_same(share)),
+            _ => false,
+        };
+        let is_mistaken = planted::is(Bug::DropAtEnd) || (has_loan_ended && Mutation::DeleteAtLoanEnd.is_active());
+
+        let has_expired_during_visit = allocation.access_left() == Some(Span::ZERO);
+        if keeps_data(capacity, &id) && !has_expired_during_visit && !is_mistaken {
             clear(cx, capacity, id, keep);
         } else {
             delete_data(cx, capacity, id, Deletion::Expired);
@@ -85,92 +93,130 @@ impl Custodian {
         let LeftData { bytes, is_wanted } = left;
         let Some(Allocation { kept, custody, contract, resources, .. }) = capacity.allocation(&id) else { return };
         let expiry = if is_wanted && custody.becomes_overdue { Expiry::Overdue } else { Expiry::Deletion };
-        // The owner has come only to say that it no longer wants the data, which would otherwise stay for ever.
+
+        // The owner may have come with an empty contract, only to say that it no longer wants the data. Data that would
+        // otherwise become overdue and stay for ever then gets a new period, which ends in deletion.
         let is_given_up = contract.is_some() && resources.is_zero() && !is_wanted;
-        let kept = match kept.filter(|kept| !is_given_up || kept.expiry != Expiry::Overdue) {
-            // Nobody has used it since, so its time goes on.
-            Some(kept) => KeptData { bytes, expiry: kept.expiry.max(expiry), ..kept },
-            None => KeptData { since: cx.now, left: custody.kept_for, bytes, expiry },
+        let starts_over = is_given_up && kept.is_some_and(|earlier| earlier.expiry == Expiry::Overdue);
+        let kept = match *kept {
+            // Nobody has used the data since it was first kept, so its retention period goes on.
+            Some(earlier) if !starts_over => KeptData { bytes, expiry: earlier.expiry.max(expiry), ..earlier },
+            Some(_) | None => KeptData { since: cx.now, left: custody.kept_for, bytes, expiry },
         };
+
         capacity.keep(cx, &id, kept);
         self.plan_step(capacity, cx.now, &id);
     }
 
-    /// Returns when the time of the kept data is counted next.
+    /// Returns when the current step ends, and [`Self::count`] has to be called.
     pub(crate) fn due(&self) -> Option<Time> {
         self.step.map(|step| step.began + step.length)
     }
 
-    /// Makes sure that the next count comes soon enough for the data of an allocation.
+    /// Makes sure that the current step ends soon enough for the retention period of an allocation's data.
     fn plan_step(&mut self, capacity: &Capacity, now: Time, id: &AllocationId) {
-        let timed = capacity.allocation(id).filter(|it| it.kept.is_some_and(|kept| kept.is_timed()));
-        let Some(length) = timed.map(|it| it.custody.kept_for.divided(STEPS).max(SHORTEST_STEP)) else { return };
+        let Some(allocation) = capacity.allocation(id) else { return };
+        if !allocation.kept.is_some_and(|kept| kept.is_timed()) {
+            return;
+        }
+
+        let length = allocation.custody.kept_for.divided(STEPS).max(SHORTEST_STEP);
         let step = self.step.get_or_insert(Step { began: now, length });
         step.length = step.length.min(now.since(step.began).plus(length));
     }
 
-    /// Subtracts a step from the time of all kept data, and deletes the data that expires. A machine that has slept counts a
-    /// single step, too.
+    /// Subtracts one step from all retention periods, and deletes the data that expires. Even after the machine has
+    /// slept, only a single step is subtracted.
     pub(crate) fn count(&mut self, cx: &mut Context<'_>, capacity: &mut Capacity) {
         let Some(step) = self.step.take() else { return };
-        let unused = capacity.allocations().living().filter(|it| it.status == Status::Kept || it.is_data_only());
-        let timed: Vec<_> =
-            unused.filter_map(|it| Some((it.id, it.status, it.kept.filter(KeptData::is_timed)?))).collect();
+
+        let mut timed = Vec::new();
+        for allocation in capacity.allocations().living() {
+            let is_unused = allocation.status == Status::Kept || allocation.is_data_only();
+            if is_unused
+                && let Some(data) = allocation.kept
+                && data.is_timed()
+            {
+                timed.push((allocation.id, allocation.status, data));
+            }
+        }
+
         for (id, status, data) in timed {
-            let left = data.left.minus(step.length.min(cx.now.since(data.since)));
+            // Data that was first kept during this step only loses the time since then.
+            let elapsed = step.length.min(cx.now.since(data.since));
+            let left = data.left.minus(elapsed);
             let has_expired = left == Span::ZERO && data.expiry == Expiry::Deletion;
             if has_expired && status == Status::Kept {
                 delete_data(cx, capacity, id, Deletion::Expired);
-            } else {
-                capacity.update(cx, &id, |it| it.kept = Some(KeptData { left, ..data }));
-                if has_expired {
-                    cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
-                }
-                self.plan_step(capacity, cx.now, &id);
+                continue;
             }
+
+            capacity.update(cx, &id, |allocation| allocation.kept = Some(KeptData { left, ..data }));
+            if has_expired {
+                // The owner is visiting the data. End that contract first, and `release` then deletes the data.
+                cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
+            }
+            self.plan_step(capacity, cx.now, &id);
         }
     }
 }
 
 /// Returns whether the data of an allocation stays after its end.
 pub(crate) fn keeps_data(capacity: &Capacity, id: &AllocationId) -> bool {
-    capacity.allocation(id).is_none_or(|it| it.custody.kept_for > Span::ZERO || it.kept.is_some())
+    capacity
+        .allocation(id)
+        .is_none_or(|allocation| allocation.custody.kept_for > Span::ZERO || allocation.kept.is_some())
 }
 
-/// Returns how long the data of an allocation stays, and whether it then becomes overdue. The buyers of a service have no
-/// data of their own if they share an account.
+/// Returns how long the data of an allocation stays after its end, and whether the data then becomes overdue.
 pub(crate) fn terms(capacity: &Capacity, id: &AllocationId) -> (Span, bool) {
-    let is_shared = |access: &Access| !matches!(access.account, AccountSource::Commands { .. });
-    let access = |it: &Allocation| capacity.offers().get(&it.role.flavour()?)?.access.as_ref();
-    let allocation = capacity.allocation(id).filter(|it| !access(it).is_some_and(is_shared));
-    allocation
-        .map_or((Span::ZERO, false), |it| (it.access_left().unwrap_or(it.custody.kept_for), it.custody.becomes_overdue))
+    match capacity.allocation(id) {
+        Some(allocation) if !shares_account(capacity, allocation) => {
+            let kept_for = allocation.access_left().unwrap_or(allocation.custody.kept_for);
+            (kept_for, allocation.custody.becomes_overdue)
+        }
+        Some(_) | None => (Span::ZERO, false),
+    }
 }
 
-/// Orders the deletion of an allocation's data; nothing else in REAR does. Its storage is free once the data is gone.
+/// Returns whether an allocation is for a service whose buyers share an account, and so have no data of their own.
+fn shares_account(capacity: &Capacity, allocation: &Allocation) -> bool {
+    let offer = allocation.role.flavour().and_then(|flavour| capacity.offers().get(&flavour));
+    let Some(access) = offer.and_then(|offer| offer.access.as_ref()) else { return false };
+    !matches!(access.account, AccountSource::Commands { .. })
+}
+
+/// Orders the deletion of an allocation's data. Nothing else in this crate does. The allocation's storage becomes free
+/// once the data is gone.
 pub(crate) fn delete_data(cx: &mut Context<'_>, capacity: &mut Capacity, id: AllocationId, reason: Deletion) {
     clear(cx, capacity, id, Keep::Nothing(reason));
 }
 
+/// Marks an allocation as released, and has the Virtual Fabric remove its workloads, except for what `keep` names.
 fn clear(cx: &mut Context<'_>, capacity: &mut Capacity, id: AllocationId, keep: Keep) {
     if capacity.allocation(&id).is_some_and(Allocation::is_local) {
         cx.emit(Effect::Contract(ToContract::LocalUseEnded { allocation: id }));
     }
-    capacity.update(cx, &id, |it| (it.status, it.custody.deletion) = (Status::Released, keep.deletion()));
+    capacity.update(cx, &id, |allocation| {
+        allocation.status = Status::Released;
+        // The reason is stored, so that a restart continues the deletion.
+        allocation.custody.deletion = keep.deletion();
+    });
     cx.emit(Effect::Vfabric(ToVfabric::Clear { allocation: id, keep }));
 }
 
 /// Ends the contract of an idle worker, if its results then stay for the customer.
 pub(crate) fn end_idle(cx: &mut Context<'_>, capacity: &Capacity, id: AllocationId) {
-    if terms(capacity, &id).0 > Span::ZERO {
+    let (kept_for, _) = terms(capacity, &id);
+    if kept_for > Span::ZERO {
         cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
     }
 }
 
-/// A full disk is no reason for a deletion; only the planted mistake takes it for one.
+/// Does nothing in shipped builds. A full disk is no reason to delete data, and only the planted mistake does so.
 pub(crate) fn disk_changed(cx: &mut Context<'_>, capacity: &mut Capacity, has_room: bool) {
-    let first = capacity.allocations().kept().next().map(|it| it.id);
-    if let Some(id) = first.filter(|_| !has_room && Mutation::DeleteOnFullDisk.is_active()) {
-        delete_data(cx, capacity, id, Deletion::Expired);
+    let Some(first) = capacity.allocations().kept().next().map(|allocation| allocation.id) else { return };
+    if !has_room && Mutation::DeleteOnFullDisk.is_active() {
+        delete_data(cx, capacity, first, Deletion::Expired);
     }
 }

@@ -1,4 +1,4 @@
-//! Offers and the GPUs of this machine: the devices that an offer sells, and the offer that others see.
+//! Matches offers with the GPUs of this machine: which devices an offer sells, and how other nodes see the offer.
 
 use kernel::{Quantity, Resource, Resources};
 use rear_proto::{
@@ -30,7 +30,7 @@ pub enum GpuShortage {
 }
 
 impl GpuShortage {
-    /// Returns the way to solve it.
+    /// Returns advice on how to fix the offer.
     pub const fn remedy(&self) -> &'static str {
         match self {
             Self::NoContainers => "add \"oci\" to its runtimes, or remove 'gpu'",
@@ -43,12 +43,11 @@ impl GpuShortage {
     }
 }
 
-/// Groups devices by their kind, in the order of the first of each.
+/// Groups devices by their kind. The groups are in the order of their first devices.
 pub fn by_kind<'a>(devices: impl IntoIterator<Item = &'a Device>) -> Vec<Vec<&'a Device>> {
-    let kind = |device: &'a Device| (&device.description.model, device.description.vendor, device.description.share);
     let mut groups: Vec<Vec<&Device>> = Vec::new();
     for device in devices {
-        match groups.iter_mut().find(|group| kind(group[0]) == kind(device)) {
+        match groups.iter_mut().find(|group| is_same_kind(&group[0].description, &device.description)) {
             Some(group) => group.push(device),
             None => groups.push(vec![device]),
         }
@@ -56,7 +55,11 @@ pub fn by_kind<'a>(devices: impl IntoIterator<Item = &'a Device>) -> Vec<Vec<&'a
     groups
 }
 
-/// Returns the description that holds for all devices of one kind: they may differ in memory.
+fn is_same_kind(first: &Description, second: &Description) -> bool {
+    first.model == second.model && first.vendor == second.vendor && first.share == second.share
+}
+
+/// Returns a description that is true of all devices of one kind. They may differ in memory, so it states the least.
 pub fn description(devices: &[&Device]) -> Description {
     let smallest = devices.iter().min_by_key(|device| device.description.memory);
     smallest.map(|device| device.description.clone()).unwrap_or_default()
@@ -64,12 +67,12 @@ pub fn description(devices: &[&Device]) -> Description {
 
 /// Describes devices for people: `2 × NVIDIA L4, 24 GiB each; 1 × …`.
 pub fn summary<'a>(devices: impl IntoIterator<Item = &'a Device>) -> String {
-    let counted = |group: &Vec<&Device>| description(group).counted(group.len() as u64);
-    by_kind(devices).iter().map(counted).collect::<Vec<_>>().join("; ")
+    let kinds: Vec<_> = by_kind(devices).iter().map(|group| description(group).counted(group.len() as u64)).collect();
+    kinds.join("; ")
 }
 
 impl Offer {
-    /// Returns whether it sells GPUs of this machine, not those of a cluster or of a machine that others run.
+    /// Returns whether the offer sells GPUs of this machine, as opposed to a cluster or a machine that others run.
     pub fn needs_devices(&self) -> bool {
         !self.base.gpu.is_zero() && matches!(self.kind, Kind::K8Slice(_)) && !self.properties.is_from_cluster()
     }
@@ -78,30 +81,38 @@ impl Offer {
         matches!(&self.kind, Kind::K8Slice(slice) if slice.runtimes.iter().any(|runtime| runtime == CONTAINERS))
     }
 
-    /// Returns the kinds of devices that meet its description. One with exactly its model is the only one.
+    /// Returns the devices that meet the offer's description, grouped by kind.
     fn kinds<'a>(&self, devices: &'a [Device]) -> Vec<Vec<&'a Device>> {
         let Description { model, memory, vendor, share, .. } = Description::read(&self.kind, &self.properties);
-        let is = |word: &str| WordTest::Is(word.to_owned());
-        let filters = [
-            model.as_deref().map(|model| GpuFilter::Model(is(model))),
-            vendor.map(|vendor| GpuFilter::Vendor(is(vendor.name()))),
-            self.properties.additional.contains_key(gpu::SHARE).then(|| GpuFilter::Share(is(share.name()))),
-        ];
-        let meets = |device: &&Device| {
+        let mut filters = Vec::new();
+        if let Some(model) = &model {
+            filters.push(GpuFilter::Model(WordTest::Is(model.clone())));
+        }
+        if let Some(vendor) = vendor {
+            filters.push(GpuFilter::Vendor(WordTest::Is(vendor.name().to_owned())));
+        }
+        if self.properties.additional.contains_key(gpu::SHARE) {
+            filters.push(GpuFilter::Share(WordTest::Is(share.name().to_owned())));
+        }
+
+        let mut kinds = by_kind(devices.iter().filter(|device| {
             let found = &device.description;
-            // A service without access to the cards can't read their memory.
-            let memory = memory.filter(|_| found.memory.is_some()).map(|it| GpuFilter::Memory(Bounds::AtLeast(it)));
-            filters.iter().flatten().chain(&memory).all(|filter| filter.holds(found))
-        };
-        let mut kinds = by_kind(devices.iter().filter(meets));
-        let is_exact = |group: &Vec<&Device>| model.is_some() && group[0].description.model == model;
-        if kinds.iter().any(is_exact) {
-            kinds.retain(is_exact);
+            let has_enough_memory = match memory {
+                Some(least) if found.memory.is_some() => GpuFilter::Memory(Bounds::AtLeast(least)).holds(found),
+                // A system service without access to the cards can't read their memory, which must not exclude them.
+                Some(_) | None => true,
+            };
+            has_enough_memory && filters.iter().all(|filter| filter.holds(found))
+        }));
+
+        // Several models may pass the filter. If one has exactly the offer's name, the others are not meant.
+        if model.is_some() && kinds.iter().any(|group| group[0].description.model == model) {
+            kinds.retain(|group| group[0].description.model == model);
         }
         kinds
     }
 
-    /// Returns the devices from which it sells, also faulty ones.
+    /// Returns the devices that the offer sells, including faulty devices.
     pub fn devices<'a>(&self, devices: &'a [Device]) -> Vec<&'a Device> {
         if !self.needs_devices() || !self.runs_containers() {
             return Vec::new();
@@ -109,52 +120,66 @@ impl Offer {
         self.kinds(devices).into_iter().next().unwrap_or_default()
     }
 
-    /// Returns the reason why the machine can't supply its GPUs beside those of `others`.
+    /// Returns why the machine can't supply this offer's GPUs in addition to the GPUs of the offers in `others`.
     pub fn gpu_shortage<'a>(&self, others: impl Iterator<Item = &'a Self>, devices: &[Device]) -> Option<GpuShortage> {
         if !self.needs_devices() {
             return None;
         }
-        let (wanted, kinds) = (self.base.gpu, self.kinds(devices));
-        Some(match kinds.as_slice() {
-            _ if !self.runs_containers() => GpuShortage::NoContainers,
-            _ if !gpu::is_whole(wanted) => GpuShortage::NotWhole(wanted),
-            _ if devices.is_empty() => GpuShortage::NoDevices,
-            [] => GpuShortage::OtherKind { has: summary(devices) },
-            [own] => {
-                let shares =
-                    |other: &&Self| other.name != self.name && other.devices(devices).iter().any(|it| own.contains(it));
-                let elsewhere =
-                    others.filter(shares).fold(0, |sum, other| other.base.gpu.to_units().saturating_add(sum));
-                if wanted.to_units().saturating_add(elsewhere) <= own.len() as u64 {
-                    return None;
-                }
-                let (wanted, has) = (wanted.to_units(), summary(own.iter().copied()));
-                if wanted > own.len() as u64 {
-                    GpuShortage::TooMany { wanted, has }
-                } else {
-                    GpuShortage::OfferedTwice { has }
-                }
+        if !self.runs_containers() {
+            return Some(GpuShortage::NoContainers);
+        }
+        if !gpu::is_whole(self.base.gpu) {
+            return Some(GpuShortage::NotWhole(self.base.gpu));
+        }
+        if devices.is_empty() {
+            return Some(GpuShortage::NoDevices);
+        }
+
+        let kinds = self.kinds(devices);
+        let own = match kinds.as_slice() {
+            [] => return Some(GpuShortage::OtherKind { has: summary(devices) }),
+            [own] => own,
+            several => return Some(GpuShortage::SeveralKinds { has: summary(several.iter().flatten().copied()) }),
+        };
+
+        // An offer with the same name is this offer itself, or an earlier version that it replaces.
+        let mut offered_elsewhere: u64 = 0;
+        for other in others.filter(|other| other.name != self.name) {
+            if other.devices(devices).iter().any(|device| own.contains(device)) {
+                offered_elsewhere = offered_elsewhere.saturating_add(other.base.gpu.to_units());
             }
-            several => GpuShortage::SeveralKinds { has: summary(several.iter().flatten().copied()) },
-        })
+        }
+
+        let wanted = self.base.gpu.to_units();
+        let present = own.len() as u64;
+        if wanted > present {
+            Some(GpuShortage::TooMany { wanted, has: summary(own.iter().copied()) })
+        } else if wanted.saturating_add(offered_elsewhere) > present {
+            Some(GpuShortage::OfferedTwice { has: summary(own.iter().copied()) })
+        } else {
+            None
+        }
     }
 
-    /// Returns the offer with the GPUs that the machine has, in whole steps and with their description.
+    /// Returns a copy of the offer that has only the GPUs that the machine has, describes them, and sells them whole.
     pub(crate) fn fitted(&self, devices: &[Device]) -> Self {
         let own = self.devices(devices);
         let mut offer = self.clone();
         let count = Quantity::units(self.base.gpu.to_units().min(own.len() as u64));
         offer.base.gpu = count;
         if !count.is_zero() && self.price.priced.contains(&Resource::Gpu) {
-            // A missing GPU must not make the others dearer.
+            // Lower the price of the whole offer, or a missing GPU would make the remaining GPUs more expensive.
             let left = Resources { gpu: count, ..Resources::default() };
             offer.price.amount = self.price.of(&left, &self.base).map_or(self.price.amount, |rate| rate.amount);
         }
+
         let mut found = description(&own);
         if !own.is_empty() {
+            // If the cards' memory can't be read, believe the offer.
             found.memory = found.memory.or(Description::read(&self.kind, &self.properties).memory);
         }
         found.write(&mut offer.kind, &mut offer.properties);
+
         if let Some(rule) = &mut offer.policies.partitionable {
             rule.min.gpu = Quantity::units(rule.min.gpu.to_units());
             rule.step.gpu = Quantity::units(rule.step.gpu.to_units().max(1)).min(count);

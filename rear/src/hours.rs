@@ -9,9 +9,10 @@ use serde::{Deserialize, Serialize};
 const DAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 /// The minutes of a day.
 const DAY: i32 = 24 * 60;
-/// Enough for different times on each day, and short enough for a property of an offer.
+/// The longest text of lending hours. It allows different times on each day, and still fits a property of an offer.
 const MAX_LENGTH: usize = 200;
-/// Two weeks contain every change, even if the clocks skip one.
+/// The number of days in which to look for periods. Two weeks contain every weekly period, even if a change of the
+/// clocks skips a period once.
 const DAYS_AHEAD: usize = 16;
 
 /// Weekly periods, written like `19:00-08:00, Sat-Sun (Europe/Rome)`. Without a time zone, they are in UTC.
@@ -47,7 +48,7 @@ pub enum BadHours {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Period {
-    /// The first and the last day on which it begins, where Monday is 0; `None` for every day.
+    /// The first and the last day on which the period begins, where Monday is 0; `None` for every day.
     days: Option<(i8, i8)>,
     /// Minutes after that day's midnight, which may reach into the next day; `None` for the whole day.
     minutes: Option<Range<i32>>,
@@ -59,8 +60,10 @@ impl Hours {
         self.upcoming(now).map(|period| period.start.max(now)).min().unwrap_or(now)
     }
 
-    /// Returns when the machine stops being lent, which is `now` outside the hours; `None` if they cover the whole week.
+    /// Returns when the machine stops being lent, which is `now` outside the hours; `None` if they cover the whole
+    /// week.
     pub fn next_close(&self, now: Time) -> Option<Time> {
+        // Periods that touch or overlap merge, so the hours end at the first gap.
         let mut end = now;
         for period in self.upcoming(now) {
             if period.start > end {
@@ -73,24 +76,37 @@ impl Hours {
 
     /// Spells out the periods, since `19:00-08:00, Mon-Fri` is easily mistaken for five nights.
     pub fn meaning(&self) -> String {
-        let spell = |part: &str| match Period::parse(part) {
-            Some(Period { days: None, .. }) => format!("every day {part}"),
-            Some(Period { minutes: None, .. }) => format!("all day {part}"),
-            Some(_) | None => part.to_owned(),
-        };
-        let periods: Vec<_> = self.text.split(',').map(str::trim).map(spell).collect();
+        let mut periods = Vec::new();
+        for part in self.text.split(',').map(str::trim) {
+            let spelt_out = match Period::parse(part) {
+                Some(Period { days: None, .. }) => format!("every day {part}"),
+                Some(Period { minutes: None, .. }) => format!("all day {part}"),
+                Some(_) | None => part.to_owned(),
+            };
+            periods.push(spelt_out);
+        }
         Self { text: periods.join(", and "), ..self.clone() }.to_string()
     }
 
     /// Returns the periods that end after `now`, in order.
     fn upcoming(&self, now: Time) -> impl Iterator<Item = Range<Time>> {
+        // Start with yesterday, since a period that began then may reach into today.
         let today = Timestamp::from_millisecond(now.0.cast_signed()).map(|now| self.zone.to_datetime(now).date());
-        let days = iter::successors(today.and_then(civil::Date::yesterday).ok(), |day| day.tomorrow().ok());
-        let periods = days.take(DAYS_AHEAD).flat_map(move |day| {
-            let begun = self.periods.iter().filter(move |period| period.begins_on(day)).map(Period::minutes);
-            begun.filter_map(move |minutes| Some(self.at(day, minutes.start)?..self.at(day, minutes.end)?))
-        });
-        periods.filter(move |period| period.end > now.max(period.start))
+        let yesterday = today.and_then(civil::Date::yesterday).ok();
+        let days = iter::successors(yesterday, |day| day.tomorrow().ok()).take(DAYS_AHEAD);
+
+        // A period is empty if a change of the clocks skips all of it.
+        days.flat_map(|day| self.periods_on(day)).filter(move |period| period.end > now && period.end > period.start)
+    }
+
+    /// Returns the periods that begin on a day, in order.
+    fn periods_on(&self, day: civil::Date) -> impl Iterator<Item = Range<Time>> {
+        self.periods.iter().filter(move |period| period.begins_on(day)).filter_map(move |period| {
+            let minutes = period.minutes();
+            let start = self.at(day, minutes.start)?;
+            let end = self.at(day, minutes.end)?;
+            Some(start..end)
+        })
     }
 
     /// Returns when the local clocks first reach or pass a time.
@@ -98,6 +114,7 @@ impl Hours {
         let local = civil::DateTime::from(day).checked_add(minutes.minutes()).ok()?;
         let mut time = self.zone.to_ambiguous_timestamp(local).earlier().ok()?;
         if self.zone.to_datetime(time) < local {
+            // The clocks skip this time of day, and so pass it at the moment at which they are put forward.
             time = self.zone.following(time).next()?.timestamp();
         }
         Some(Time(time.as_millisecond().try_into().unwrap_or(0)))
@@ -106,18 +123,25 @@ impl Hours {
 
 impl Period {
     fn parse(text: &str) -> Option<Self> {
-        let (days, times) = text.split_at(text.find(|letter: char| letter.is_ascii_digit()).unwrap_or(text.len()));
-        let days = match days.split_once('-').unwrap_or((days, days)) {
-            _ if days.is_empty() && !times.is_empty() => None,
-            (first, last) => Some((weekday(first)?, weekday(last)?)),
+        let first_digit = text.find(|letter: char| letter.is_ascii_digit()).unwrap_or(text.len());
+        let (days, times) = text.split_at(first_digit);
+
+        let days = if days.is_empty() && !times.is_empty() {
+            None
+        } else {
+            let (first, last) = days.split_once('-').unwrap_or((days, days));
+            Some((weekday(first)?, weekday(last)?))
         };
         if times.is_empty() {
             return Some(Self { days, minutes: None });
         }
+
         let (start, end) = times.split_once('-')?;
         let start = minute(start).filter(|start| *start < DAY)?;
         let end = minute(end)?;
-        Some(Self { days, minutes: Some(start..if end > start { end } else { end + DAY }) })
+        // An end that isn't after the start belongs to the next day.
+        let end = if end > start { end } else { end + DAY };
+        Some(Self { days, minutes: Some(start..end) })
     }
 
     fn minutes(&self) -> Range<i32> {
@@ -126,15 +150,18 @@ impl Period {
 
     fn begins_on(&self, day: civil::Date) -> bool {
         let day = day.weekday().to_monday_zero_offset();
+        // Count from the first day, since a range such as `Sat-Mon` wraps around the end of the week.
         self.days.is_none_or(|(first, last)| (day - first).rem_euclid(7) <= (last - first).rem_euclid(7))
     }
 }
 
+/// Parses the name of a day, or at least its first two letters. Monday is 0.
 fn weekday(text: &str) -> Option<i8> {
     let name = text.trim().to_ascii_lowercase();
     DAYS.iter().position(|day| name.len() > 1 && day.starts_with(&name))?.try_into().ok()
 }
 
+/// Parses a time of day, and returns the minutes since midnight.
 fn minute(text: &str) -> Option<i32> {
     if text.trim() == "24:00" {
         return Some(DAY);
@@ -148,19 +175,31 @@ impl FromStr for Hours {
 
     fn from_str(text: &str) -> Result<Self, BadHours> {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        let (text, zone) = text.strip_suffix(')').and_then(|it| it.split_once('(')).unwrap_or((&text, "UTC"));
+        let (text, zone) = text.strip_suffix(')').and_then(|rest| rest.split_once('(')).unwrap_or((&text, "UTC"));
         let zone = match zone {
             "UTC" | "Etc/UTC" => TimeZone::UTC,
-            name => TimeZone::get(name).ok().filter(|it| !it.is_unknown()).ok_or(BadHours::Zone(name.to_owned()))?,
+            name => match TimeZone::get(name) {
+                Ok(zone) if !zone.is_unknown() => zone,
+                Ok(_) | Err(_) => return Err(BadHours::Zone(name.to_owned())),
+            },
         };
-        let parse = |part: &str| Period::parse(part).ok_or_else(|| BadHours::Period(part.to_owned()));
-        let mut periods = text.split(',').map(str::trim).map(parse).collect::<Result<Vec<_>, _>>()?;
+
+        let mut periods = Vec::new();
+        for part in text.split(',').map(str::trim) {
+            let period = Period::parse(part).ok_or_else(|| BadHours::Period(part.to_owned()))?;
+            periods.push(period);
+        }
+        // Only one order is unambiguous: daily times, then days with times, and whole days last.
         if !periods.is_sorted_by_key(|period| (period.days.is_some(), period.minutes.is_none())) {
             return Err(BadHours::Ambiguous);
         }
         periods.sort_by_key(|period| period.minutes().start);
+
         let hours = Self { text: text.trim().to_owned(), periods, zone };
-        (hours.to_string().len() <= MAX_LENGTH).then_some(hours).ok_or(BadHours::Length)
+        if hours.to_string().len() > MAX_LENGTH {
+            return Err(BadHours::Length);
+        }
+        Ok(hours)
     }
 }
 
@@ -175,7 +214,13 @@ impl TryFrom<String> for Hours {
 
     /// Reads stored hours. A node must also start on a machine that lacks their time zone, and then uses UTC.
     fn try_from(text: String) -> Result<Self, BadHours> {
-        text.parse().or_else(|error| text.split_once('(').ok_or(error)?.0.parse())
+        let parsed = text.parse();
+        if parsed.is_err()
+            && let Some((without_zone, _)) = text.split_once('(')
+        {
+            return without_zone.parse();
+        }
+        parsed
     }
 }
 

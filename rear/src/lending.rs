@@ -1,4 +1,6 @@
-//! The terms on which this machine is lent: notice, hours and pause. They are one stored row, so a change needs no restart.
+//! The terms on which this machine is lent: the notice, the lending hours and a pause.
+//!
+//! The terms are stored together in one row, so changing them needs no restart.
 
 use kernel::{Span, Time};
 use rear_proto::{
@@ -13,18 +15,20 @@ use crate::hours::Hours;
 pub const LENDING_KEY: &[u8] = b"lending";
 /// The name of a property that makes the contracts of an offer firm, whatever the notice.
 pub const FIRM_PROPERTY: &str = "firm";
-/// The notice of a machine's first loan: enough for most tasks to save a checkpoint, and short enough for an owner to wait for.
+/// The notice of a machine's first loan. It is long enough for most tasks to save a checkpoint, and short enough for an
+/// owner to wait for.
 pub const DEFAULT_NOTICE: Span = Span::secs(120);
 
-/// An owner who would wait longer than this can just as well lend without a notice.
+/// The longest notice. An owner who would wait longer than this can just as well lend without a notice.
 pub const MAX_NOTICE: Span = Span::secs(3600);
-/// Every weekly period begins within this time, even if the clocks skip it once.
+/// How far ahead to search for the next lending period. Every weekly period begins within this time, even if a change
+/// of the clocks skips the period once.
 const LOOKAHEAD: Span = Span::secs(15 * 24 * 3600);
 
 /// The terms for workloads of other domains.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lending {
-    /// The notice of new contracts that are free of charge; without one, they are firm.
+    /// The notice of new contracts that are free of charge. If this is `None`, they are firm, and are never preempted.
     pub notice: Option<Span>,
     /// Whether the owner has ever chosen a notice, or chosen to have none.
     pub is_notice_chosen: bool,
@@ -35,7 +39,7 @@ pub struct Lending {
 /// A time in which nothing is lent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pause {
-    /// `None` if it lasts until the owner ends it.
+    /// When the pause ends; `None` if it lasts until the owner ends it.
     pub until: Option<Time>,
 }
 
@@ -83,23 +87,38 @@ impl Lending {
         self.hours.as_ref()?.next_close(now)
     }
 
-    /// Returns why nothing is lent now.
+    /// Returns why nothing is lent now, and until when; `None` if the machine accepts guests.
     pub(crate) fn closed(&self, now: Time) -> Option<Closed> {
         if let Some(Pause { until }) = self.pause {
-            return Some(Closed::new(NoticeCause::Pause, until.and_then(|at| self.next_sale(at))));
+            // The pause may end outside the lending hours.
+            let reopens = until.and_then(|end| self.next_sale(end));
+            return Some(Closed::new(NoticeCause::Pause, reopens));
         }
-        let next = self.next_sale(now);
-        (next != Some(now)).then_some(Closed::new(NoticeCause::Hours, next))
+
+        let next_sale = self.next_sale(now);
+        if next_sale == Some(now) { None } else { Some(Closed::new(NoticeCause::Hours, next_sale)) }
     }
 
-    /// Returns when the hours next admit a guest; `None` if no period is longer than the notice. Sales stop one notice before a
-    /// period ends, since a guest would have to leave at once.
+    /// Returns when the lending hours next admit a guest; `None` if no period is longer than the notice.
     fn next_sale(&self, from: Time) -> Option<Time> {
         let Some(hours) = &self.hours else { return Some(from) };
         let notice = self.notice.unwrap_or_default();
-        let following = |at: &Time| Some(hours.next_open(hours.next_close(*at)?)).filter(|next| next > at);
-        std::iter::successors(Some(from), following)
-            .take_while(|at| at.since(from) <= LOOKAHEAD)
-            .find(|at| hours.next_close(*at).is_none_or(|end| end > *at + notice))
+
+        let mut start = from;
+        while start.since(from) <= LOOKAHEAD {
+            // Hours that cover the whole week never close.
+            let Some(end) = hours.next_close(start) else { return Some(start) };
+            // Sales stop one notice before a period ends, since a later guest would have to leave at once.
+            if end > start + notice {
+                return Some(start);
+            }
+
+            let next_start = hours.next_open(end);
+            if next_start <= start {
+                return None;
+            }
+            start = next_start;
+        }
+        None
     }
 }

@@ -1,8 +1,33 @@
 //! The REAR Manager: accounts for this node's capacity, and obtains capacity elsewhere for the orchestrator's requests.
 //!
-//! It decides how much of this node's own flavours is granted, with one function for all uses; which candidate to try
-//! and when to give up; and how each peer is rated. It never contacts other nodes itself (Discovery and Contract do),
-//! signs nothing, and knows neither workloads nor channels; it has no clock, socket or disk.
+//! The manager decides how much of this node's own flavours is granted, with one function for all uses; which candidate
+//! to try and when to give up; and how each peer is rated. It never contacts other nodes itself (Discovery and Contract
+//! do), signs nothing, and knows neither workloads nor channels. It has no clock, socket or disk.
+//!
+//! # Steps of the protocol
+//!
+//! **LIST_FLAVOURS** is sent and answered by the crate `discovery`. This manager supplies the flavours, and uses the
+//! results:
+//!
+//! - At a provider, `announce` in `capacity/announcing.rs` gives Discovery each own flavour whenever the flavour
+//!   changes, with the capacity that is still available.
+//! - At a buyer, `acquire` in `buying/searching.rs` looks for candidates in Discovery's index. If no candidate is left,
+//!   `try_next` in the same file has Discovery ask other nodes. `found` receives the candidates, and `rank` in
+//!   `rank.rs` decides their order.
+//!
+//! **RESERVE_FLAVOUR** is sent, answered and signed by the crate `contract`. This manager decides what to order, and
+//! whether to grant an order:
+//!
+//! - At a buyer, `order` in `buying/searching.rs` has Contract order the best candidate. The outcome arrives at `held`
+//!   or `refused` in the same file, or at `signed` in `buying/peering.rs`.
+//! - At a provider, `reserve` in `selling.rs` handles the order, and `take` in `capacity/granting.rs` checks the order
+//!   and sets the capacity aside.
+//! - At a supernode that relays the order, `forward` in `selling.rs` records an allocation that takes no capacity.
+//!
+//! After the signature, the buyer records the capacity as a *virtual node*, and has the Virtual Fabric open the
+//! *peering*, its channel to the provider (`signed` in `buying/peering.rs`). Each side then activates its allocation
+//! (`peered` in `buying/peering.rs` and in `selling.rs`). When the contract ends, `close` in `selling.rs` has the
+//! workloads removed, and `cleared` in `manager/endings.rs` frees the capacity.
 //!
 //! ```text
 //!                       ┌───────────────────────── rear ─────────────────────────┐
@@ -18,6 +43,25 @@
 //!        └── Ready ──── │    ▼ Peered, Cleared ◄──────────────────────────────── │ ◄────
 //!                       └────────────────────────────────────────────────────────┘
 //! ```
+//!
+//! # Words
+//!
+//! | word | meaning |
+//! |---|---|
+//! | owner of a machine | a node of the machine's own domain, as opposed to a *borrower*, which is another domain |
+//! | guest | a sale to a borrower that the provider may end after a *notice*; a sale without a notice is *firm* |
+//! | hold | capacity that a seller has set aside for an order, before there is a contract |
+//! | slot | an allocation that runs the tasks of a job, one after another |
+//! | collector | a small worker that only hands over the results that a slot has left behind |
+//! | standby order | an order that asks a full provider to make room, and that the buyer repeats while it waits |
+//! | turn | the handover of slots, between two tasks, to a borrower or a user that holds less |
+//! | origin of a request | a key that identifies the request's replica, even across restarts |
+//! | origin of an offer | an id that all paths to the same capacity share, whichever node shows the offer |
+//!
+//! Branches under `planted::is` or `Mutation::is_active` are deliberate mistakes that the simulations must detect.
+//! Shipped builds never take them.
+//!
+//! # Parts
 //!
 //! The manager dispatches the inputs to four parts. Each owns its state, and gets the parts that it uses as arguments:
 //!

@@ -1,4 +1,4 @@
-//! The manager: dispatches the inputs to its parts, and connects them.
+//! The manager, which passes each input to the part that it concerns, and connects the parts.
 
 mod endings;
 mod restart;
@@ -135,12 +135,15 @@ impl Manager {
             ToRear::NotRenewed { key, refusal } => buyer.not_renewed(cx, key, &refusal),
             ToRear::Restored { key, contract } => buyer.restored(cx, capacity, key, contract),
             ToRear::PeerObserved { peer, outcome } => {
+                // If a supernode can pass the order on, a timeout is more likely the fault of a firewall than of the
+                // peer, so it doesn't count against the peer's rating.
                 let may_be_the_path = outcome == PeerOutcome::Silent && buyer.requests_mut().record_timeout(peer);
                 if !may_be_the_path {
                     buyer.ratings_mut().note_outcome(cx, peer, outcome);
                 }
             }
 
+            // Both ends of a peering get this message, and the type of the allocation tells which end this node is.
             ToRear::Peered { allocation, data, .. } if is_virtual_node(capacity, &allocation) => {
                 buyer.peered(cx, capacity, allocation, data)
             }
@@ -173,8 +176,11 @@ impl kernel::Manager for Manager {
 
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(now, out);
-        // After a sleep, an order may come before the overdue wake.
+
+        // After the machine has slept, an order may arrive before the overdue timer fires. Review first, so that the
+        // order is judged by the current lending terms.
         self.review_guests(cx);
+
         let Self { capacity, buyer, seller, .. } = self;
         match input {
             Input::Manager(message) => self.handle_message(cx, message),
@@ -210,8 +216,9 @@ impl kernel::Manager for Manager {
             }
             Input::OperatorPurchase { ticket, key } => buyer.purchase_for_operator(cx, capacity, ticket, key),
             Input::OperatorRelease { ticket, id, deletes_data } => {
-                if !buyer.release_for_operator(cx, capacity, ticket, id)
-                    && let Err(refusal) = seller.release_for_operator(cx, capacity, ticket, id, deletes_data)
+                // The id doesn't say whether this node has bought or sold the capacity, so both parts are asked.
+                let is_bought = buyer.release_for_operator(cx, capacity, ticket, id);
+                if !is_bought && let Err(refusal) = seller.release_for_operator(cx, capacity, ticket, id, deletes_data)
                 {
                     cx.emit(Effect::Respond { ticket, result: Err(refusal) });
                 }
@@ -230,6 +237,8 @@ impl kernel::Manager for Manager {
             Input::Named { domain, addresses } => capacity.name(cx, domain, addresses),
             Input::RoundTrip { peer, span } => buyer.ratings_mut().note_round_trip(cx, peer, span),
         }
+
+        // Both calls do nothing unless the input has changed something that concerns them.
         self.review_guests(cx);
         self.capacity.report_room(cx);
     }
@@ -249,7 +258,7 @@ impl kernel::Manager for Manager {
         let rating = self.buyer.sellers().ratings().next_wake().map(|at| (at, "rating to store"));
         let custody = self.custodian.due().map(|at| (at, "kept data"));
         let guests = self.capacity.terms().review_due().map(|at| (at, "guests"));
-        settles.into_iter().chain(guests).chain(custody).chain(rating).min()
+        [settles, guests, custody, rating].into_iter().flatten().min()
     }
 
     fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {

@@ -17,7 +17,11 @@ pub struct MaxPrice(pub Option<Rate>);
 impl MaxPrice {
     /// Refuses a price that is higher, or in another currency. A free offer passes in any currency.
     pub(crate) fn check(self, price: Rate) -> Result<(), Refusal> {
-        let Some(most) = self.0.filter(|_| price.amount.0 > 0) else { return Ok(()) };
+        let Self(Some(most)) = self else { return Ok(()) };
+        if price.amount.0 == 0 {
+            return Ok(());
+        }
+
         let problem = match price.within(&most) {
             Some(true) => return Ok(()),
             Some(false) => "is above",
@@ -27,9 +31,11 @@ impl MaxPrice {
         Err(Refusal::new(Code::PriceTooLow, text))
     }
 
-    /// Lowers the ceiling of an order, which leaves some room above the price that was seen.
+    /// Lowers the ceiling of an order to this limit. A ceiling leaves some room above the price that was seen, so it
+    /// may exceed the limit even if that price doesn't.
     pub(crate) fn limit(self, ceiling: Rate) -> Rate {
-        match self.0 {
+        let Self(limit) = self;
+        match limit {
             Some(most) if ceiling.within(&most) == Some(false) => most,
             Some(_) | None => ceiling,
         }

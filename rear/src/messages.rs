@@ -8,7 +8,7 @@ use rear_proto::{
 
 use crate::{lending::LendingChange, offer::Offer};
 
-/// The time of the present input, and its effects so far.
+/// The time of the current input, and the effects that the input has caused so far.
 pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
 
 /// An input of the REAR Manager.
@@ -21,7 +21,7 @@ pub enum Input {
         /// The allocation.
         allocation: AllocationId,
     },
-    /// From Contract: a sale is still unused after its firm time.
+    /// From Contract: a sale is still unused after its *firm time*, the short time for which it is guaranteed.
     Unused(UnusedSale),
     /// From Contract: the sale of this allocation is no longer unused, or has ended.
     NotUnused(AllocationId),
@@ -89,15 +89,15 @@ pub enum Input {
         /// Ticket for the response.
         ticket: Ticket,
         id: [u8; 16],
-        /// Whether data that is kept there may go.
+        /// Whether data that is kept in the allocation may be deleted.
         deletes_data: bool,
     },
-    /// Whether the disk has room.
+    /// This node's disk has filled up, or has room again.
     Storage {
-        /// Whether it has.
+        /// Whether the disk has room.
         ok: bool,
     },
-    /// The disk of the container engine has fallen below its floor, or has room again.
+    /// The disk of the container engine has less free space than the required minimum, or has room again.
     EngineDisk { has_room: bool },
     /// The state of the container engine has changed.
     Engine(EngineState),
@@ -137,7 +137,7 @@ pub enum Effect {
     Vacate {
         /// The allocation.
         allocation: AllocationId,
-        /// With a notice, all its workloads stop, by the deadline.
+        /// If this is set, all workloads on the allocation stop by the deadline, and not only the workers.
         notice: Option<Notice>,
     },
     /// A message to the orchestrator.
@@ -163,9 +163,9 @@ pub enum CommandResponse {
     Offered(FlavourId),
     /// The flavour is withdrawn.
     Withdrawn,
-    /// The node is being drained, or no longer.
+    /// Draining of the node has begun or ended.
     Draining {
-        /// Whether it is being drained.
+        /// Whether the node is being drained.
         on: bool,
         /// Number of allocations that still have capacity here.
         left: usize,
@@ -177,7 +177,7 @@ pub enum CommandResponse {
         /// Key of the reservation.
         key: Key,
         price: Rate,
-        /// Time within which to purchase it.
+        /// Time within which the held capacity must be purchased.
         purchase_within: Span,
     },
     /// The contract is signed.
@@ -189,8 +189,9 @@ pub enum CommandResponse {
 /// A command of the machine's owner.
 #[derive(Debug, Clone)]
 pub enum EvictionCommand {
-    /// The response follows once the allocation's workloads have stopped.
+    /// Evicts a workload. The response follows once the allocation's workloads have stopped.
     Evict(EvictionOrder),
+    /// Removes the eviction with this id, so that its workload may return.
     Undo(kernel::Key),
 }
 

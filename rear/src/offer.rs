@@ -16,34 +16,34 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 pub use self::access::{Access, AccountSource, Endpoint};
 
-/// Default lifetime of an offer: two missed advertisements of 30 s.
+/// Default lifetime of an offer, which equals two missed advertisements at an interval of 30 seconds.
 pub const EXPIRES_IN: Span = Span::secs(60);
-/// Maximum lifetime of an offer: for more than a day, nobody would notice that its node is gone.
+/// Maximum lifetime of an offer. Otherwise nobody might notice for more than a day that the offer's node is gone.
 const LONGEST: Span = Span::secs(86_400);
 /// Maximum length of a name in bytes: it has to fit a table column.
 const MAX_NAME: usize = 64;
-/// Maximum length of a text in an offer, in bytes; one of them is a whole JSON schema.
+/// Maximum length of a text in an offer, in bytes. It is this large because one of the texts is a whole JSON schema.
 const MAX_TEXT: usize = 16 << 10;
 
 /// An operator's offer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Offer {
-    /// Its name, unique among this node's offers; the flavour's id is derived from it.
+    /// The offer's name, which is unique among this node's offers. The flavour's id is derived from it.
     pub name: String,
-    /// Its kind, with the data of that kind.
+    /// The offer's kind, with the data of that kind.
     pub kind: Kind,
-    /// Its total capacity.
+    /// The offer's total capacity.
     pub base: Resources,
     /// The rules for partitions and multiples.
     pub policies: Policies,
     /// The price of the whole base.
     pub price: Price,
-    /// The price of each GPU in the same currency and period, on top of that.
+    /// The price of each GPU in the same currency and period, on top of `price`.
     pub gpu_price: Option<Money>,
     /// Further properties.
     pub properties: Properties,
     pub location: Option<Location>,
-    /// How long it stays valid without being reported again.
+    /// How long the offer stays valid without being reported again.
     pub expires_in: Span,
     /// How this node reaches the service that it offers. Without it, buyers can't connect to the service.
     pub access: Option<Access>,
@@ -75,10 +75,13 @@ impl Offer {
     /// # Errors
     /// The first problem, in one sentence.
     pub fn check(&self) -> Result<(), BadOffer> {
-        self.first_problem()
-            .map_or(Ok(()), |why| Err(BadOffer { name: self.name.chars().take(MAX_NAME).collect(), why }))
+        match self.first_problem() {
+            Some(why) => Err(BadOffer { name: self.name.chars().take(MAX_NAME).collect(), why }),
+            None => Ok(()),
+        }
     }
 
+    /// Returns the first problem, as the end of a sentence that begins with the offer's name.
     fn first_problem(&self) -> Option<String> {
         let name = &self.name;
         if name.is_empty() || name.len() > MAX_NAME || name.chars().any(char::is_control) {
@@ -93,16 +96,18 @@ impl Offer {
                 self.expires_in
             ));
         }
-        self.policy_problem()
-            .or_else(|| self.price_problem())
-            .or_else(|| self.kind_problem())
-            .or_else(|| self.text_problem())
+
+        let checks =
+            [Self::policy_problem, Self::price_problem, Self::kind_problem, Self::text_problem, Self::location_problem];
+        checks.into_iter().find_map(|check| check(self))
     }
 
     fn policy_problem(&self) -> Option<String> {
         if let Some(rule) = &self.policies.partitionable {
             for resource in Resource::ALL {
-                let (whole, min, step) = (self.base.of(resource), rule.min.of(resource), rule.step.of(resource));
+                let whole = self.base.of(resource);
+                let min = rule.min.of(resource);
+                let step = rule.step.of(resource);
                 if min > whole {
                     return Some(format!("has a minimum of {resource} {min}, which exceeds its total of {whole}"));
                 }
@@ -111,23 +116,28 @@ impl Offer {
                 }
             }
         }
+
         let counts = self.policies.aggregatable?;
-        (counts.min_count == 0 || counts.min_count > counts.max_count).then(|| {
-            format!(
+        if counts.min_count == 0 || counts.min_count > counts.max_count {
+            return Some(format!(
                 "allows borrowers to combine between {} and {} instances: the minimum must be at least 1 and must not \
                  exceed the maximum",
                 counts.min_count, counts.max_count
-            )
-        })
+            ));
+        }
+        None
     }
 
     fn price_problem(&self) -> Option<String> {
         if self.gpu_price.is_some() && self.price.priced.contains(&Resource::Gpu) {
             return Some("prices its GPUs twice: remove 'gpu' from 'priced', or remove 'perGpu'".to_owned());
         }
-        let counts = self.price.priced.iter().any(|&resource| !self.base.of(resource).is_zero());
-        (self.price.amount > Money(0) && !counts)
-            .then(|| "has a price, but contains none of the resources listed in 'priced'".to_owned())
+
+        let has_priced_resource = self.price.priced.iter().any(|&resource| !self.base.of(resource).is_zero());
+        if self.price.amount > Money(0) && !has_priced_resource {
+            return Some("has a price, but contains none of the resources listed in 'priced'".to_owned());
+        }
+        None
     }
 
     fn kind_problem(&self) -> Option<String> {
@@ -158,24 +168,38 @@ impl Offer {
         if let Some((what, count)) = lists.into_iter().find(|(_, count)| *count > MAX_WORDS) {
             return Some(format!("has {count} {what}, but at most {MAX_WORDS} are allowed"));
         }
-        let networks = network.denied.iter().chain(&network.mandatory);
-        let words =
-            tags.iter().chain(security_standards).chain(additional.iter().flat_map(|(name, word)| [name, word]));
-        let words = words.chain(networks.flat_map(|n| [&n.name, &n.source, &n.destination, &n.port, &n.protocol]));
-        if words.chain(self.kind_words()).any(|word| word.len() > MAX_TEXT) {
+
+        let mut words = self.kind_words();
+        words.extend(tags);
+        words.extend(security_standards);
+        for (name, value) in additional {
+            words.extend([name, value]);
+        }
+        for rule in network.denied.iter().chain(&network.mandatory) {
+            words.extend([&rule.name, &rule.source, &rule.destination, &rule.port, &rule.protocol]);
+        }
+        if words.iter().any(|word| word.len() > MAX_TEXT) {
             return Some(format!("has a text field longer than {MAX_TEXT} bytes"));
         }
-        let place = self.location.as_ref()?;
-        let is_out_of_range = |text: &Option<String>, most: f64| {
-            text.as_ref().is_some_and(|text| !text.parse::<f64>().is_ok_and(|degrees| degrees.abs() <= most))
-        };
-        if is_out_of_range(&place.latitude, 90.0) {
-            return Some("has a latitude that is not a number from -90 to 90".to_owned());
-        }
-        is_out_of_range(&place.longitude, 180.0)
-            .then(|| "has a longitude that is not a number from -180 to 180".to_owned())
+        None
     }
 
+    fn location_problem(&self) -> Option<String> {
+        let location = self.location.as_ref()?;
+        if let Some(latitude) = &location.latitude
+            && !is_angle_within(latitude, 90.0)
+        {
+            return Some("has a latitude that is not a number from -90 to 90".to_owned());
+        }
+        if let Some(longitude) = &location.longitude
+            && !is_angle_within(longitude, 180.0)
+        {
+            return Some("has a longitude that is not a number from -180 to 180".to_owned());
+        }
+        None
+    }
+
+    /// Returns the texts that belong to the offer's kind.
     fn kind_words(&self) -> Vec<&String> {
         match &self.kind {
             Kind::K8Slice(slice) => {
@@ -186,11 +210,23 @@ impl Offer {
                 let texts = [&service.name, &service.description, &service.category];
                 service.configuration_template.iter().chain(texts).collect()
             }
-            Kind::Sensor(s) => {
-                vec![&s.sensor_type, &s.model, &s.manufacturer, &s.market, &s.accuracy, &s.access]
+            Kind::Sensor(sensor) => {
+                vec![
+                    &sensor.sensor_type,
+                    &sensor.model,
+                    &sensor.manufacturer,
+                    &sensor.market,
+                    &sensor.accuracy,
+                    &sensor.access,
+                ]
             }
         }
     }
+}
+
+/// Returns whether a text is a number of degrees from `-most` to `most`.
+fn is_angle_within(text: &str, most: f64) -> bool {
+    text.parse::<f64>().is_ok_and(|degrees| degrees.abs() <= most)
 }
 
 impl fmt::Display for Offer {
@@ -199,7 +235,8 @@ impl fmt::Display for Offer {
     }
 }
 
-/// The binary form for rows. Version 1 of the row ends with the last field here; the row has the later ones itself.
+/// The binary form for rows. It only has the fields of version 1. The skipped fields were added later, and the row
+/// stores them separately (`StoredFlavour`).
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "Offer")]
 struct BinaryOffer {

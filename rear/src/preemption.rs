@@ -6,7 +6,9 @@
 //! | owners' standby orders, then their outside programs | the youngest guests, and no more than needed |
 //! | a borrower's standby order | slots of domains that hold more, between two tasks |
 //!
-//! The users of one domain take turns by the same rule, in a scene that only has that domain's part of the offer.
+//! The last row is a *turn*. Slots first *yield*: they finish their tasks and start no others. Once enough slots are
+//! idle, they become *donors*, and get notice. The users of one domain take turns by the same rule, in a scene that
+//! only has that domain's part of the offer.
 //!
 //! Guests that are leaving count as gone, so a repeated plan gives no further notices.
 
@@ -15,8 +17,8 @@ use std::cmp::Reverse;
 use kernel::{AllocationId, DomainKey, Key, Resource, Resources, Span, Time};
 use rear_proto::lending::NoticeCause;
 
-/// A slot of this age gives way even if its domain then holds less than the next one. This rotates places that can't be
-/// divided equally, while starting workers takes only a small part of the time.
+/// A slot of this age gives way even if its domain then holds less than the domain that is next in line. This rotates
+/// places that can't be divided equally, and is long enough that starting workers takes only a small part of the time.
 pub(crate) const TURN: Span = Span::secs(600);
 
 /// Whose share an allocation or an order counts towards.
@@ -26,7 +28,7 @@ pub(crate) enum Party {
     User(Key),
 }
 
-/// An offer, with all who have or want a part of it.
+/// The input of the planner: an offer, with all parties that have or want a part of it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Scene {
     pub(crate) now: Time,
@@ -37,6 +39,7 @@ pub(crate) struct Scene {
     pub(crate) guests: Vec<Occupant>,
     /// The owners' standby orders, oldest first.
     pub(crate) owners: Vec<(Key, Resources)>,
+    /// The borrower that is next in line.
     pub(crate) borrower: Option<Borrower>,
     /// The capacity that new guests can't have.
     pub(crate) withheld: Resources,
@@ -52,13 +55,13 @@ pub(crate) struct Occupant {
     pub(crate) part: Resources,
     pub(crate) since: Time,
     pub(crate) activity: Activity,
-    /// Why it can't stay, however much room there is.
+    /// Why the guest can't stay, however much room there is.
     pub(crate) must_leave: Option<NoticeCause>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Activity {
-    /// Anything but a slot; it takes no turns.
+    /// Anything but a slot, such as a server. It never gives way in a turn.
     Continuous,
     /// A slot that may be running a task.
     Task,
@@ -90,22 +93,29 @@ pub(crate) struct Plan {
 impl Scene {
     pub(crate) fn plan(mut self) -> Plan {
         let mut plan = Plan::default();
-        plan.notices.extend(self.guests.iter().filter_map(|it| Some((it.id, it.must_leave?))));
-        self.guests.retain(|it| it.must_leave.is_none());
-        self.guests.sort_by_key(|it| (Reverse(it.since), it.id));
+        for guest in &self.guests {
+            if let Some(cause) = guest.must_leave {
+                plan.notices.push((guest.id, cause));
+            }
+        }
+        self.guests.retain(|guest| guest.must_leave.is_none());
+        // Youngest first: all later steps prefer to take guests from the front.
+        self.guests.sort_by_key(|guest| (Reverse(guest.since), guest.id));
 
+        // Owners come first. An order that wouldn't fit even without any guests must not make a guest leave.
         let mut for_owners = Resources::default();
         for (id, part) in &self.owners {
-            match for_owners.checked_add(part).filter(|sum| self.room.holds(sum).is_ok()) {
-                Some(sum) => for_owners = sum,
-                None => plan.refused.push(*id),
+            match for_owners.checked_add(part) {
+                Some(with_order) if self.room.holds(&with_order).is_ok() => for_owners = with_order,
+                Some(_) | None => plan.refused.push(*id),
             }
         }
         let victims = fewest(self.guests.clone(), &self.lack(&for_owners));
         self.give_notice(&mut plan, &victims, NoticeCause::Owner);
         self.room = self.room.saturating_sub(&for_owners);
 
-        let working = self.guests.iter().filter(|it| it.activity != Activity::Collecting);
+        // Then come the owner's outside programs, for which collectors don't leave.
+        let working = self.guests.iter().filter(|guest| guest.activity != Activity::Collecting);
         let victims = fewest(working.copied().collect(), &self.lack(&self.reclaimed));
         self.give_notice(&mut plan, &victims, NoticeCause::OutsideUse);
         self.room = self.room.saturating_sub(&self.withheld);
@@ -116,19 +126,27 @@ impl Scene {
         plan
     }
 
-    /// Any slot that could give way yields, since nobody knows which task ends first. None leaves until enough have.
+    /// Plans which slots give way to the borrower that is next in line.
     fn plan_turn(&mut self, plan: &mut Plan, borrower: &Borrower) {
         let lack = self.lack(&borrower.part);
-        let is_slot = |it: &&Occupant| matches!(it.activity, Activity::Task | Activity::BetweenTasks);
-        let mut slots: Vec<_> = self.guests.iter().filter(is_slot).filter(|it| helps(it, &lack)).copied().collect();
-        let idle: Vec<_> = slots.iter().filter(|it| it.activity == Activity::BetweenTasks).copied().collect();
+        let slots: Vec<_> = self
+            .guests
+            .iter()
+            .filter(|guest| matches!(guest.activity, Activity::Task | Activity::BetweenTasks) && helps(guest, &lack))
+            .copied()
+            .collect();
+        let idle: Vec<_> = slots.iter().filter(|slot| slot.activity == Activity::BetweenTasks).copied().collect();
+
         if let Some(donors) = self.donors(&idle, borrower, self.now) {
+            // No slot leaves until enough slots are idle.
             self.give_notice(plan, &donors, NoticeCause::Turn);
             plan.is_turn_settled = true;
         } else if self.donors(&slots, borrower, self.now).is_some() {
-            slots.retain(|it| self.gives_way(it, &[], borrower, self.now));
-            plan.yielding = slots.iter().map(|it| it.id).collect();
+            // Every slot that could give way yields, since nobody knows which task will end first.
+            let yielding = slots.iter().filter(|slot| self.gives_way(slot, &[], borrower, self.now));
+            plan.yielding = yielding.map(|slot| slot.id).collect();
         } else if self.donors(&slots, borrower, Time::MAX).is_none() {
+            // The slots wouldn't make enough room even once all of them are older than `TURN`, so waiting is useless.
             plan.refused.push(borrower.id);
         }
     }
@@ -138,20 +156,31 @@ impl Scene {
         let lack = self.lack(&borrower.part);
         let mut donors = Vec::new();
         for slot in slots {
-            if helps(slot, &lack.saturating_sub(&total(&donors))) && self.gives_way(slot, &donors, borrower, at) {
+            let still_lacking = lack.saturating_sub(&total(&donors));
+            if helps(slot, &still_lacking) && self.gives_way(slot, &donors, borrower, at) {
                 donors.push(*slot);
             }
         }
-        total(&donors).holds(&lack).is_ok().then(|| fewest(donors, &lack))
+
+        if total(&donors).holds(&lack).is_err() {
+            return None;
+        }
+        Some(fewest(donors, &lack))
     }
 
-    /// Returns whether a slot gives way to a borrower, in addition to those that are `gone`.
+    /// Returns whether a slot gives way to a borrower at the time `at`, after the slots in `gone` have done so.
     fn gives_way(&self, slot: &Occupant, gone: &[Occupant], borrower: &Borrower, at: Time) -> bool {
-        let theirs = held(&self.guests, slot.party).saturating_sub(&held(gone, slot.party));
-        let ours = held(&self.guests, borrower.party);
-        let stays_ahead =
-            self.share(&theirs.saturating_sub(&slot.part)) >= self.share(&ours.saturating_add(&borrower.part));
-        self.share(&theirs) > self.share(&ours) && (stays_ahead || at.since(slot.since) >= TURN)
+        let held_by_donor = held(&self.guests, slot.party).saturating_sub(&held(gone, slot.party));
+        let held_by_borrower = held(&self.guests, borrower.party);
+        if self.share(&held_by_donor) <= self.share(&held_by_borrower) {
+            return false;
+        }
+
+        // If the handover would put the borrower ahead, the slot first gets a whole turn. Otherwise the two parties
+        // would take the place from each other after every task.
+        let donor_after = self.share(&held_by_donor.saturating_sub(&slot.part));
+        let borrower_after = self.share(&held_by_borrower.saturating_add(&borrower.part));
+        donor_after >= borrower_after || at.since(slot.since) >= TURN
     }
 
     /// Returns the share of the offer that a party holds.
@@ -161,48 +190,58 @@ impl Scene {
 
     /// Returns the largest share of the offer's cores, memory or GPUs, in millionths.
     fn share(&self, amount: &Resources) -> u128 {
-        let of = |it| amount.of(it).nanos().saturating_mul(1_000_000).checked_div(self.base.of(it).nanos());
-        [Resource::Cpu, Resource::Memory, Resource::Gpu].into_iter().filter_map(of).max().unwrap_or_default()
+        let mut largest = 0;
+        for resource in [Resource::Cpu, Resource::Memory, Resource::Gpu] {
+            let scaled = amount.of(resource).nanos().saturating_mul(1_000_000);
+            if let Some(share) = scaled.checked_div(self.base.of(resource).nanos()) {
+                largest = largest.max(share);
+            }
+        }
+        largest
     }
 
     /// Returns how much the guests must give up, so that `wanted` fits beside them.
     fn lack(&self, wanted: &Resources) -> Resources {
         let excess = total(&self.guests).saturating_add(wanted).saturating_sub(&self.room);
         let mut lack = Resources::default();
-        for resource in Resource::ALL.into_iter().filter(|it| !wanted.of(*it).is_zero()) {
+        // No guest has to leave over a resource that isn't wanted, even if the guests have too much of it.
+        for resource in Resource::ALL.into_iter().filter(|resource| !wanted.of(*resource).is_zero()) {
             *lack.of_mut(resource) = excess.of(resource);
         }
         lack
     }
 
     fn give_notice(&mut self, plan: &mut Plan, leaving: &[Occupant], cause: NoticeCause) {
-        plan.notices.extend(leaving.iter().map(|it| (it.id, cause)));
-        self.guests.retain(|guest| leaving.iter().all(|it| it.id != guest.id));
+        plan.notices.extend(leaving.iter().map(|guest| (guest.id, cause)));
+        self.guests.retain(|guest| leaving.iter().all(|other| other.id != guest.id));
     }
 }
 
-/// Spares every candidate without whom the others still cover as much of `lack`, beginning with the last.
-fn fewest(mut candidates: Vec<Occupant>, lack: &Resources) -> Vec<Occupant> {
+/// Returns the candidates that have to leave to cover as much of `lack` as possible. Beginning with the last candidate,
+/// each is spared if the others cover as much without it.
+fn fewest(candidates: Vec<Occupant>, lack: &Resources) -> Vec<Occupant> {
     let mut surplus = total(&candidates).saturating_sub(lack);
-    candidates.reverse();
-    candidates.retain(|it| {
-        let rest = surplus.checked_sub(&it.part).ok();
-        surplus = rest.unwrap_or(surplus);
-        rest.is_none()
-    });
-    candidates
+    let mut leaving = Vec::new();
+    for candidate in candidates.into_iter().rev() {
+        match surplus.checked_sub(&candidate.part) {
+            Ok(rest) => surplus = rest,
+            Err(_) => leaving.push(candidate),
+        }
+    }
+    leaving
 }
 
+/// Returns whether a guest has any of the resources that are lacking.
 fn helps(guest: &Occupant, lack: &Resources) -> bool {
     !guest.part.min(lack).is_zero()
 }
 
 fn held(guests: &[Occupant], party: Party) -> Resources {
-    sum(guests.iter().filter(|it| it.party == party).map(|it| it.part))
+    sum(guests.iter().filter(|guest| guest.party == party).map(|guest| guest.part))
 }
 
 fn total(guests: &[Occupant]) -> Resources {
-    sum(guests.iter().map(|it| it.part))
+    sum(guests.iter().map(|guest| guest.part))
 }
 
 pub(crate) fn sum(parts: impl Iterator<Item = Resources>) -> Resources {

@@ -11,14 +11,14 @@
 //! Ties are broken by a digest over the buyer and the candidate: the order is the same every time, but differs between
 //! buyers, so that they don't all choose the same provider.
 //!
-//! Paths to the same capacity (with one `origin`) count as one, ranked by the best of them: the others follow directly
-//! behind it, best first. The seller of a path states its origin, and may lie. So a path that is clearly worse than the
-//! best one of its origin ([`SIMILAR_PENALTY`]) is ranked on its own: a cheap decoy can't lift an expensive offer above a cheaper
-//! one.
+//! Paths to the same capacity, which have the same `origin`, are ranked together: the best path decides the rank, and
+//! the others follow directly behind it, best first. However, the seller of a path states its origin, and may lie. A
+//! path that is clearly worse than the best path of its origin ([`SIMILAR_PENALTY`]) is therefore ranked on its own, so
+//! that a cheap decoy can't lift an expensive offer above a cheaper offer.
 
 use std::{collections::BTreeMap, fmt};
 
-use kernel::{Digest, FlavourId, NodeId, Quantity, Resource, Resources};
+use kernel::{Digest, FlavourId, NodeId, Resource, Resources};
 use rear_proto::{Flavour, Selector, local::Candidate, price::Currency, price::Rate, selector::Match};
 
 use crate::{
@@ -26,12 +26,12 @@ use crate::{
     rating::{Rating, Ratings},
 };
 
-/// The latency with half of the maximum penalty: where a person begins to notice it.
+/// The latency that gets half of the maximum penalty. This is where a person begins to notice a delay.
 const HALF_BAD_MS: u64 = 50;
 /// The maximum of each part of a penalty.
 const MAX_PART: u64 = 1000;
-/// Maximum difference between the penalties of paths that are ranked together, in thousandths: a margin of some percent
-/// or another distance is less; half the price is more.
+/// Maximum difference between the penalties of paths that are ranked together, in thousandths. A relay's margin of a
+/// few per cent, or a different distance, stays below this. Half the price exceeds it.
 const SIMILAR_PENALTY: u32 = 100;
 /// A month in seconds; a multiple of every period.
 const MONTH: u64 = 30 * 86_400;
@@ -42,7 +42,7 @@ pub struct Ranked {
     pub candidate: Candidate,
     /// The partition to order, and its price.
     pub fit: Match,
-    /// Its penalty in thousandths; the lowest is the best.
+    /// The candidate's penalty in thousandths. The lowest is the best.
     pub penalty: u32,
     /// The parts of the penalty.
     pub why: Why,
@@ -62,8 +62,10 @@ pub struct Why {
 
 impl fmt::Display for Why {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let part = |thousandths: u32| f64::from(thousandths) / 1000.0;
-        let (waste, price, latency, doubt) = (part(self.waste), part(self.price), part(self.latency), part(self.doubt));
+        let waste = f64::from(self.waste) / 1000.0;
+        let price = f64::from(self.price) / 1000.0;
+        let latency = f64::from(self.latency) / 1000.0;
+        let doubt = f64::from(self.doubt) / 1000.0;
         write!(f, "waste {waste:.2}, price {price:.2}, latency {latency:.2}, doubt {doubt:.2}")
     }
 }
@@ -78,66 +80,66 @@ pub(crate) fn rank(
     ratings: &Ratings,
     weights: &Weights,
 ) -> Vec<Ranked> {
-    let need = selector.need();
-    let fits: Vec<_> = candidates
-        .into_iter()
-        .filter(|candidate| !is_own(&candidate.flavour))
-        .filter_map(|candidate| {
-            let rating = ratings.of(&candidate.flavour.provider.node);
-            let fit = selector.check(&candidate.flavour, rating.and_then(|r| r.round_trip_ms())).ok()?;
-            Some((candidate, fit))
-        })
-        .collect();
+    let mut fits = Vec::new();
+    for candidate in candidates.into_iter().filter(|candidate| !is_own(&candidate.flavour)) {
+        let round_trip = ratings.of(&candidate.flavour.provider.node).and_then(Rating::round_trip_ms);
+        if let Ok(fit) = selector.check(&candidate.flavour, round_trip) {
+            fits.push((candidate, fit));
+        }
+    }
+
     let mut most_expensive = BTreeMap::<Currency, u128>::new();
     for (_, fit) in &fits {
         let most = most_expensive.entry(fit.price.currency).or_default();
         *most = monthly(&fit.price).max(*most);
     }
-    let mut ranked: Vec<_> = fits
-        .into_iter()
-        .map(|(candidate, fit)| {
-            let provider = &candidate.flavour.provider.node;
-            // A path is as bad as its worse node, so a supernode in between makes no offer look better.
-            let of_path = |part: &dyn Fn(Option<&Rating>) -> u32| {
-                part(ratings.of(provider)).max(part(ratings.of(&candidate.flavour.owner)))
-            };
-            let stated = candidate.flavour.properties.latency_ms;
-            let why = Why {
-                waste: waste(&need, &fit.partition),
-                price: in_thousandths(
-                    monthly(&fit.price),
-                    most_expensive.get(&fit.price.currency).copied().unwrap_or_default(),
-                ),
-                latency: of_path(&|rating| latency_part(rating.and_then(Rating::round_trip_ms).or(stated))),
-                doubt: of_path(&|rating| 1000 - rating.map_or(500, Rating::score_millis).min(1000)),
-            };
-            Ranked { penalty: penalty(&why, weights), why, candidate, fit }
-        })
-        .collect();
-    ranked.sort_by_cached_key(|ranked| order(me, ranked));
+
+    let need = selector.need();
+    let mut ranked = Vec::with_capacity(fits.len());
+    for (candidate, fit) in fits {
+        let highest_price = most_expensive.get(&fit.price.currency).copied().unwrap_or_default();
+        let seller = ratings.of(&candidate.flavour.provider.node);
+        let owner = ratings.of(&candidate.flavour.owner);
+        let stated_latency = candidate.flavour.properties.latency_ms;
+
+        // A path is as bad as the worse of its seller and its owner, so a supernode in between makes no offer look
+        // better.
+        let why = Why {
+            waste: waste(&need, &fit.partition),
+            price: in_thousandths(monthly(&fit.price), highest_price),
+            latency: latency_part(seller, stated_latency).max(latency_part(owner, stated_latency)),
+            doubt: doubt_part(seller).max(doubt_part(owner)),
+        };
+        ranked.push(Ranked { penalty: penalty(&why, weights), why, candidate, fit });
+    }
+
+    ranked.sort_by_cached_key(|ranked| sort_key(me, ranked));
     group_paths(ranked)
 }
 
-/// Moves the paths of each origin behind the best of them, if their penalties are similar.
+/// Moves the paths of each origin directly behind the best of them, if their penalties are similar.
 fn group_paths(ranked: Vec<Ranked>) -> Vec<Ranked> {
-    let mut best = BTreeMap::<FlavourId, (u32, usize)>::new();
-    let mut placed: Vec<_> = ranked
-        .into_iter()
-        .enumerate()
-        .map(|(place, ranked)| {
-            let head = best.entry(ranked.candidate.flavour.origin).or_insert((ranked.penalty, place));
-            if ranked.penalty > head.0.saturating_add(SIMILAR_PENALTY) {
-                *head = (ranked.penalty, place);
-            }
-            (head.1, ranked)
-        })
-        .collect();
-    // The sort is stable: behind the best one, the paths keep their order.
-    placed.sort_by_key(|(head, _)| *head);
-    placed.into_iter().map(|(_, ranked)| ranked).collect()
+    // For each origin, the penalty and the position of the path that leads its current group.
+    let mut leaders = BTreeMap::<FlavourId, (u32, usize)>::new();
+    let mut grouped = Vec::with_capacity(ranked.len());
+    for (position, path) in ranked.into_iter().enumerate() {
+        let (leader_penalty, leader_position) =
+            leaders.entry(path.candidate.flavour.origin).or_insert((path.penalty, position));
+        if path.penalty > leader_penalty.saturating_add(SIMILAR_PENALTY) {
+            *leader_penalty = path.penalty;
+            *leader_position = position;
+        }
+        grouped.push((*leader_position, path));
+    }
+
+    // The sort is stable, so the paths of a group keep their order.
+    grouped.sort_by_key(|(leader_position, _)| *leader_position);
+    grouped.into_iter().map(|(_, path)| path).collect()
 }
 
-fn order(me: &NodeId, ranked: &Ranked) -> (u32, u128, bool, Digest, NodeId, FlavourId) {
+/// Orders candidates by their penalty, then by price, then direct paths first, and finally in a way that differs
+/// between buyers.
+fn sort_key(me: &NodeId, ranked: &Ranked) -> (u32, u128, bool, Digest, NodeId, FlavourId) {
     let flavour = &ranked.candidate.flavour;
     let tie_breaker = [me.as_bytes(), flavour.provider.node.as_bytes(), flavour.id.as_bytes()].concat();
     let is_relayed = flavour.provider.node != flavour.owner;
@@ -151,6 +153,7 @@ fn order(me: &NodeId, ranked: &Ranked) -> (u32, u128, bool, Digest, NodeId, Flav
     )
 }
 
+/// Returns the weighted mean of the parts of a penalty.
 fn penalty(why: &Why, weights: &Weights) -> u32 {
     let parts = [
         (weights.fit, why.waste),
@@ -165,23 +168,29 @@ fn penalty(why: &Why, weights: &Weights) -> u32 {
 
 /// Returns the mean share of the partition that is not needed.
 fn waste(need: &Resources, partition: &Resources) -> u32 {
-    let shares: Vec<u32> = Resource::ALL
-        .iter()
-        .map(|&resource| (need.of(resource), partition.of(resource)))
-        .filter(|(_, taken)| !taken.is_zero())
-        .map(|(needed, taken): (Quantity, Quantity)| {
-            in_thousandths(taken.saturating_sub(needed).nanos(), taken.nanos())
-        })
-        .collect();
-    let count = u32::try_from(shares.len()).unwrap_or(u32::MAX).max(1);
-    shares.iter().sum::<u32>() / count
+    let mut sum = 0;
+    let mut count = 0;
+    for resource in Resource::ALL {
+        let taken = partition.of(resource);
+        if !taken.is_zero() {
+            let unneeded = taken.saturating_sub(need.of(resource));
+            sum += in_thousandths(unneeded.nanos(), taken.nanos());
+            count += 1;
+        }
+    }
+    sum / count.max(1)
 }
 
-fn latency_part(latency_ms: Option<u32>) -> u32 {
-    latency_ms.map_or(500, |ms| {
-        let ms = u64::from(ms);
-        (ms * MAX_PART / (ms + HALF_BAD_MS)) as u32
-    })
+/// Returns the penalty for the latency of a node. A measured round trip counts before the latency that an offer states.
+fn latency_part(rating: Option<&Rating>, stated_ms: Option<u32>) -> u32 {
+    let Some(ms) = rating.and_then(Rating::round_trip_ms).or(stated_ms) else { return 500 };
+    let ms = u64::from(ms);
+    (ms * MAX_PART / (ms + HALF_BAD_MS)) as u32
+}
+
+/// Returns the penalty for the lack of trust in a node. An unknown node gets half of the maximum.
+fn doubt_part(rating: Option<&Rating>) -> u32 {
+    1000 - rating.map_or(500, Rating::score_millis).min(1000)
 }
 
 /// Returns part ÷ whole in thousandths; 0 if `whole` is 0.
@@ -190,6 +199,7 @@ fn in_thousandths(part: u128, whole: u128) -> u32 {
     (part.min(whole) * u128::from(MAX_PART)).checked_div(whole).unwrap_or_default() as u32
 }
 
+/// Returns a rate's amount per month, so that rates with different periods can be compared.
 fn monthly(rate: &Rate) -> u128 {
     u128::from(rate.amount.0) * u128::from(MONTH / rate.period.seconds())
 }

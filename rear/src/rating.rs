@@ -27,26 +27,29 @@ use crate::{
 const EVIDENCE_UNIT: u64 = 1_000_000;
 /// Interval of the decay, in milliseconds.
 const DECAY_INTERVAL: u64 = Span::secs(3600).0;
-/// Each step removes one part in so many: (34/35)²⁴ is just under a half.
+/// Each step of the decay divides the evidence into this many parts, and removes one. (34/35)²⁴ is just under a half.
 const DECAY_DIVISOR: u64 = 35;
 /// After this many steps, no possible amount of evidence is left.
 const DECAY_STEPS_TO_ZERO: u64 = 2000;
-/// A peer that has not answered for this long is gone: connected ones answer pings.
+/// A peer that has not responded for this long is taken to be gone, since connected peers answer pings.
 const LONG_SILENCE: Span = Span::secs(3600);
 
 /// The rating of one peer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rating {
-    /// Number of contracts with it, as buyer or seller.
+    /// Number of contracts with the peer, as buyer or seller.
     pub contracts: u64,
-    /// Number of contracts that it failed.
+    /// Number of contracts that the peer has failed.
     pub failures: u64,
     /// Smoothed round-trip time in microseconds, if measured.
     round_trip_us: Option<u64>,
-    /// When it last responded.
+    /// When the peer last responded.
     pub last_heard: Time,
+    /// The evidence for the peer's reliability, in millionths.
     good: u64,
+    /// The evidence against the peer's reliability, in millionths.
     bad: u64,
+    /// The time up to which the decay has been applied.
     faded_at: Time,
 }
 
@@ -54,8 +57,8 @@ impl Rebase for Rating {
     fn rebase(&mut self, set: &ClockCorrection) {
         self.last_heard.rebase(set);
         self.faded_at.rebase(set);
-        // The decay counts whole hours, so a clock that was ahead can leave this before the moment at which the clock
-        // went wrong. `ClockSet` only moves times after that moment.
+        // The decay advances `faded_at` in whole hours. If the clock was ahead, `faded_at` can therefore be in the
+        // future, and yet before the moment at which the clock went wrong. A correction only moves later times.
         self.faded_at = self.faded_at.min(set.after);
     }
 }
@@ -86,7 +89,8 @@ impl Rating {
     fn decay(&mut self, now: Time) {
         let steps = now.since(self.faded_at).0 / DECAY_INTERVAL;
         if steps >= DECAY_STEPS_TO_ZERO {
-            (self.good, self.bad) = (0, 0);
+            self.good = 0;
+            self.bad = 0;
         } else {
             for _ in 0..steps {
                 self.good -= self.good.div_ceil(DECAY_DIVISOR);
@@ -106,8 +110,9 @@ pub(crate) struct Ratings {
     unsaved: Timers<NodeId>,
     /// When each rating was last stored.
     saved_at: BTreeMap<NodeId, Time>,
-    /// A time since which all peers had been heard, when they were last searched.
+    /// The oldest `last_heard` of any peer, as of the last search for it. This saves searching at every round trip.
     all_heard: Time,
+    /// The most peers that are rated.
     most: usize,
     save_every: Span,
 }
@@ -139,11 +144,18 @@ impl Ratings {
     pub(crate) fn note_outcome(&mut self, cx: &mut Context<'_>, peer: NodeId, outcome: PeerOutcome) {
         let now = cx.now;
         self.change(cx, peer, |rating| match outcome {
-            PeerOutcome::Kept => (rating.good, rating.last_heard) = (rating.good + EVIDENCE_UNIT, now),
-            PeerOutcome::Failed => {
-                (rating.bad, rating.failures) = (rating.bad + 2 * EVIDENCE_UNIT, rating.failures + 1)
+            PeerOutcome::Kept => {
+                rating.good += EVIDENCE_UNIT;
+                rating.last_heard = now;
             }
-            PeerOutcome::Answered => (rating.good, rating.last_heard) = (rating.good + EVIDENCE_UNIT / 32, now),
+            PeerOutcome::Failed => {
+                rating.bad += 2 * EVIDENCE_UNIT;
+                rating.failures += 1;
+            }
+            PeerOutcome::Answered => {
+                rating.good += EVIDENCE_UNIT / 32;
+                rating.last_heard = now;
+            }
             PeerOutcome::Silent => rating.bad += EVIDENCE_UNIT / 4,
         });
     }
@@ -152,12 +164,14 @@ impl Ratings {
         self.change(cx, peer, |rating| rating.contracts += 1);
     }
 
-    /// Notes a measured round trip. That displaces only a peer that has long been silent: a supernode measures all its members again and
-    /// again, and each measurement would delete one row and store another.
+    /// Notes a measured round trip.
     pub(crate) fn note_round_trip(&mut self, cx: &mut Context<'_>, peer: NodeId, span: Span) {
+        // If the table is full, a new peer only displaces a peer that has long been silent. A supernode measures all
+        // its members again and again, so each measurement would otherwise delete one row and store another.
         if self.lacks_room_for(&peer) && !self.has_long_silent(cx.now) {
             return;
         }
+
         let now = cx.now;
         let measured = span.0.saturating_mul(1000);
         self.change(cx, peer, |rating| {
@@ -185,6 +199,7 @@ impl Ratings {
         self.ratings.len() >= self.most && !self.ratings.contains_key(peer)
     }
 
+    /// Returns whether any rated peer has been silent for at least [`LONG_SILENCE`].
     fn has_long_silent(&mut self, now: Time) -> bool {
         if now.since(self.all_heard) >= LONG_SILENCE {
             self.all_heard = self.ratings.values().map(|rating| rating.last_heard).min().unwrap_or(now);
@@ -192,6 +207,7 @@ impl Ratings {
         now.since(self.all_heard) >= LONG_SILENCE
     }
 
+    /// Changes a peer's rating, and stores it at once, or later if it was stored recently.
     fn change(&mut self, cx: &mut Context<'_>, peer: NodeId, change: impl FnOnce(&mut Rating)) {
         let now = cx.now;
         if self.lacks_room_for(&peer) {
@@ -200,9 +216,10 @@ impl Ratings {
         let rating = self.ratings.entry(peer).or_insert_with(|| Box::new(Rating::new(now)));
         rating.decay(now);
         change(rating);
+
         let due = self.saved_at.get(&peer).map_or(now, |at| *at + self.save_every).max(now);
         if due > now {
-            // An earlier write that is already due covers this change too.
+            // If an earlier write is already scheduled, that write covers this change too.
             self.unsaved.set_earlier(peer, due);
         } else {
             self.save(cx, peer);
@@ -291,7 +308,8 @@ mod tests {
 
     #[test]
     fn decay_continues_after_a_clock_correction() {
-        let (ahead, minute) = (Span::secs(5 * 86_400), |n: u64| NOW + Span::secs(60 * n));
+        let ahead = Span::secs(5 * 86_400);
+        let minute = |minutes: u64| NOW + Span::secs(60 * minutes);
         let mut ratings = after(&[]);
         let note = |ratings: &mut Ratings, at| {
             ratings.note_outcome(&mut Context::new(at, &mut Vec::new()), PEER, PeerOutcome::Failed)
@@ -335,9 +353,9 @@ mod tests {
     fn longest_silent_peer_is_dropped_over_the_limit() {
         let mut ratings = Ratings::new(&Config { peers_rated: 2, ..Config::default() });
         let mut out = Vec::new();
-        for (i, second) in [(1, 5), (2, 1), (3, 9)] {
+        for (peer, second) in [(1, 5), (2, 1), (3, 9)] {
             let cx = &mut Context::new(NOW + Span::secs(second), &mut out);
-            ratings.note_outcome(cx, NodeId([i; 32]), PeerOutcome::Answered);
+            ratings.note_outcome(cx, NodeId([peer; 32]), PeerOutcome::Answered);
         }
         assert_eq!(ratings.all().map(|(peer, _)| peer.0[0]).collect::<Vec<_>>(), [1, 3]);
         assert!(out.iter().any(|effect| matches!(effect, Effect::Keep(row) if row.value.is_none())));

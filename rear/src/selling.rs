@@ -60,6 +60,7 @@ impl Seller {
         &mut self.evictions
     }
 
+    /// Handles another node's RESERVE_FLAVOUR: takes the capacity, and tells Contract whether the order is granted.
     #[expect(clippy::too_many_arguments, reason = "they are the fields of one message")]
     pub(crate) fn reserve(
         &self,
@@ -72,9 +73,10 @@ impl Seller {
         trace: Trace,
     ) {
         if let Consumer::Remote { customer: Customer::Partner(share), .. } = consumer {
-            // Behind a supernode, an order may be the first news of a changed limit.
+            // If this node sells through a supernode, an order may be the first that it hears of a partner's new limit.
             capacity.apply_shares(cx, std::slice::from_ref(share));
         }
+
         let admitted = self.evictions.check(capacity, cx.now, allocation, &partition, consumer);
         match admitted.and_then(|()| capacity.take(cx, allocation, flavour, partition, consumer, trace)) {
             Ok(grant) => {
@@ -92,7 +94,8 @@ impl Seller {
         }
     }
 
-    /// Creates an allocation of type Forwarding; after a start, this message confirms a stored one.
+    /// Creates the allocation for an order that this node relays. After a start, confirms the stored allocation
+    /// instead.
     pub(crate) fn forward(
         &mut self,
         cx: &mut Context<'_>,
@@ -108,7 +111,7 @@ impl Seller {
         }
     }
 
-    /// Records that the relay is in use.
+    /// Records that a relayed contract is in use.
     pub(crate) fn forwarding(&mut self, capacity: &mut Capacity, id: AllocationId) {
         if is_forwarding(capacity, &id) {
             self.unconfirmed.remove(&id);
@@ -116,6 +119,7 @@ impl Seller {
         }
     }
 
+    /// Records the contract of a sold or relayed allocation, and counts the contract in the other parties' ratings.
     pub(crate) fn bind(
         &mut self,
         cx: &mut Context<'_>,
@@ -131,30 +135,40 @@ impl Seller {
             Role::VirtualNode { .. } | Role::Local { .. } | Role::Found { .. } => return,
         };
         self.unconfirmed.remove(&id);
-        if allocation.contract == Some(contract) || allocation.status == Status::Released {
+
+        let is_repeat = allocation.contract == Some(contract);
+        if is_repeat || allocation.status == Status::Released {
             return;
         }
-        for peer in std::iter::once(buyer).chain(seller) {
-            ratings.note_contract(cx, peer);
+
+        ratings.note_contract(cx, buyer);
+        if let Some(seller) = seller {
+            ratings.note_contract(cx, seller);
         }
         capacity.put(cx, Allocation { contract: Some(contract), ..allocation });
     }
 
-    /// Records that a buyer has opened its peering, and responds each time, since a buyer may open it again.
+    /// Records that a buyer has opened its peering. Responds each time, since a buyer may open the peering again.
     pub(crate) fn peered(&self, cx: &mut Context<'_>, capacity: &mut Capacity, id: AllocationId, trace: Trace) {
-        let provided = capacity.allocation(&id).filter(|allocation| matches!(allocation.role, Role::Node { .. }));
-        match provided.map(|allocation| allocation.status) {
-            Some(Status::Inactive) => {
-                // The owner of kept data is back. Without capacity, that doesn't stop the data's time.
-                capacity.update(cx, &id, |it| {
-                    it.kept = it.kept.filter(|kept| it.is_data_only() && kept.expiry != Expiry::Never);
+        let Some(&Allocation { role: Role::Node { .. }, status, .. }) = capacity.allocation(&id) else { return };
+        match status {
+            Status::Inactive => {
+                // If there is kept data, its owner is back, which ends the retention period. A sale without capacity is
+                // only a visit, and lets the period go on.
+                capacity.update(cx, &id, |sale| {
+                    let has_period = sale.kept.is_some_and(|kept| kept.expiry != Expiry::Never);
+                    let period_goes_on = has_period && sale.is_data_only();
+                    if !period_goes_on {
+                        sale.kept = None;
+                    }
                 });
                 capacity.set_status(&id, Status::Active);
                 report_step(cx, trace, Action::ProviderActivated);
             }
-            Some(Status::Active) => {}
-            Some(Status::Released | Status::Kept) | None => return,
+            Status::Active => {}
+            Status::Released | Status::Kept => return,
         }
+
         self.evictions.send_bars(cx, capacity, id);
         capacity.open_budget(cx, id);
         let (kept_for, becomes_overdue) = custody::terms(capacity, &id);
@@ -171,24 +185,26 @@ impl Seller {
         id: AllocationId,
     ) {
         let Some(allocation) = capacity.allocation(&id) else {
-            // It was freed before: repeat the response.
+            // The allocation was freed before, so repeat the response.
             cx.emit(Effect::Contract(ToContract::Freed { allocation: id }));
             return;
         };
+
+        // A hold has never had a workload, but there may be data if the hold returns to a kept allocation.
+        let needs_clearing = allocation.contract.is_some() || allocation.kept.is_some();
         match allocation.role {
             Role::VirtualNode { .. } | Role::Local { .. } | Role::Found { .. } => {}
             Role::Node { .. } if matches!(allocation.status, Status::Released | Status::Kept) => {}
-            Role::Node { .. }
-                if (allocation.contract.is_some() || allocation.kept.is_some()) && !planted::is(Bug::FreeEarly) =>
-            {
-                // No reason for the end removes data: the buyer may be a relay, and customers undeploy through their channels.
+            Role::Node { .. } if needs_clearing && !planted::is(Bug::FreeEarly) => {
+                // The data stays, whatever the reason for the end. The buyer may only be a relay, and a customer that
+                // wants its data deleted undeploys the workload through its own channel.
                 custodian.release(cx, capacity, id, Keep::All);
             }
             Role::Node { .. } | Role::Forwarding { .. } => self.free(cx, capacity, id),
         }
     }
 
-    /// Frees an allocation of type Node or Forwarding, and reports that.
+    /// Frees an allocation of type Node or Forwarding, and tells Contract and any operator who is waiting.
     pub(crate) fn free(&mut self, cx: &mut Context<'_>, capacity: &mut Capacity, id: AllocationId) {
         self.unconfirmed.remove(&id);
         capacity.free(cx, &id);

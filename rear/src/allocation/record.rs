@@ -1,4 +1,4 @@
-//! The stored versions of an allocation. The first start completes the custody of earlier ones.
+//! Reads the stored versions of an allocation. Early versions lack the custody, which the first start fills in.
 
 use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, Resources, Span, Time};
 use rear_proto::{Epoch, Record, price::Rate, wire::codec};
@@ -10,22 +10,25 @@ impl Record for Allocation {
     const VERSION: u16 = 7;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
+        // From version 5 on, each version only appends fields, so it is enough to append their defaults to the row.
         if version == 5 {
-            let firm = codec::encode(&(false, None::<()>));
-            return Self::migrate(6, &[bytes, &firm].concat());
+            // `is_slot` and `guest`: the allocation is firm.
+            let missing = codec::encode(&(false, None::<()>));
+            return Self::migrate(6, &[bytes, &missing].concat());
         }
         if version == 6 {
-            return codec::decode(&[bytes, &codec::encode(&(None::<Key>, None::<()>))].concat())
-                .map_err(|error| error.to_string());
+            // `workload` and `tenure`.
+            let missing = codec::encode(&(None::<Key>, None::<()>));
+            return codec::decode(&[bytes, &missing].concat()).map_err(|error| error.to_string());
         }
-        let with = |lacking: &[u8]| codec::decode::<V4>(&[bytes, lacking].concat()).map_err(|error| error.to_string());
+
         let V4 { id, role, status, contract, resources, kept, devices, .. } = match version {
-            1 => v1::read(bytes),
-            2 => with(&codec::encode(&(false, None::<()>, Vec::<String>::new()))),
-            3 => with(&codec::encode(&Vec::<String>::new())),
-            4 => with(&[]),
-            _ => Err(format!("unknown version {version}")),
-        }?;
+            1 => v1::read(bytes)?,
+            2 => V4::decode(bytes, &codec::encode(&(false, None::<()>, Vec::<String>::new())))?,
+            3 => V4::decode(bytes, &codec::encode(&Vec::<String>::new()))?,
+            4 => V4::decode(bytes, &[])?,
+            _ => return Err(format!("unknown version {version}")),
+        };
         let kept = kept.map(|(since, left, bytes)| KeptData { since, left, bytes, expiry: Expiry::Deletion });
         Ok(Self { status, contract, kept, devices, ..Self::new(id, role, resources) })
     }
@@ -43,7 +46,14 @@ struct V4 {
     devices: Vec<String>,
 }
 
-/// Version 1, in which Forwarding had no seller. No such row was ever written.
+impl V4 {
+    /// Decodes a row, after appending the encoded defaults of the fields that are `missing` from the row's version.
+    fn decode(bytes: &[u8], missing: &[u8]) -> Result<Self, String> {
+        codec::decode(&[bytes, missing].concat()).map_err(|error| error.to_string())
+    }
+}
+
+/// Version 1, in which the type Forwarding had no seller. No row of that type was ever written in this version.
 mod v1 {
     use super::{AllocationId, ContractId, Deserialize, Epoch, FlavourId, Key, NodeId, Rate, Resources, Status, codec};
 

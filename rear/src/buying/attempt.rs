@@ -1,4 +1,7 @@
 //! An offer that a buyer is about to order, with its seller, amount and price.
+//!
+//! The *owner* is the node that has the capacity. The *seller* is the node that gets the order: either the owner, or a
+//! supernode that relays the order. One offer may therefore be reachable by several *paths*.
 
 use std::collections::VecDeque;
 
@@ -20,15 +23,16 @@ pub(crate) struct Attempt {
     pub(crate) cluster: Option<ClusterId>,
     /// Whether the seller is the owner, and not a relay.
     pub(crate) direct: bool,
-    /// Other sellers of the same offer, for an order that doesn't reach the owner.
+    /// Other sellers of the same offer, which are tried if the order doesn't reach the owner.
     pub(crate) detours: VecDeque<Party>,
-    /// Whether it is such an order.
+    /// Whether this attempt goes through one of those other sellers.
     pub(crate) is_detour: bool,
     /// Whether the seller has not responded to the order.
     pub(crate) silent: bool,
-    /// Whether to order only the usual term: an earlier version refuses a longer one than its own limit.
+    /// Whether to order only the usual term, because a seller of an earlier version refuses a term beyond its own
+    /// limit.
     pub(crate) is_plain: bool,
-    /// Whether its owner may take the capacity back.
+    /// Whether the offer's owner may take the capacity back.
     pub(crate) has_notice: bool,
     pub(crate) packing: PackingCost,
     /// When the offer was last reported.
@@ -66,6 +70,17 @@ impl Attempt {
         }
     }
 
+    /// Returns the id that all paths to the offer share.
+    pub(crate) const fn origin(&self) -> FlavourId {
+        let (_, origin) = self.capacity;
+        origin
+    }
+
+    /// Returns the seller, and the id under which that seller shows the offer.
+    pub(crate) const fn path(&self) -> (NodeId, FlavourId) {
+        (self.seller.node, self.flavour)
+    }
+
     pub(crate) const fn is_priced(&self) -> bool {
         self.price.amount.0 > 0
     }
@@ -74,6 +89,7 @@ impl Attempt {
         matches!(self.source, Source::Member(_))
     }
 
+    /// Returns whether the offer belongs to this node's own domain, and is free of charge.
     pub(crate) const fn is_free_at_home(&self) -> bool {
         self.is_of_domain() && !self.is_priced()
     }
@@ -81,7 +97,8 @@ impl Attempt {
     /// Returns the same order for the next of the other sellers.
     pub(crate) fn detour(mut self) -> Option<Self> {
         let seller = self.detours.pop_front()?;
-        let direct = seller.node == self.capacity.0;
+        let (owner, _) = self.capacity;
+        let direct = seller.node == owner;
         Some(Self { direct, seller, is_detour: true, silent: false, is_plain: false, ..self })
     }
 

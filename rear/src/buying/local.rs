@@ -14,11 +14,14 @@ use crate::{
     messages::{Context, Effect},
 };
 
-/// What a replica needs of this node.
+/// The latency, in milliseconds, with which this node's own capacity is matched against a selector.
+const OWN_LATENCY: Option<u32> = Some(0);
+
+/// What a replica needs from this node's own capacity.
 #[derive(Debug)]
 pub(crate) struct LocalWish {
     pub(crate) selector: Selector,
-    /// The allocation with its kept data.
+    /// The allocation that has the replica's kept data, if the replica returns to data.
     pub(crate) data: Option<AllocationId>,
     pub(crate) options: SearchOptions,
     pub(crate) origin: Key,
@@ -35,6 +38,7 @@ impl Buyer {
         trace: Trace,
     ) {
         let options = wish.options;
+        // An intent whose containers must stay together may have tried this node already, and found it too small.
         let was_too_small =
             options.together.is_some_and(|together| together.after == Some(ClusterId::of_node(self.me)));
         let found = if options.avoids(Site::Local) || was_too_small {
@@ -42,6 +46,7 @@ impl Buyer {
         } else {
             self.claim(cx, capacity, request, wish, trace)
         };
+
         if let Ok(Some(allocation)) = found {
             report_local_use(cx, capacity, allocation, options.user);
             capacity.note_local_holder(cx, allocation, options);
@@ -53,13 +58,18 @@ impl Buyer {
         {
             return report_preemption(cx, request, outlook, retry_after);
         }
-        cx.emit(Effect::Orchestrator(match found {
+
+        let response = match found {
             Ok(local) => ToOrchestrator::LookedUp { request, local },
             Err(refusal) => ToOrchestrator::Failed { request, refusal },
-        }));
+        };
+        cx.emit(Effect::Orchestrator(response));
     }
 
-    /// Takes capacity of an own flavour, if enough is available.
+    /// Takes capacity of an own flavour; returns `None` if not enough is available.
+    ///
+    /// # Errors
+    /// If the request returns to kept data, and can't have it. No other node could help then.
     fn claim(
         &mut self,
         cx: &mut Context<'_>,
@@ -69,17 +79,21 @@ impl Buyer {
         trace: Trace,
     ) -> Result<Option<AllocationId>, Refusal> {
         if let Some(known) = self.requests.get(&request) {
-            // A repeated request; if it is being released or is searching elsewhere, there is no local allocation.
+            // The request is a repeat. If it is being released or is searching elsewhere, it has no local allocation.
             let local = match known.stage {
                 Stage::Local(allocation) if !known.releasing => Some(allocation),
                 _ => None,
             };
             return Ok(local);
         }
+
         let LocalWish { ref selector, data, origin, .. } = *wish;
         let local = match data {
             None => self.take_locally(cx, capacity, selector, origin, trace),
-            Some(kept) => take_kept(cx, capacity, kept, selector, origin, trace).map(|()| Some(kept))?,
+            Some(kept) => {
+                take_kept(cx, capacity, kept, selector, origin, trace)?;
+                Some(kept)
+            }
         };
         if let Some(allocation) = local {
             self.requests.add_local(request, origin, trace, allocation);
@@ -99,10 +113,12 @@ impl Buyer {
     ) -> Option<AllocationId> {
         let need = selector.need();
         let id = self.orders.new_local_id(origin);
-        self.own_candidates(capacity, selector, origin)
-            .into_iter()
-            .any(|flavour| capacity.take(cx, id, flavour, need, Consumer::Local { origin }, trace).is_ok())
-            .then_some(id)
+        for flavour in self.own_candidates(capacity, selector, origin) {
+            if capacity.take(cx, id, flavour, need, Consumer::Local { origin }, trace).is_ok() {
+                return Some(id);
+            }
+        }
+        None
     }
 
     /// Has guests make room for a request of this node, and returns when to look again; `None` if that wouldn't help.
@@ -114,35 +130,48 @@ impl Buyer {
         data: Option<AllocationId>,
         origin: Key,
     ) -> Option<Span> {
-        let orders =
-            local_orders(capacity, cx.now, selector, data, origin, self.own_candidates(capacity, selector, origin));
-        orders.into_iter().find_map(|order| capacity.stand_by(cx, order))
+        let flavours = self.own_candidates(capacity, selector, origin);
+        for order in local_orders(capacity, cx.now, selector, data, origin, flavours) {
+            if let Some(retry_after) = capacity.stand_by(cx, order) {
+                return Some(retry_after);
+            }
+        }
+        None
     }
 
     /// Returns the own flavours that would match without their guests, best first.
     fn own_candidates(&self, capacity: &Capacity, selector: &Selector, origin: Key) -> Vec<FlavourId> {
         let selector = without_price(selector);
         let need = selector.need();
-        let awaited =
-            capacity.queue().orders().chain(capacity.queue().turns()).find(|it| it.id == origin).map(|it| it.flavour);
-        let mut fitting: Vec<_> = capacity
-            .flavours()
-            .map(undivided)
-            .filter(|flavour| !self.sellers.avoids(&origin, self.me, flavour.id))
-            .filter(|flavour| {
-                // An offer doesn't show the room that is kept for this request.
-                let kept =
-                    (awaited == Some(flavour.id)).then(|| Flavour { available: flavour.base, ..flavour.clone() });
-                // Own capacity has no latency.
-                selector.fit(&kept.unwrap_or_else(|| flavour.without_guests()), Some(0)).is_some()
-            })
-            .map(|flavour| (awaited != Some(flavour.id), remaining_after(&flavour, &need), flavour.id))
-            .collect();
+        let mut standby_orders = capacity.queue().orders().chain(capacity.queue().turns());
+        let awaited = standby_orders.find(|order| order.id == origin).map(|order| order.flavour);
+
+        let mut fitting = Vec::new();
+        for flavour in capacity.flavours().map(undivided) {
+            if self.sellers.avoids(&origin, self.me, flavour.id) {
+                continue;
+            }
+
+            // An offer doesn't show the room that is kept for this request's own standby order, so the awaited flavour
+            // is judged by its whole size.
+            let is_awaited = awaited == Some(flavour.id);
+            let best_case = if is_awaited {
+                Flavour { available: flavour.base, ..flavour.clone() }
+            } else {
+                flavour.without_guests()
+            };
+            if selector.fit(&best_case, OWN_LATENCY).is_some() {
+                fitting.push((!is_awaited, remaining_after(&flavour, &need), flavour.id));
+            }
+        }
+
+        // The awaited flavour comes first, and then the tightest fit.
         fitting.sort_unstable();
         fitting.into_iter().map(|(.., flavour)| flavour).collect()
     }
 
-    /// Has guests or colleagues make room for a replica that can only run on this node. Returns when to look again, if they do.
+    /// Has guests or colleagues make room for a replica that can only run on this node. Returns what the replica waits
+    /// for and when it should look again; `None` if nobody makes room.
     fn preempt_here(
         &mut self,
         cx: &mut Context<'_>,
@@ -151,10 +180,14 @@ impl Buyer {
     ) -> Option<(Outlook, Span)> {
         let LocalWish { ref selector, data, options, origin } = *wish;
         let here: Vec<_> = capacity.flavours().collect();
-        let is_reserved = !here.iter().all(|it| may_preempt(selector, options, Site::Local, it));
-        if is_reserved || data.is_none() && !self.has_room_for_all(selector, options, here.iter()) {
+        let is_reserved = !here.iter().all(|offer| may_preempt(selector, options, Site::Local, offer));
+        if is_reserved {
             return None;
         }
+        if data.is_none() && !self.has_room_for_all(selector, options, here.iter()) {
+            return None;
+        }
+
         let prospect = match self.stand_by_locally(cx, capacity, selector, data, origin) {
             Some(retry_after) => (Outlook::Preempting, retry_after),
             None => (Outlook::NextInLine, self.await_turn_here(cx, capacity, wish)?),
@@ -163,18 +196,26 @@ impl Buyer {
         Some(prospect)
     }
 
-    /// Queues a single replica for the slots of other members on this node.
+    /// Queues a replica for the slots that other members of this domain hold on this node. Returns when to look again.
     fn await_turn_here(&mut self, cx: &mut Context<'_>, capacity: &mut Capacity, wish: &LocalWish) -> Option<Span> {
         let LocalWish { ref selector, data, options, origin } = *wish;
+        // Replicas that must start together get no turn.
         if !options.siblings.is_zero() {
             return None;
         }
-        let suits = |it: &Flavour| fits_locally(selector, Flavour { available: it.base, ..it.clone() });
-        let flavours = capacity.flavours().filter(suits).map(|it| it.id).collect();
+
+        let flavours = capacity
+            .flavours()
+            .filter(|flavour| fits_locally(selector, Flavour { available: flavour.base, ..flavour.clone() }))
+            .map(|flavour| flavour.id)
+            .collect();
         let holder = Holder::new(self.me, options.user);
-        local_orders(capacity, cx.now, selector, data, origin, flavours)
-            .into_iter()
-            .find_map(|order| capacity.await_turn(cx, order, holder, None))
+        for order in local_orders(capacity, cx.now, selector, data, origin, flavours) {
+            if let Some(retry_after) = capacity.await_turn(cx, order, holder, None) {
+                return Some(retry_after);
+            }
+        }
+        None
     }
 
     /// After a restart: reconnects a request with its local allocation.
@@ -187,12 +228,13 @@ impl Buyer {
         origin: Key,
     ) {
         let exists = capacity.allocation(&allocation).is_some_and(|stored| {
-            stored.role.flavour().is_some_and(|flavour| stored.role == Role::Local { flavour, origin })
-                && !matches!(stored.status, Status::Released | Status::Kept)
+            let is_own = matches!(stored.role, Role::Local { origin: stored_origin, .. } if stored_origin == origin);
+            is_own && !matches!(stored.status, Status::Released | Status::Kept)
         });
         if exists {
             self.requests.add_local(id, origin, Trace::None, allocation);
-            // This matters only after an upgrade from a version without usage sums, which had no users either.
+            // This report only matters after an upgrade from a version without usage sums. Such a version had no users
+            // either, so there is no user to name.
             report_local_use(cx, capacity, allocation, None);
             cx.emit(Effect::Orchestrator(ToOrchestrator::LookedUp { request: id, local: Some(allocation) }));
         } else {
@@ -214,20 +256,32 @@ fn take_kept(
     origin: Key,
     trace: Trace,
 ) -> Result<(), Refusal> {
-    let unavailable = |text: &str| Refusal::new(Code::Unavailable, text);
     let Some(kept) = capacity.allocation(&id) else {
         return Err(Refusal::new(Code::NotFound, "this node no longer has the data"));
     };
     if kept.status != Status::Kept {
-        return Err(unavailable("the workload that uses the data is still stopping"));
+        return Err(Refusal::new(Code::Unavailable, "the workload that uses the data is still stopping"));
     }
-    // The offer of found data is only a guess.
-    let suits = |it: &Flavour| selector.failed(it, Some(0)).iter().all(|it| matches!(it, Filter::Amount(..)));
-    let known = kept.role.flavour().filter(|_| kept.is_local());
-    let flavour = known.or_else(|| capacity.flavours().find(suits).map(|it| it.id));
-    let flavour = flavour.ok_or_else(|| unavailable("no offer of this node can run the workload"))?;
-    let taken = capacity.take(cx, id, flavour, selector.need(), Consumer::Local { origin }, trace);
-    taken.map(drop).map_err(|refusal| unavailable(&refusal.text()))
+
+    // If the data was merely found on the disk, its flavour is only a guess, so look for a flavour that suits.
+    let flavour = if kept.is_local() {
+        kept.role.flavour()
+    } else {
+        capacity.flavours().find(|flavour| suits_apart_from_amounts(selector, flavour)).map(|flavour| flavour.id)
+    };
+    let Some(flavour) = flavour else {
+        return Err(Refusal::new(Code::Unavailable, "no offer of this node can run the workload"));
+    };
+
+    match capacity.take(cx, id, flavour, selector.need(), Consumer::Local { origin }, trace) {
+        Ok(_) => Ok(()),
+        Err(refusal) => Err(Refusal::new(Code::Unavailable, refusal.text())),
+    }
+}
+
+/// Returns whether an own flavour meets all conditions of a selector, except perhaps for the amounts.
+fn suits_apart_from_amounts(selector: &Selector, flavour: &Flavour) -> bool {
+    selector.failed(flavour, OWN_LATENCY).iter().all(|filter| matches!(filter, Filter::Amount(..)))
 }
 
 /// Returns a standby order for each of these own flavours, or only for the one that has the request's data.
@@ -237,32 +291,39 @@ fn local_orders(
     selector: &Selector,
     data: Option<AllocationId>,
     origin: Key,
-    mut flavours: Vec<FlavourId>,
+    flavours: Vec<FlavourId>,
 ) -> Vec<StandbyOrder> {
-    let mut need = selector.need();
-    if let Some(id) = data {
-        need.storage = Quantity::ZERO;
-        let kept = capacity.allocation(&id).filter(|it| it.status == Status::Kept);
-        flavours = kept.and_then(|it| it.role.flavour()).into_iter().collect();
-    }
-    flavours.into_iter().map(|it| StandbyOrder::new(now, origin, it, need, None)).collect()
+    let need = selector.need();
+    let Some(data) = data else {
+        return flavours.into_iter().map(|flavour| StandbyOrder::new(now, origin, flavour, need, None)).collect();
+    };
+
+    let kept = capacity.allocation(&data).filter(|allocation| allocation.status == Status::Kept);
+    let Some(flavour) = kept.and_then(|allocation| allocation.role.flavour()) else { return Vec::new() };
+    // A request that returns to its data is assured of the storage.
+    let need = Resources { storage: Quantity::ZERO, ..need };
+    vec![StandbyOrder::new(now, origin, flavour, need, None)]
 }
 
 /// Returns the cluster behind an allocation of this node.
 fn cluster_of(capacity: &Capacity, allocation: AllocationId) -> Option<ClusterId> {
-    let flavour = capacity.allocation(&allocation)?.role.flavour()?;
-    ClusterId::read(&capacity.flavours().find(|it| it.id == flavour)?.properties)
+    let id = capacity.allocation(&allocation)?.role.flavour()?;
+    let flavour = capacity.flavours().find(|flavour| flavour.id == id)?;
+    ClusterId::read(&flavour.properties)
 }
 
 /// Has the Contract Manager count the hours of a local allocation.
 fn report_local_use(cx: &mut Context<'_>, capacity: &Capacity, allocation: AllocationId, user: Option<UserName>) {
-    if let Some(used) = capacity.allocation(&allocation).filter(|it| it.status == Status::Active) {
+    if let Some(used) = capacity.allocation(&allocation)
+        && used.status == Status::Active
+    {
         cx.emit(Effect::Contract(ToContract::LocalUse { allocation, resources: used.resources, user }));
     }
 }
 
+/// Returns whether an own flavour matches a selector. Its price and its rules for partitions don't apply to this node.
 pub(super) fn fits_locally(selector: &Selector, flavour: Flavour) -> bool {
-    without_price(selector).fit(&undivided(flavour), Some(0)).is_some()
+    without_price(selector).fit(&undivided(flavour), OWN_LATENCY).is_some()
 }
 
 /// Removes price filters: own capacity is free.
@@ -296,8 +357,14 @@ fn report_preemption(cx: &mut Context<'_>, request: RequestId, outlook: Outlook,
     cx.emit(Effect::Orchestrator(ToOrchestrator::Failed { request, refusal }));
 }
 
-/// Returns whether a reservation permits a standby order, which would take any free room at once.
+/// Returns whether a search may place a standby order on a machine, which may be *reserved*: being cleared for an
+/// intent that is ahead of this search.
 pub(super) fn may_preempt(selector: &Selector, options: SearchOptions, site: Site, offer: &Flavour) -> bool {
-    let reservation = options.reservation.filter(|it| it.site == site);
-    reservation.is_none_or(|it| it.may_preempt && offer.available.holds(&selector.need()).is_err())
+    match options.reservation {
+        // A standby order would take any free room at once, so it is only allowed if the free room is too small.
+        Some(reservation) if reservation.site == site => {
+            reservation.may_preempt && offer.available.holds(&selector.need()).is_err()
+        }
+        Some(_) | None => true,
+    }
 }

@@ -34,6 +34,7 @@ impl Orders {
         self.starts = starts;
     }
 
+    /// Returns a key that no earlier order of this node has had, even before a restart.
     pub(super) fn new_key(&mut self, origin: Key) -> Key {
         self.count += 1;
         let starts = if planted::is(Bug::RepeatKeys) { 0 } else { self.starts };
@@ -64,6 +65,7 @@ impl Orders {
         self.open.remove(key);
     }
 
+    /// Remembers that an operator waits for the end of an order.
     pub(super) fn await_end(&mut self, key: Key, ticket: Ticket) {
         self.releasing.entry(key).or_default().push(ticket);
     }

@@ -1,4 +1,7 @@
-//! From a signed contract to a virtual node in use, and its end.
+//! Leads a request from a signed contract to a virtual node in use, and handles the end of that use.
+//!
+//! A *virtual node* is the buyer's allocation for capacity that it has bought. The *peering* is the channel to the
+//! provider, which the Virtual Fabric opens. The orchestrator is only told of a placement once the peering is open.
 
 use kernel::{
     AllocationId, ContractId, Key, RequestId, Span,
@@ -20,6 +23,7 @@ use crate::{
 };
 
 impl Buyer {
+    /// Handles a contract that both parties have signed: creates its virtual node, and starts the peering.
     pub(crate) fn signed(
         &mut self,
         cx: &mut Context<'_>,
@@ -28,9 +32,12 @@ impl Buyer {
         key: Key,
         bought: BoughtContract,
     ) {
-        if self.virtual_nodes.of_order(&key).is_some() {
+        let is_repeat = self.virtual_nodes.of_order(&key).is_some();
+        if is_repeat {
             return;
         }
+
+        // An operator's contract isn't peered until an intent uses it.
         if self.operator_orders.contains(&id) {
             self.sellers.ratings_mut().note_contract(cx, bought.seller);
             if self.operator_orders.signed(cx, id, key, &bought) {
@@ -39,6 +46,7 @@ impl Buyer {
             }
             return;
         }
+
         let waiting = [Stage::Reserving(key), Stage::Purchasing(key)];
         let Some(request) = self.requests.get_mut(&id).filter(|request| waiting.contains(&request.stage)) else {
             // No request waits for this contract any more; end it, unless that has been requested already.
@@ -51,20 +59,25 @@ impl Buyer {
         let allocation = bought.allocation;
         request.report_once(cx, Action::VirtualNodeAllocated);
         request.stage = Stage::Peering(allocation);
+
         let chosen = request.search.as_ref().and_then(|search| search.current.as_ref());
-        request.bought = chosen.map(|attempt| (attempt.seller.node, attempt.flavour));
+        request.bought = chosen.map(Attempt::path);
         request.source = chosen.map(|attempt| attempt.source);
         request.cluster = chosen.and_then(|attempt| attempt.cluster);
         if let Some(source) = request.source {
             self.sellers.note_sale(source);
         }
-        let wanted = request.search.as_ref().and_then(|search| search.data);
-        let origin_of = |attempt: &Attempt| RemoteData { origin: attempt.capacity.1, channel: key };
-        request.place = wanted.or_else(|| chosen.map(origin_of)).map(DataPlace::Remote);
+
+        // A request that has returned to its data keeps the data's place. Otherwise, this order creates a new place.
+        let earlier_data = request.search.as_ref().and_then(|search| search.data);
+        let new_data = chosen.map(|attempt| RemoteData { origin: attempt.origin(), channel: key });
+        request.place = earlier_data.or(new_data).map(DataPlace::Remote);
+
         self.requests.add_user(allocation, id);
         self.sellers.ratings_mut().note_contract(cx, bought.seller);
         self.virtual_nodes.allocate(cx, capacity, key, &bought, origin);
         self.end_standby_of(cx, capacity, id);
+
         if let Some(request) = self.requests.get_mut(&id) {
             request.report_once(cx, Action::PeeringStarted);
         }
@@ -83,7 +96,8 @@ impl Buyer {
         if self.requests.get(&id).is_some() {
             return;
         }
-        let Some(allocation) = self.virtual_nodes.of_contract(&contract).filter(|a| is_virtual_node(capacity, a))
+        let Some(allocation) =
+            self.virtual_nodes.of_contract(&contract).filter(|allocation| is_virtual_node(capacity, allocation))
         else {
             let refusal = Refusal::new(Code::NotFound, format!("this node has no purchased contract {contract}"));
             return self.requests.fail(cx, id, refusal);
@@ -111,11 +125,14 @@ impl Buyer {
         let mut request = Request::new(Some(origin), Trace::None, Stage::Adopting(contract));
         request.adopted = true;
         request.place = self.virtual_nodes.take_place(&contract).map(DataPlace::Remote);
-        cx.emit_all(request.place.map(|place| Effect::Orchestrator(ToOrchestrator::Place { request: id, place })));
+        if let Some(place) = request.place {
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Place { request: id, place }));
+        }
         self.requests.insert(id, request);
-        match self.virtual_nodes.of_contract(&contract).filter(|a| is_virtual_node(capacity, a)) {
+
+        match self.virtual_nodes.of_contract(&contract).filter(|allocation| is_virtual_node(capacity, allocation)) {
             Some(allocation) if self.virtual_nodes.is_confirmed(&allocation) => self.peer(cx, capacity, id, allocation),
-            // It is confirmed soon, or dropped at `settles_at`.
+            // Wait: either Contract confirms the contract soon, or the request ends at `settles_at`.
             Some(_) => {}
             None if self.settles_at.is_some() => {}
             None => self.requests.report_end(cx, id, EndReason::Forgotten, "its contract was not found"),
@@ -142,6 +159,7 @@ impl Buyer {
         let Some(request) = self.requests.get_mut(&id) else { return };
         request.stage = Stage::Peering(allocation);
         let trace = request.trace;
+
         if status == Status::Active {
             self.ready(cx, capacity, id, None);
         } else if request.adopted {
@@ -152,6 +170,7 @@ impl Buyer {
         }
     }
 
+    /// Activates a virtual node whose peering is open. `data` says how the provider treats data, if it has said so.
     pub(crate) fn peered(
         &mut self,
         cx: &mut Context<'_>,
@@ -165,6 +184,7 @@ impl Buyer {
         }
     }
 
+    /// Tells the orchestrator that a request can use its virtual node. Does nothing unless the request waits for that.
     fn ready(&mut self, cx: &mut Context<'_>, capacity: &Capacity, id: RequestId, data: Option<DataTerms>) {
         let Some(request) = self.requests.get_mut(&id) else { return };
         let Stage::Peering(allocation) = request.stage else { return };
@@ -177,6 +197,7 @@ impl Buyer {
         request.search = None;
         request.report_once(cx, Action::ConsumerActivated);
         request.report_once(cx, Action::PhasesOver);
+
         if let Some(cluster) = request.cluster {
             cx.emit(Effect::Orchestrator(ToOrchestrator::InCluster { request: id, cluster }));
         }
@@ -191,8 +212,8 @@ impl Buyer {
         }));
     }
 
-    /// Tells the orchestrator that a provider does not respond. After a restart, requests first get their places back, since
-    /// their workloads may still run there.
+    /// Tells the orchestrator that a provider does not respond. A request that is still waiting for its peering, as
+    /// after a restart, first gets its place back, since its workload may still be running there.
     pub(crate) fn silent(&mut self, cx: &mut Context<'_>, capacity: &Capacity, allocation: AllocationId, lasts: Span) {
         for request in self.requests.users_of(&allocation) {
             self.ready(cx, capacity, request, None);
@@ -200,7 +221,8 @@ impl Buyer {
         }
     }
 
-    /// Handles a peering that failed or was lost. A contract for a request is ended; one that the operator made stays.
+    /// Handles a peering that has failed or was lost. A contract that was bought for a request is ended, but a contract
+    /// that the operator made stays.
     pub(crate) fn unpeered(
         &mut self,
         cx: &mut Context<'_>,
@@ -212,11 +234,13 @@ impl Buyer {
             return;
         }
         let users = self.requests.users_of(&allocation);
-        let by_request = origin_of(capacity, &allocation).is_some();
-        match (by_request, key_of(capacity, &allocation)) {
-            (true, Some(key)) => self.end_order(cx, capacity, key, users.first().copied(), EndReason::Lost),
-            (true | false, _) => capacity.set_status(&allocation, Status::Inactive),
+        let is_for_request = origin_of(capacity, &allocation).is_some();
+        if is_for_request && let Some(key) = key_of(capacity, &allocation) {
+            self.end_order(cx, capacity, key, users.first().copied(), EndReason::Lost);
+        } else {
+            capacity.set_status(&allocation, Status::Inactive);
         }
+
         for id in users {
             self.remove_placement(cx, capacity, id, EndReason::Lost, refusal.clone());
         }
@@ -224,13 +248,16 @@ impl Buyer {
 
     /// Handles the end of an order, a hold or a contract.
     pub(crate) fn ended(&mut self, cx: &mut Context<'_>, capacity: &mut Capacity, key: Key, reason: EndReason) {
-        if let Some(allocation) = self.virtual_nodes.of_order(&key).filter(|_| !planted::is(Bug::KeepVirtualNode)) {
+        if let Some(allocation) = self.virtual_nodes.of_order(&key)
+            && !planted::is(Bug::KeepVirtualNode)
+        {
             self.drop_virtual_node(cx, capacity, allocation, reason, &Refusal::new(Code::Closed, ending(reason)));
         }
         if let Some(id) = self.orders.request_of(&key) {
             self.operator_orders.ended(cx, id, key, reason);
         }
-        // A hold has expired, or an order has failed.
+
+        // If a request still waits for this order, its hold has expired, or the order has failed before any hold.
         if let Some(id) = self.orders.request_of(&key)
             && let Some(request) = self.requests.get(&id)
             && request.order() == Some(key)
@@ -267,7 +294,7 @@ impl Buyer {
         }
     }
 
-    /// Removes the virtual node from a request.
+    /// Takes a lost virtual node away from a request, which then either tries its next candidate or ends.
     fn remove_placement(
         &mut self,
         cx: &mut Context<'_>,
@@ -280,8 +307,9 @@ impl Buyer {
         let Some(request) = self.requests.get(&id) else { return };
         match request.stage {
             _ if request.releasing => {}
-            // The orchestrator does not know of this placement yet, so it need not be told.
+            // The orchestrator does not know of this placement yet, so the search can simply go on.
             Stage::Peering(_) if !request.adopted => self.next_after(cx, capacity, id, refusal),
+            // The orchestrator was told of the end when the seller refused to renew the contract.
             Stage::Ready(_, EndNotice::Sent) => self.requests.end(cx, id),
             Stage::Peering(_) | Stage::Adopting(_) | Stage::Ready(_, EndNotice::NotSent) => {
                 self.requests.report_end(cx, id, reason, &refusal.text());

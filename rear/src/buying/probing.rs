@@ -1,7 +1,9 @@
-//! Probes: before a workload gives up its place for a larger one, a hold of the difference shows that the provider has room.
+//! Probes. Before a workload gives up its place for a larger place, a hold of the difference shows that the provider
+//! has enough room.
 //!
-//! The hold passes the same checks as any order, including the quota of a loan. It has a channel key of its own, so it can't
-//! disturb the running contract. An owner needs no hold where only guests are in its way: it preempts them when it orders.
+//! The hold passes the same checks as any order, including the quota of a loan. It has a channel key of its own, so it
+//! can't disturb the running contract. An owner needs no hold where only guests are in its way, because it will preempt
+//! them when it orders.
 
 use kernel::{AllocationId, Key, RequestId, Resources, Span};
 use manager_messages::{DataPlace, ToOrchestrator};
@@ -19,6 +21,7 @@ use crate::{
 };
 
 impl Buyer {
+    /// Tests whether the placement `on` could be replaced by a placement that matches `selector`.
     #[expect(clippy::too_many_arguments, reason = "they are the fields of one message")]
     pub(crate) fn probe(
         &mut self,
@@ -41,10 +44,12 @@ impl Buyer {
             let text = "the workload has just lost its reserved capacity: try again";
             return self.requests.fail(cx, id, Refusal::new(Code::Closed, text));
         };
+
         let present = allocation.resources;
         let more = selector.need().saturating_sub(&present);
         let origin = probe_origin(&allocation.id);
         let place = self.requests.users_of(&allocation.id).iter().find_map(|user| self.requests.get(user)?.place);
+
         if let Role::Local { flavour, .. } = allocation.role {
             let hold = self.orders.new_local_id(origin);
             if let Err(refusal) = capacity.take(cx, hold, flavour, more, Consumer::Local { origin }, Trace::None) {
@@ -62,9 +67,10 @@ impl Buyer {
             let mut request = Request::new(Some(origin), Trace::None, Stage::Finding);
             request.search = Some(search);
             self.requests.insert(id, request);
-            // This starts with a discovery, because the offer may be gone by now.
+            // Start with a discovery instead of the index, because the offer may be gone by now.
             self.try_next(cx, capacity, id);
         } else if more.is_zero() {
+            // A contract that the operator made has no place, and can't grow, but this one is large enough already.
             self.requests.pass_probe(cx, id);
         } else {
             let refusal = Refusal::new(Code::TooLarge, "a manually created contract cannot be given more resources");
@@ -73,6 +79,7 @@ impl Buyer {
     }
 }
 
+/// Returns the origin of the requests that probe an allocation.
 pub(crate) fn probe_origin(probed: &AllocationId) -> Key {
     Key::derive("origin of a probe", &[probed.as_bytes()])
 }

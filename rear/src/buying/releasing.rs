@@ -19,8 +19,8 @@ use crate::{
 };
 
 impl Buyer {
-    /// Releases all allocations and orders of a request, and responds once all have ended. Returns its allocation if that is of
-    /// this node's capacity: the caller must release it.
+    /// Releases all allocations and orders of a request, and responds once all of them have ended. If the request uses
+    /// this node's own capacity, returns that allocation, which the caller must release.
     pub(crate) fn release(
         &mut self,
         cx: &mut Context<'_>,
@@ -36,6 +36,7 @@ impl Buyer {
         if request.releasing {
             return None;
         }
+
         request.releasing = true;
         match request.stage {
             Stage::Finding | Stage::Discovering | Stage::Adopting(_) | Stage::Over => self.requests.end(cx, id),
@@ -45,7 +46,7 @@ impl Buyer {
                 self.requests.end(cx, id);
             }
             Stage::Peering(allocation) | Stage::Ready(allocation, _) => {
-                // A contract that the operator made is also ended by the operator.
+                // A contract that the operator made has no origin. It stays until the operator ends it.
                 if origin_of(capacity, &allocation).is_some()
                     && let Some(key) = key_of(capacity, &allocation)
                 {
@@ -69,7 +70,8 @@ impl Buyer {
         self.release(cx, capacity, id, reason)
     }
 
-    /// Ends an order's contract, for a request that gives it up or for the operator.
+    /// Ends an order's contract. `user` is the request that gives the contract up, and waits for its end, if there is
+    /// one.
     pub(crate) fn end_order(
         &mut self,
         cx: &mut Context<'_>,
@@ -98,7 +100,8 @@ impl Buyer {
         {
             request.ending.remove(&key);
             if matches!(request.source, Some(Source::Member(_))) {
-                // Otherwise, a guest would take the freed room first.
+                // Room has become free on a machine of this domain. Waiting replicas must look for it at once, or a
+                // guest would take it first.
                 self.waitlists.search_again();
             }
             if request.stage == Stage::Over {

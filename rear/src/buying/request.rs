@@ -33,28 +33,29 @@ const REASONS: usize = 3;
 /// A request of the orchestrator.
 #[derive(Debug)]
 pub(crate) struct Request {
-    /// Identifies the request after a restart; `None` if it uses a contract that the operator made.
+    /// Identifies the request after a restart; `None` if the request uses a contract that the operator made.
     pub(crate) origin: Option<Key>,
     pub(crate) trace: Trace,
     pub(crate) stage: Stage,
     /// The search for capacity, until the request is ready.
     pub(crate) search: Option<Search>,
-    /// The offer that it has bought, with the seller.
+    /// The seller and the offer from which the request has bought.
     pub(crate) bought: Option<(NodeId, FlavourId)>,
-    /// The party that answers for that offer.
+    /// The party that is responsible if the bought offer fails.
     pub(crate) source: Option<Source>,
-    /// The cluster behind that offer.
+    /// The cluster behind the bought offer.
     pub(crate) cluster: Option<ClusterId>,
-    /// The result of its search, once it has ordered something.
+    /// The result of the search, once the request has ordered something.
     pub(crate) choice: Option<Choice>,
-    /// Where its data is, once it has a contract.
+    /// Where the workload's data is, once the request has a contract.
     pub(crate) place: Option<DataPlace>,
     /// Orders and contracts that are being ended.
     pub(crate) ending: BTreeSet<Key>,
     /// Whether the orchestrator has released the request.
     pub(crate) releasing: bool,
-    /// Whether it was adopted after a restart: the orchestrator considers it placed.
+    /// Whether the request was adopted after a restart, in which case the orchestrator already considers it placed.
     pub(crate) adopted: bool,
+    /// The steps of the request's story that have been reported.
     reported: BTreeSet<Action>,
 }
 
@@ -63,9 +64,9 @@ kernel::rebase!(Request: search);
 /// The result of a search, for people.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Choice {
-    /// Number of suitable offers that it has found.
+    /// Number of suitable offers that the search has found.
     pub offers: usize,
-    /// The domain of the chosen one.
+    /// The domain of the chosen offer.
     pub domain: DomainKey,
 }
 
@@ -90,7 +91,7 @@ pub(crate) enum Stage {
     Ready(AllocationId, EndNotice),
     /// Uses this allocation of an own flavour.
     Local(AllocationId),
-    /// Has nothing.
+    /// Has no capacity. The request only remains until its former orders and contracts have ended.
     Over,
 }
 
@@ -109,16 +110,16 @@ pub(crate) struct Search {
     pub(crate) term: Span,
     /// How long the contract should last without contact.
     pub(crate) away: Span,
-    /// The data that it needs: only offers with this origin are suitable.
+    /// The data that the request returns to. Only offers with the data's origin are suitable then.
     pub(crate) data: Option<RemoteData>,
-    /// The storage for it, which its provider grants even if it has none left for others.
+    /// The storage that the request needs. The provider of its data grants this even if it has none left for others.
     pub(crate) storage: Quantity,
     pub(crate) ceiling: Option<Rate>,
     pub(crate) options: SearchOptions,
     pub(crate) standby: StandbyRound,
-    /// Set if it only tests whether the place with that data could grow.
+    /// Set if the search only tests whether the contract that has `data` could be replaced by a larger one.
     pub(crate) probe: Option<Probe>,
-    /// Set if only a stub is left of the offer with that data.
+    /// Set if only a stub is left of the offer that has `data`.
     pub(crate) stub: Option<Stub>,
     /// Candidates to try, best first.
     pub(crate) queue: VecDeque<Attempt>,
@@ -126,15 +127,16 @@ pub(crate) struct Search {
     pub(crate) postponed: VecDeque<Attempt>,
     /// Sellers and flavours that were tried.
     pub(crate) tried: BTreeSet<(NodeId, FlavourId)>,
-    /// When outdated offers that failed had last been reported; they are tried again after a later report.
+    /// Offers that failed and may have been outdated, with the time of their last report. Each is tried again if it is
+    /// reported later than that.
     outdated: BTreeMap<(NodeId, FlavourId), Time>,
     /// Flavours to exclude from the next discovery.
     excluded: BTreeSet<FlavourId>,
-    /// Capacity that its owner has refused: no path to it is tried.
+    /// The owners and origins of offers that the owner itself has refused. No other path to such an offer is tried.
     refused_by_owner: BTreeSet<(NodeId, FlavourId)>,
     /// Number of discoveries so far.
     pub(crate) rounds: u32,
-    /// Whether a candidate was tried since the last discovery: otherwise another one is useless.
+    /// Whether a candidate was tried since the last discovery. If not, another discovery is useless.
     pub(crate) has_tried: bool,
     /// Number of endpoints that did not respond to the last discovery.
     pub(crate) silent: u32,
@@ -150,17 +152,18 @@ kernel::rebase!(Search: outdated, queue, postponed, current);
 pub(crate) struct Probe {
     /// The partition of the present contract.
     pub(crate) present: Resources,
-    /// The capacity that its offer shows as free.
+    /// The capacity that the contract's offer shows as free.
     pub(crate) available: Resources,
-    /// The capacity that an owner could get there by preempting guests.
+    /// The capacity that an owner could get in that offer by preempting guests.
     pub(crate) reclaimable: Option<Resources>,
 }
 
 impl Probe {
-    /// Returns the room in an offer without its guests, if it has any. Their data stays.
+    /// Returns the room that an offer would have without its guests; `None` if preempting them would gain nothing.
     pub(super) fn reclaimable(offer: &Flavour) -> Option<Resources> {
-        Some(Resources { storage: offer.available.storage, ..offer.without_guests().available })
-            .filter(|it| *it != offer.available)
+        // The data of preempted guests stays, so no storage is gained.
+        let room = Resources { storage: offer.available.storage, ..offer.without_guests().available };
+        if room == offer.available { None } else { Some(room) }
     }
 }
 
@@ -204,7 +207,7 @@ impl Request {
         }
     }
 
-    /// Returns the allocation that it uses.
+    /// Returns the allocation that the request uses.
     pub(crate) const fn allocation(&self) -> Option<AllocationId> {
         match self.stage {
             Stage::Peering(allocation) | Stage::Ready(allocation, _) | Stage::Local(allocation) => Some(allocation),
@@ -231,7 +234,8 @@ impl Search {
         let ceiling = lower(ceiling, selector.ceiling());
         let storage = selector.need().storage;
         if data.is_some() {
-            // Its provider may have no storage left for others.
+            // Don't filter by storage: the data's provider may show none as available, and still grant it to this
+            // buyer.
             selector.filters.retain(|filter| !matches!(filter, Filter::Amount(Resource::Storage, _)));
         }
         Self {
@@ -260,12 +264,12 @@ impl Search {
         }
     }
 
-    /// Returns whether it only wants to reach its data, and will run nothing.
+    /// Returns whether the search only wants to reach its data, and will run nothing.
     pub(crate) fn is_idle(&self) -> bool {
         self.data.is_some() && self.storage.is_zero() && self.selector.need().is_zero()
     }
 
-    /// Returns the query for its candidates.
+    /// Returns the query for the search's candidates.
     pub(crate) fn query(&self) -> OfferQuery {
         match self.data {
             Some(data) => OfferQuery::WithData(data.origin),
@@ -273,7 +277,7 @@ impl Search {
         }
     }
 
-    /// Returns the query that also finds the offers where it could stand by.
+    /// Returns a query that also finds full offers, at which the search could place a standby order.
     pub(crate) fn standby_query(&self) -> OfferQuery {
         if self.options.stands_by && self.data.is_none() {
             OfferQuery::Standby(self.selector.clone())
@@ -293,84 +297,120 @@ impl Search {
         }
     }
 
-    /// Returns the next candidate. Those with a setback or an unwanted notice come after all others, also after those that
-    /// a discovery may still find, and the longest pause last.
+    /// Returns the next candidate to try; `None` if the caller should start a discovery first, or if no candidate is
+    /// left.
+    ///
+    /// Candidates with a setback or an unwanted notice are postponed. They come after all others, even after the
+    /// candidates that a discovery may still find.
     pub(crate) fn next(&mut self, may_discover: bool, now: Time, setbacks: &Setbacks) -> Option<Attempt> {
+        // Once the search has tried to preempt guests, the offers that it had left for large workloads get their
+        // chance.
         if self.standby.scope != Scope::None {
-            self.standby.spared.drain(..).rev().for_each(|attempt| self.queue.push_front(attempt));
+            for attempt in self.standby.spared.drain(..).rev() {
+                self.queue.push_front(attempt);
+            }
         }
         self.queue.retain(|attempt| !self.standby.supersedes(attempt));
         self.postponed.retain(|attempt| !self.standby.supersedes(attempt));
+
         while let Some(attempt) = self.queue.pop_front() {
-            self.postponed.retain(|other| (other.seller.node, other.flavour) != (attempt.seller.node, attempt.flavour));
-            // Only one provider has the data, and an order that goes on by another path or term has had its turn.
-            let goes_on = attempt.is_plain || attempt.is_detour;
-            // A notice is a reason to look further, but not to pay.
-            let is_unwanted =
-                attempt.has_notice || attempt.is_priced() && self.postponed.iter().any(|it| it.has_notice);
-            let is_last = setbacks.is_last(now, attempt.source) || self.options.prefers_firm && is_unwanted;
-            if self.data.is_some() || goes_on || !is_last {
+            // The index may have returned a postponed candidate again.
+            self.postponed.retain(|other| other.path() != attempt.path());
+            if !self.should_postpone(&attempt, now, setbacks) {
                 return Some(attempt);
             }
             self.postponed.push_back(attempt);
         }
+
+        // The seller with the longest pause comes last.
         self.postponed.make_contiguous().sort_by_key(|attempt| setbacks.pause_left(now, attempt.source));
         if may_discover { None } else { self.postponed.pop_front() }
     }
 
-    pub(crate) fn is_worth_trying(&self, attempt: &Attempt) -> bool {
-        let name = (attempt.seller.node, attempt.flavour);
-        let is_newer = self.outdated.get(&name).is_some_and(|seen| attempt.seen > *seen);
-        (is_newer || !self.tried.contains(&name)) && !self.refused_by_owner.contains(&attempt.capacity)
+    fn should_postpone(&self, attempt: &Attempt, now: Time, setbacks: &Setbacks) -> bool {
+        // Only one provider has the data, so there is no other candidate to wait for.
+        if self.data.is_some() {
+            return false;
+        }
+        // An order that is only repeated by another path or with another term had already reached the front.
+        if attempt.is_plain || attempt.is_detour {
+            return false;
+        }
+        if setbacks.is_last(now, attempt.source) {
+            return true;
+        }
+
+        // For a workload that prefers a firm contract, a notice is a reason to look further, but no reason to pay. A
+        // priced offer therefore goes behind any postponed offer with a notice.
+        let pays_to_avoid_notice = attempt.is_priced() && self.postponed.iter().any(|other| other.has_notice);
+        self.options.prefers_firm && (attempt.has_notice || pays_to_avoid_notice)
     }
 
-    /// Records why the current candidate failed, and which others that excludes. After a relay's refusal or a timeout,
-    /// other paths to the same capacity are still tried. They are dropped only if the owner itself has refused and
-    /// their sellers name it as the owner; so no node can spoil another's offer by copying it.
+    /// Returns whether a candidate is untried or has been reported anew, and its owner hasn't refused the same offer.
+    pub(crate) fn is_worth_trying(&self, attempt: &Attempt) -> bool {
+        let path = attempt.path();
+        let is_newer = self.outdated.get(&path).is_some_and(|seen| attempt.seen > *seen);
+        (is_newer || !self.tried.contains(&path)) && !self.refused_by_owner.contains(&attempt.capacity)
+    }
+
+    /// Records why the current candidate failed, and which other candidates that rules out.
+    ///
+    /// After a relay's refusal or a timeout, other paths to the same capacity are still tried. They are only dropped if
+    /// the owner itself has refused, and their sellers name that node as the owner. No node can therefore spoil another
+    /// node's offer by copying it.
     pub(crate) fn record_failure(&mut self, me: NodeId, refusal: Refusal) {
         let Some(attempt) = self.current.take() else { return self.note_refusal(me, refusal) };
-        if refusal.code() == Code::TooLarge && self.away > Span::ZERO && !attempt.is_plain {
+        let code = refusal.code();
+
+        // A seller of an earlier version may have refused the extended term, so try again with the usual term.
+        if code == Code::TooLarge && self.away > Span::ZERO && !attempt.is_plain {
             return self.queue.push_front(Attempt { is_plain: true, ..attempt });
         }
-        // An order that runs nothing needs no room, and the offer may have shown more than is left.
-        if self.is_idle()
-            && !attempt.partition.is_zero()
-            && matches!(refusal.code(), Code::Unavailable | Code::QuotaExceeded)
-        {
+        // The offer may have shown more than is left. A search that runs nothing needs no room, so it tries again with
+        // an empty partition.
+        let lacks_room = matches!(code, Code::Unavailable | Code::QuotaExceeded);
+        if lacks_room && self.is_idle() && !attempt.partition.is_zero() {
             return self.queue.push_front(Attempt { partition: Resources::default(), ..attempt });
         }
-        let refusal = if attempt.partition.is_zero() && refusal.code() == Code::BelowMinimum {
+
+        let refusal = if attempt.partition.is_zero() && code == Code::BelowMinimum {
             Refusal::new(
-                refusal.code(),
+                code,
                 "the provider no longer has the data, or must upgrade Tombolo before you can access the data",
             )
         } else {
             explained(refusal, &self.selector.need(), &attempt.partition)
         };
-        let responded = !attempt.silent && !concerns_path(refusal.code());
-        // A known offer may be outdated, above all at a relay, whose other side changes. If a discovery reports it
-        // again, it is worth another attempt.
-        let is_outdated = match refusal.code() {
+        let responded = !attempt.silent && !concerns_path(code);
+
+        // An offer from the index may be outdated, above all at a relay, whose own sellers change. If a discovery
+        // reports the offer again, it is worth another attempt.
+        let is_outdated = match code {
             _ if refusal.is_eviction() => false,
             Code::NotFound => true,
             Code::Unavailable | Code::Closed | Code::Expired => self.rounds == 0 && !attempt.direct,
             _ => false,
         };
         if is_outdated {
-            self.outdated.insert((attempt.seller.node, attempt.flavour), attempt.seen);
+            self.outdated.insert(attempt.path(), attempt.seen);
         } else if attempt.direct || responded {
-            // Another relay may show the same offer with the same id.
+            // A relay that hasn't responded doesn't exclude the offer, since another relay may show it with the same
+            // id.
             self.excluded.insert(attempt.flavour);
         }
-        if attempt.direct && responded && refusal.code() == Code::Unavailable {
+
+        if attempt.direct && responded && code == Code::Unavailable {
             self.refused_by_owner.insert(attempt.capacity);
             self.queue.retain(|other| other.capacity != attempt.capacity);
             self.postponed.retain(|other| other.capacity != attempt.capacity);
         }
-        // A supernode that doesn't find the offer has lost its owner, or is of an earlier version.
-        let has_missed_owner = !responded || !attempt.direct && refusal.code() == Code::NotFound;
         self.note_refusal(attempt.seller.node, refusal);
-        if let Some(detour) = attempt.detour().filter(|_| has_missed_owner) {
+
+        // If the order hasn't reached the owner, try another path next. A supernode that doesn't find the offer has
+        // lost contact with the owner, or is of an earlier version.
+        let is_unknown_to_relay = !attempt.direct && code == Code::NotFound;
+        let has_missed_owner = !responded || is_unknown_to_relay;
+        if has_missed_owner && let Some(detour) = attempt.detour() {
             self.queue.push_front(detour);
         }
     }
@@ -381,9 +421,12 @@ impl Search {
         self.excluded.iter().copied().chain(postponed).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
-    /// Summarises the refusals: the most informative code, the number of attempts, and the last reasons.
+    /// Explains to the user why the search has found no capacity.
     pub(crate) fn refusal(&self) -> Refusal {
-        if let Some(stub) = self.stub.filter(|_| !self.is_idle()) {
+        // A stub only lets a customer reach its data, which isn't enough for a search that wants to run something.
+        if let Some(stub) = self.stub
+            && !self.is_idle()
+        {
             let (code, problem) = if stub == Stub::NotShared {
                 (Code::NotShared, "the loan has ended: the provider no longer shares its machine with you")
             } else {
@@ -397,25 +440,39 @@ impl Search {
         if let Some((_, eviction)) = self.refusals.iter().find(|(_, refusal)| refusal.is_eviction()) {
             return eviction.clone();
         }
+
         let silent = match self.silent {
             0 => String::new(),
             1 => "; one node did not respond to the search".to_owned(),
             n => format!("; {n} nodes did not respond to the search"),
         };
-        if self.refusals.is_empty() {
-            let text = match self.selector.service() {
-                Some(service) => format!(
-                    "no node offers a service '{service}' with room for another user: check the name, or ask the \
-                     service's operator to raise `seats` in its offer{silent}"
-                ),
-                None => match crate::conditions(&self.selector) {
-                    conditions if conditions.is_empty() => format!("no offer found{silent}"),
-                    conditions => format!("no offer found for '{conditions}'{silent}"),
-                },
-            };
+        if self.refusals.is_empty() { self.nothing_found(&silent) } else { self.summary_of_refusals(&silent) }
+    }
+
+    /// Returns the refusal for a search without any candidate. `silent` is a remark on nodes that did not respond.
+    fn nothing_found(&self, silent: &str) -> Refusal {
+        if let Some(service) = self.selector.service() {
+            let text = format!(
+                "no node offers a service '{service}' with room for another user: check the name, or ask the \
+                 service's operator to raise `seats` in its offer{silent}"
+            );
             return Refusal::new(Code::Unavailable, text);
         }
+
+        let conditions = crate::conditions(&self.selector);
+        let text = if conditions.is_empty() {
+            format!("no offer found{silent}")
+        } else {
+            format!("no offer found for '{conditions}'{silent}")
+        };
+        Refusal::new(Code::Unavailable, text)
+    }
+
+    /// Summarises the refusals: the most informative code, the number of attempts, and the last reasons. `silent` is a
+    /// remark on nodes that did not respond.
+    fn summary_of_refusals(&self, silent: &str) -> Refusal {
         let code = self.refusals.iter().map(|(_, refusal)| refusal.code()).min_by_key(|code| uninformativeness(*code));
+
         let mut reasons = Vec::new();
         for (seller, refusal) in self.refusals.iter().rev() {
             let reason = format!("{}: {}", seller.short(), refusal.text());
@@ -423,13 +480,15 @@ impl Search {
                 reasons.push(reason);
             }
         }
-        let has_response = self.refusals.iter().all(|(_, refusal)| refusal.code() != Code::Timeout);
-        let outcome = if has_response { "refused" } else { "unsuccessful" };
+
+        let have_all_responded = self.refusals.iter().all(|(_, refusal)| refusal.code() != Code::Timeout);
+        let outcome = if have_all_responded { "refused" } else { "unsuccessful" };
         let outcome = match self.tried.len() {
             0 => "no offer was suitable".to_owned(),
             1 => format!("the only reservation request was {outcome}"),
             n => format!("all {n} reservation requests were {outcome}"),
         };
+
         let text = format!("{outcome}: {}{silent}", reasons.join("; "));
         let mut refusal = Refusal::new(code.unwrap_or(Code::Unavailable), text);
         refusal.retry_after = self.refusals.iter().filter_map(|(_, refusal)| refusal.retry_after).min();
@@ -437,15 +496,21 @@ impl Search {
     }
 }
 
-/// Adds to a refusal why the ordered amount is larger than the amount needed.
+/// If a refusal names an ordered amount that is larger than the amount needed, adds that the order was rounded up.
 fn explained(refusal: Refusal, need: &Resources, ordered: &Resources) -> Refusal {
+    if refusal.is_eviction() {
+        return refusal;
+    }
+
     let text = refusal.text();
     let rounded = Resource::ALL.into_iter().find(|resource| {
         let amount = ordered.of(*resource);
         amount > need.of(*resource) && text.contains(&format!("{resource}: {amount} wanted"))
     });
-    let Some(resource) = rounded.filter(|_| !refusal.is_eviction()) else { return refusal };
-    let (needed, amount) = (need.of(resource), ordered.of(resource));
+    let Some(resource) = rounded else { return refusal };
+
+    let needed = need.of(resource);
+    let amount = ordered.of(resource);
     let text = format!(
         "{text} (the request for {resource} {needed} was rounded up to {amount}, the next size that the offer \
          allows)"
@@ -455,13 +520,13 @@ fn explained(refusal: Refusal, need: &Resources, ordered: &Resources) -> Refusal
     explained
 }
 
-/// Returns the lower of two ceilings; with different currencies the first, so that prices in the other one are too
-/// high.
-fn lower(a: Option<Rate>, b: Option<Rate>) -> Option<Rate> {
-    match (a, b) {
-        (Some(a), Some(b)) if b.within(&a) == Some(true) => Some(b),
-        (Some(a), _) => Some(a),
-        (None, b) => b,
+/// Returns the lower of two ceilings. If their currencies differ, returns the first, so that all prices in the second
+/// currency count as too high.
+fn lower(first: Option<Rate>, second: Option<Rate>) -> Option<Rate> {
+    match (first, second) {
+        (Some(first), Some(second)) if second.within(&first) == Some(true) => Some(second),
+        (Some(first), _) => Some(first),
+        (None, second) => second,
     }
 }
 

@@ -1,4 +1,4 @@
-//! The table of the orchestrator's requests, with the steps that concern nothing else.
+//! The table of the orchestrator's requests, with the steps that concern no other part of the buyer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,10 +6,7 @@ use kernel::{AllocationId, Key, NodeId, RequestId, Resources};
 use manager_messages::{DataPlace, Site, ToContract, ToOrchestrator};
 use rear_proto::{Code, Refusal, Trace, message::EndReason};
 
-use super::{
-    request::{EndNotice, Request, Search, Stage},
-    setbacks::Source,
-};
+use super::request::{EndNotice, Request, Search, Stage};
 use crate::{
     capacity::Capacity,
     messages::{Context, Effect},
@@ -54,7 +51,7 @@ impl Requests {
         self.users.range((*id, RequestId(0))..=(*id, RequestId(u64::MAX))).map(|(_, request)| *request).collect()
     }
 
-    /// Returns the site and the size of each place that this node's intents have.
+    /// Returns the machine and the size of each allocation that this node's intents use.
     pub(super) fn places(&self, capacity: &Capacity) -> impl Iterator<Item = (Site, Resources)> {
         self.open.values().filter_map(|request| {
             let site = match (request.stage, request.place) {
@@ -62,7 +59,8 @@ impl Requests {
                 (_, Some(DataPlace::Remote(data))) => Site::Remote(data.origin),
                 (_, Some(DataPlace::Local(_)) | None) => return None,
             };
-            Some((site, capacity.allocation(&request.allocation()?)?.resources))
+            let allocation = capacity.allocation(&request.allocation()?)?;
+            Some((site, allocation.resources))
         })
     }
 
@@ -95,6 +93,7 @@ impl Requests {
         }
     }
 
+    /// Removes a node from the candidates and detours of all searches.
     pub(super) fn drop_seller(&mut self, node: NodeId) {
         for search in self.open.values_mut().filter_map(|request| request.search.as_mut()) {
             search.queue.retain(|attempt| attempt.seller.node != node);
@@ -105,22 +104,30 @@ impl Requests {
         }
     }
 
-    /// Records that a peer did not respond: a refusal of its order is then not the peer's own. Returns whether the peer owns the
-    /// capacity and a supernode can pass the order on: a firewall in between is then the likely cause.
+    /// Records that a peer did not respond, so that the refusal that follows isn't taken for the peer's own answer.
+    ///
+    /// Returns whether the peer owns the ordered capacity, and a supernode can pass the order on instead. A firewall
+    /// between the two nodes is then the likely cause.
     pub(crate) fn record_timeout(&mut self, peer: NodeId) -> bool {
         let mut has_detour = false;
-        let searches = self.open.values_mut().filter_map(|request| request.search.as_mut());
-        for attempt in searches.filter_map(|search| search.current.as_mut()).filter(|it| it.seller.node == peer) {
-            attempt.silent = true;
-            has_detour |= attempt.direct && !attempt.detours.is_empty();
+        for search in self.open.values_mut().filter_map(|request| request.search.as_mut()) {
+            if let Some(attempt) = &mut search.current
+                && attempt.seller.node == peer
+            {
+                attempt.silent = true;
+                if attempt.direct && !attempt.detours.is_empty() {
+                    has_detour = true;
+                }
+            }
         }
         has_detour
     }
 
     /// Tells the orchestrator that a provider responds again.
     pub(crate) fn heard(&self, cx: &mut Context<'_>, allocation: AllocationId) {
-        let users = self.users_of(&allocation).into_iter();
-        cx.emit_all(users.map(|request| Effect::Orchestrator(ToOrchestrator::Heard { request })));
+        for request in self.users_of(&allocation) {
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Heard { request }));
+        }
     }
 
     /// Handles the seller's refusal to renew: tells the orchestrator now, so that it can move the workload in time.
@@ -141,16 +148,18 @@ impl Requests {
         self.end(cx, id);
     }
 
-    /// Ends a request if it is a probe, and the refusal of its hold is about capacity; returns whether it has.
+    /// Decides a probe by the refusal of its hold, and returns whether that has ended the request. Returns `false` if
+    /// the request is no probe, or if the refusal says nothing about capacity.
     pub(super) fn settle_probe(&mut self, cx: &mut Context<'_>, id: RequestId, refusal: &Refusal) -> bool {
         let search = self.search(&id);
         let Some(Search { probe: Some(probe), current: Some(attempt), stub: None, .. }) = search else { return false };
         let more = attempt.partition;
-        let can_preempt =
-            matches!(attempt.source, Source::Member(_)) && probe.reclaimable.is_some_and(|it| it.holds(&more).is_ok());
+
+        // On a machine of this domain, guests are no obstacle: the real order will preempt them.
+        let can_preempt = attempt.is_of_domain() && probe.reclaimable.is_some_and(|room| room.holds(&more).is_ok());
         match refusal.code() {
             Code::Unavailable if can_preempt && !attempt.silent => self.pass_probe(cx, id),
-            // Earlier versions only hold valid partitions, so the offer has to decide.
+            // Sellers of earlier versions only hold valid partitions, so go by what the offer shows as available.
             Code::BelowMinimum | Code::NotAStep => match probe.available.holds(&more) {
                 Ok(()) => self.pass_probe(cx, id),
                 Err(shortage) => {
@@ -182,7 +191,7 @@ impl Requests {
         }
     }
 
-    /// Ends a request without an allocation; it is removed once none of its orders are left to end.
+    /// Ends a request, which then has no allocation. The request is only removed once all its orders have ended too.
     pub(crate) fn end(&mut self, cx: &mut Context<'_>, id: RequestId) {
         self.remove_user(id);
         let Some(request) = self.get_mut(&id) else { return };
@@ -197,7 +206,7 @@ impl Requests {
     }
 }
 
-/// Returns why a probe for `more` has failed.
+/// Returns the refusal for a probe that has failed to get the additional amount `more`.
 pub(super) fn lacking(more: &Resources, refusal: &Refusal) -> Refusal {
     Refusal::new(refusal.code(), format!("the provider cannot add {more}: {}", refusal.text()))
 }

@@ -1,4 +1,8 @@
-//! What this node knows about the nodes that it buys from, and which of their failures are faults.
+//! What this node knows about the nodes that it buys from, and which of their failures count as faults.
+//!
+//! A failure can have three consequences. It may lower the seller's rating (`rating.rs`). It may be a *setback*, after
+//! which all searches try the offer last (`setbacks.rs`). And the replica concerned may *avoid* the offer, which it
+//! then only tries again if there is no other.
 
 mod choosing;
 mod returning;
@@ -13,7 +17,7 @@ use manager_messages::PeerOutcome;
 use rear_proto::{Code, Refusal, local::Candidate, message::EndReason};
 
 use super::{
-    request::{Request, Search, Stage},
+    request::{Request, Stage},
     setbacks::{Fault, Setbacks, Source},
 };
 use crate::{
@@ -35,7 +39,7 @@ pub(crate) struct Sellers {
     setbacks: Setbacks,
     /// Whether a search has ever found an offer of another node of this domain.
     knows_own_offers: bool,
-    /// Recently removed nodes, oldest first; candidates of them that were found earlier are not ordered.
+    /// Recently removed nodes, oldest first. They get no orders, even for candidates that were found earlier.
     removed: VecDeque<NodeId>,
     /// Offers that could not provide a service for a replica, with their sellers, by the replica's origin.
     avoided: BTreeMap<Key, BTreeSet<(NodeId, FlavourId)>>,
@@ -83,29 +87,35 @@ impl Sellers {
         if self.is_removed(&node) {
             return;
         }
-        // A discovery may still return candidates of a node removed before it ended; after this many removals it is over.
+        // A node only needs to be remembered while a discovery that began before its removal may return its offers.
+        // After this many further removals, any such discovery is over.
         if self.removed.len() >= MAX_REMOVED {
             self.removed.pop_front();
         }
         self.removed.push_back(node);
     }
 
-    /// Notes that an offer could not provide a service.
+    /// Notes that the offer that a request uses could not provide its service.
     pub(crate) fn avoid(&mut self, capacity: &Capacity, now: Time, request: &Request) {
         if let Some(source) = request.source {
             self.setbacks.note_fault(now, source, Fault::Unable);
         }
-        let own = match request.stage {
-            Stage::Local(allocation) => capacity.allocation(&allocation).and_then(|it| it.role.flavour()),
+
+        let own_flavour = match request.stage {
+            Stage::Local(id) => capacity.allocation(&id).and_then(|allocation| allocation.role.flavour()),
             _ => None,
         };
-        let offer = own.map(|flavour| (capacity.offers().me(), flavour)).or(request.bought);
-        if let (Some(origin), Some(offer)) = (request.origin, offer) {
-            if self.avoided.len() >= MAX_AVOIDED {
-                self.avoided.pop_first();
-            }
-            self.avoided.entry(origin).or_default().insert(offer);
+        let offer = match own_flavour {
+            Some(flavour) => Some((capacity.offers().me(), flavour)),
+            None => request.bought,
+        };
+        let Some(offer) = offer else { return };
+        let Some(origin) = request.origin else { return };
+
+        if self.avoided.len() >= MAX_AVOIDED {
+            self.avoided.pop_first();
         }
+        self.avoided.entry(origin).or_default().insert(offer);
     }
 
     pub(super) fn avoids(&self, origin: &Key, seller: NodeId, flavour: FlavourId) -> bool {
@@ -117,30 +127,39 @@ impl Sellers {
         self.avoided.remove(origin).is_some()
     }
 
-    /// Judges the failure of a request's current order, purchase or peering.
+    /// Decides whether the failure of a request's current order, purchase or peering is the seller's fault, and records
+    /// it if so.
     pub(super) fn judge_failure(&mut self, cx: &mut Context<'_>, request: &Request, refusal: &Refusal) {
-        let Some(search @ Search { current: Some(attempt), .. }) = &request.search else { return };
+        let Some(search) = &request.search else { return };
+        let Some(attempt) = &search.current else { return };
         let source = attempt.source;
-        let is_ordering = matches!(request.stage, Stage::Reserving(_));
         if refusal.is_eviction() {
             return;
         }
-        // While another path is left, this one may be at fault.
-        if search.queue.iter().any(|other| (other.source, other.flavour) == (source, attempt.flavour)) {
+        // While another path to the same offer is left to try, the fault may lie with the path rather than the offer.
+        if search.queue.iter().any(|other| other.source == source && other.flavour == attempt.flavour) {
             return;
         }
+
+        // The seller doesn't sell what it has offered. That may be bad luck, so only repeated refusals are faults.
         let is_withheld = matches!(refusal.code(), Code::Unavailable | Code::NotFound | Code::PriceTooLow);
+        let is_ordering = matches!(request.stage, Stage::Reserving(_));
         if is_ordering && is_withheld {
-            // A lender that has paused shows nothing as free, but still gets the orders for its data.
+            // A paused lender shows nothing as free, but still gets orders from buyers with data there. It may refuse
+            // them.
             if search.data.is_some() && refusal.code() == Code::Unavailable && !attempt.direct {
                 return;
             }
-            // Contract rates a refusal as a response, since it doesn't know the offer.
-            if self.setbacks.note_refusal(cx.now, source, attempt.flavour, attempt.seen) && attempt.direct {
+            let is_fault = self.setbacks.note_refusal(cx.now, source, attempt.flavour, attempt.seen);
+            if is_fault && attempt.direct {
+                // Contract doesn't know what was offered, and has rated the refusal as a response, so lower the rating
+                // here.
                 self.ratings.note_outcome(cx, attempt.seller.node, PeerOutcome::Silent);
             }
             return;
         }
+
+        // The seller has not sold what it held, has not responded properly, or has not opened the peering.
         let is_broken = is_withheld
             || matches!(refusal.code(), Code::Timeout | Code::Malformed)
             || matches!(request.stage, Stage::Peering(_));
@@ -149,8 +168,8 @@ impl Sellers {
         }
     }
 
-    /// Judges a provider that is silent, or that the request avoids because it has not started the workload. Returns the reason
-    /// with which its contract ends.
+    /// Judges a provider that a request gives up: either because the provider is silent, or because it has not started
+    /// the workload, in which case the request already avoids it. Returns the reason with which the contract ends.
     pub(super) fn give_up(&mut self, now: Time, request: &Request) -> EndReason {
         let Request { origin: Some(origin), bought: Some((seller, flavour)), source: Some(source), .. } = *request
         else {
@@ -160,7 +179,8 @@ impl Sellers {
             return EndReason::Lost;
         }
         self.setbacks.note_fault(now, source, Fault::Undelivered);
-        // A lost contract lowers the rating of its seller, but a supernode in between has done its part.
+        // A lost contract lowers the rating of its seller. If the seller is a supernode that has only relayed the
+        // contract, it has done its part, so the contract is released instead.
         if source == Source::Member(seller) { EndReason::Lost } else { EndReason::Released }
     }
 }

@@ -3,31 +3,35 @@
 //! ```text
 //! pause = 15 s × 2^level, at most a day        each fault raises the level; each hour after the pause lowers it by one
 //! ```
-//! A rating only weighs against the price, and it concerns the supernode if a partner's capacity fails. A setback concerns the
-//! member that owns the capacity, or the single offer of a partner, whose nodes this node can't tell apart. Setbacks end with a
-//! restart.
+//! Ratings alone aren't enough: a low price can outweigh a bad rating, and if a partner's capacity fails, only the
+//! supernode that sold it is rated. A setback instead concerns the *source* of the capacity. That is either the member
+//! of this domain that owns it, or a single offer of a partner, since this node can't tell a partner's nodes apart. A
+//! restart forgets all setbacks.
 
 use std::collections::BTreeMap;
 
 use kernel::{DomainKey, FlavourId, NodeId, Span, Time};
 use rear_proto::Flavour;
 
-/// The pause of level 0: about the time in which an outdated offer is replaced.
+/// The pause of level 0, which is about the time in which an outdated offer is replaced.
 const SHORTEST_PAUSE: Span = Span::secs(15);
-/// A seller that was repaired gets business again within a day.
+/// The longest pause, so that a seller that has been repaired gets business again within a day.
 const LONGEST_PAUSE: Span = Span::secs(86_400);
 /// The first level with the longest pause.
 const HIGHEST_LEVEL: u32 = 13;
 /// Time without a fault that lowers the level by one.
 const RECOVERY: Span = Span::secs(3600);
-/// Honest sellers refuse, too, if another buyer was faster; but rarely so often in a row.
+/// The number of refusals in a row that are no fault. Honest sellers refuse too if another buyer was faster, but rarely
+/// more often in a row than this.
 const EXCUSED_REFUSALS: u32 = 2;
-/// With so many offers set back, all offers of a partner are: it could otherwise present each failure under a new id.
+/// Once this many offers of a partner have setbacks, all its offers are tried last. The partner could otherwise escape
+/// each setback by showing the offer under a new id.
 const OFFERS_OF_A_PARTNER: usize = 4;
-/// Number of remembered sources; beyond it, the one whose pause ends first is forgotten.
+/// The number of sources that are remembered. Beyond this number, the source whose pause ends first is forgotten.
 const MAX_SOURCES: usize = 1024;
 
-/// The party that answers for an offer. No node can name another one here: Discovery checks owners and domains.
+/// The party that is responsible for an offer. A node can't shift the blame to another node, because Discovery checks
+/// the owners and domains that offers name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Source {
     /// A node of the own domain, for all its offers.
@@ -42,16 +46,16 @@ impl Source {
     }
 }
 
-/// A fault of a seller. The longer it holds a replica up, the more levels it costs.
+/// A fault of a seller, with the number of levels that it costs. A fault costs more the longer it holds a replica up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// It keeps refusing capacity that it offers.
+    /// The seller keeps refusing capacity that it offers.
     Refused = 1,
-    /// It has reported that it can't run a workload, which may be the workload's fault.
+    /// The seller has reported that it can't run a workload, which may be the workload's fault.
     Unable = 2,
-    /// It has not responded to an order, not sold a hold, or not opened the peering.
+    /// The seller has not responded to an order, not sold a hold, or not opened the peering.
     Broken = 3,
-    /// It has accepted a workload, and never started it.
+    /// The seller has accepted a workload, and never started it.
     Undelivered = 10,
 }
 
@@ -66,11 +70,11 @@ kernel::rebase!(Setbacks: sources);
 #[derive(Debug)]
 struct Setback {
     level: u32,
-    /// The end of its pause.
+    /// The end of the source's pause.
     until: Time,
-    /// Refusals since its last sale.
+    /// The number of refusals since the source's last sale.
     refusals: u32,
-    /// The offer and the time of the last of them.
+    /// The offer that the source has last refused, at `refused_at`.
     refused: Option<FlavourId>,
     refused_at: Time,
 }
@@ -80,11 +84,14 @@ kernel::rebase!(Setback: until, refused_at);
 impl Setbacks {
     /// Returns whether the offers of a source are tried last.
     pub(crate) fn is_last(&self, now: Time, source: Source) -> bool {
-        let is_paused = |setback: &Setback| setback.until > now;
-        let Source::Partner(domain, _) = source else { return self.sources.get(&source).is_some_and(is_paused) };
-        let all = Source::Partner(domain, FlavourId([0; 16]))..=Source::Partner(domain, FlavourId([0xff; 16]));
-        self.sources.get(&source).is_some_and(is_paused)
-            || self.sources.range(all).filter(|(_, setback)| is_paused(setback)).nth(OFFERS_OF_A_PARTNER - 1).is_some()
+        if self.sources.get(&source).is_some_and(|setback| setback.until > now) {
+            return true;
+        }
+
+        let Source::Partner(domain, _) = source else { return false };
+        let all_offers = Source::Partner(domain, FlavourId([0; 16]))..=Source::Partner(domain, FlavourId([0xff; 16]));
+        let paused = self.sources.range(all_offers).filter(|(_, setback)| setback.until > now);
+        paused.take(OFFERS_OF_A_PARTNER).count() == OFFERS_OF_A_PARTNER
     }
 
     /// Returns the rest of a source's own pause.
@@ -95,7 +102,7 @@ impl Setbacks {
     pub(crate) fn note_fault(&mut self, now: Time, source: Source, fault: Fault) {
         let setback = self.entry(now, source);
         let recovered = u32::try_from(now.since(setback.until).0 / RECOVERY.0).unwrap_or(u32::MAX);
-        // Orders that were placed together fail together, which counts once.
+        // Orders that were placed together fail together, so faults during a pause don't add up.
         let level = if setback.until > now {
             setback.level.max(fault as u32)
         } else {
@@ -108,11 +115,13 @@ impl Setbacks {
     /// Notes the refusal of an offer that was last reported at `seen`; returns whether that is a fault.
     pub(crate) fn note_refusal(&mut self, now: Time, source: Source, flavour: FlavourId, seen: Time) -> bool {
         let setback = self.entry(now, source);
-        // The seller has not repeated the offer since its last refusal.
+        // A refusal only counts if the seller has repeated the offer since it last refused that offer.
         if setback.refused == Some(flavour) && seen <= setback.refused_at {
             return false;
         }
-        (setback.refused, setback.refused_at) = (Some(flavour), now);
+
+        setback.refused = Some(flavour);
+        setback.refused_at = now;
         setback.refusals = setback.refusals.saturating_add(1);
         let is_fault = setback.refusals > EXCUSED_REFUSALS;
         if is_fault {
@@ -121,11 +130,13 @@ impl Setbacks {
         is_fault
     }
 
-    /// Notes that a source has sold capacity.
+    /// Notes that a source has sold capacity. This forgives its refusals, but not its faults.
     pub(crate) fn note_sale(&mut self, source: Source) {
         match self.sources.get_mut(&source) {
             Some(setback) if setback.level > 0 => setback.refusals = 0,
-            Some(_) => drop(self.sources.remove(&source)),
+            Some(_) => {
+                self.sources.remove(&source);
+            }
             None => {}
         }
     }
@@ -161,7 +172,8 @@ mod tests {
 
     #[test]
     fn pauses_grow_up_to_a_day_and_shrink_without_faults() {
-        let (mut setbacks, mut now) = (Setbacks::default(), NOW);
+        let mut setbacks = Setbacks::default();
+        let mut now = NOW;
         for expected in [120, 960, 7680, 61_440, 86_400, 86_400] {
             assert_eq!(pause(&mut setbacks, now, Fault::Broken), expected);
             now = now + Span::secs(expected);
@@ -179,7 +191,8 @@ mod tests {
 
     #[test]
     fn only_refusals_of_repeated_offers_without_a_sale_between_them_are_faults() {
-        let (mut setbacks, flavour) = (Setbacks::default(), FlavourId([1; 16]));
+        let mut setbacks = Setbacks::default();
+        let flavour = FlavourId([1; 16]);
         let at = |second| NOW + Span::secs(second);
         assert!((1..9).all(|second| !setbacks.note_refusal(at(second), MEMBER, flavour, NOW)));
         assert!(!setbacks.note_refusal(at(10), MEMBER, flavour, at(9)));

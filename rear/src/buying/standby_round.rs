@@ -1,4 +1,7 @@
-//! The standby orders of one search: which are left to place, and which were accepted.
+//! The standby orders of one search: which orders are left to place, and which were accepted.
+//!
+//! A *target* is a full offer that gets such an order. On a machine of this node's own domain, the order *preempts*
+//! guests. At a lender, or where colleagues have to make room, the order waits for a turn.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -10,10 +13,12 @@ use super::{attempt::Attempt, packing::PackingCost};
 
 /// The most offers at which a borrower waits. With only one, a single long task could hold it up.
 const MAX_LENDERS: usize = 4;
-/// Limits the pause that a provider asks for, so that an order neither floods it nor lapses.
-const REPEAT_PAUSE: (Span, Span) = (Span::millis(500), Span::secs(30));
+/// The shortest pause before an order is repeated, whatever the provider asks for, so that repeats don't flood it.
+const SHORTEST_REPEAT_PAUSE: Span = Span::millis(500);
+/// The longest pause before an order is repeated, whatever the provider asks for, so that the order doesn't lapse.
+const LONGEST_REPEAT_PAUSE: Span = Span::secs(30);
 
-/// The full offers that a search has considered.
+/// Which full offers a search has considered for standby orders so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Scope {
     #[default]
@@ -22,11 +27,14 @@ pub(crate) enum Scope {
     All,
 }
 
+/// Where a standby order goes.
 #[derive(Debug, Clone)]
 pub(crate) enum Machine {
+    /// This node, whose guests make room.
     This,
     /// An offer of this node on which other members run jobs.
     Shared(FlavourId),
+    /// Another node, which gets this order.
     Other(Box<Attempt>),
 }
 
@@ -35,14 +43,14 @@ pub(crate) enum Machine {
 pub(crate) struct Target {
     machine: Machine,
     pub(crate) origin: FlavourId,
-    /// The name of its domain; `None` for the own domain.
+    /// The name of the offer's domain; `None` for this node's own domain.
     lender: Option<String>,
     notice: Option<Span>,
     /// Whether other users of this domain have to make room.
     pub(crate) needs_colleagues: bool,
-    /// Whether it has accepted the latest order.
+    /// Whether the provider has accepted the latest repeat of the order.
     is_confirmed: bool,
-    /// When its latest guest arrived.
+    /// When the offer's latest guest arrived.
     pub(crate) youngest: Option<Time>,
     pub(crate) packing: PackingCost,
 }
@@ -50,18 +58,22 @@ pub(crate) struct Target {
 #[derive(Debug, Default)]
 pub(crate) struct StandbyRound {
     pub(crate) scope: Scope,
+    /// Whether the search has asked the index for full offers, and waits for the response.
     pub(crate) awaits_offers: bool,
-    /// Whether its replica has recently queried other nodes.
+    /// Whether the search's replica has recently queried other nodes.
     pub(crate) is_recent: bool,
+    /// The targets that are left to ask.
     pub(crate) queue: VecDeque<Target>,
     pub(crate) accepted: Vec<Target>,
-    /// Free offers that are left to large workloads, unless no guests make room elsewhere.
+    /// Offers with free room that the search leaves to large workloads. They are only tried if no guests make room.
     pub(crate) spared: Vec<Attempt>,
-    /// Describes the closed lender that reopens first, or the full one that has the data.
+    /// Describes the closed lender that reopens first, or the full lender that has the search's data.
     pub(crate) closure: Option<String>,
     /// The time until that closed lender reopens.
     pub(crate) reopens_in: Option<Span>,
+    /// The target whose response is outstanding.
     asked: Option<Target>,
+    /// The shortest pause that an accepting provider has asked for.
     retry_after: Option<Span>,
 }
 
@@ -71,7 +83,7 @@ impl Target {
         Self {
             machine,
             origin: offer.origin,
-            lender: (!is_own).then(|| offer.domain.name.clone()),
+            lender: if is_own { None } else { Some(offer.domain.name.clone()) },
             notice,
             is_confirmed: false,
             needs_colleagues: false,
@@ -80,6 +92,7 @@ impl Target {
         }
     }
 
+    /// Returns whether an order at this target makes guests leave, instead of waiting for a turn.
     const fn preempts(&self) -> bool {
         self.lender.is_none() && !self.needs_colleagues
     }
@@ -93,18 +106,24 @@ impl Target {
 }
 
 impl StandbyRound {
-    /// Returns the next machine to ask, unless enough have accepted.
+    /// Returns the next machine to ask, unless enough machines have accepted.
     pub(crate) fn next(&mut self) -> Option<Machine> {
         while let Some(target) = self.queue.pop_front() {
-            let has_enough = self.preemption().is_some() || !target.preempts() && self.accepted.len() >= MAX_LENDERS;
-            if !has_enough && !self.is_accepted(target.origin) {
-                return Some(self.asked.insert(target).machine.clone());
+            // One preemption is enough, since it is sure to make room. A turn may take long, so several are awaited.
+            let is_preempting = self.preemption().is_some();
+            let has_enough_turns = !target.preempts() && self.accepted.len() >= MAX_LENDERS;
+            if is_preempting || has_enough_turns || self.is_accepted(target.origin) {
+                continue;
             }
+
+            let machine = target.machine.clone();
+            self.asked = Some(target);
+            return Some(machine);
         }
         None
     }
 
-    /// Returns whether the search can end without querying other nodes.
+    /// Returns whether the search only repeats accepted standby orders, and can end without querying other nodes.
     pub(crate) const fn is_mere_repeat(&self) -> bool {
         self.is_recent && !self.accepted.is_empty()
     }
@@ -114,69 +133,84 @@ impl StandbyRound {
         self.asked.is_some()
     }
 
-    /// Notes the response to that order: the time until its repeat, if it was accepted.
+    /// Notes the response to the open standby order. `retry_after` is the pause until its repeat, if it was accepted.
     pub(crate) fn note_response(&mut self, retry_after: Option<Span>) {
-        if let Some((target, pause)) = self.asked.take().zip(retry_after) {
-            self.accepted.push(Target { is_confirmed: true, ..target });
-            self.retry_after = Some(pause.clamp(REPEAT_PAUSE.0, self.retry_after.unwrap_or(REPEAT_PAUSE.1)));
-        }
+        let Some(target) = self.asked.take() else { return };
+        let Some(pause) = retry_after else { return };
+        self.accepted.push(Target { is_confirmed: true, ..target });
+
+        // All orders are repeated together, so the shortest pause applies.
+        let longest = self.retry_after.unwrap_or(LONGEST_REPEAT_PAUSE);
+        self.retry_after = Some(pause.clamp(SHORTEST_REPEAT_PAUSE, longest));
     }
 
-    /// Notes a seller's refusal of that order. A single lost repeat is no reason to give up the room that is being made.
+    /// Notes a seller's refusal of the open standby order. A seller that accepts the order refuses it too, but marks
+    /// the refusal, and says when to repeat the order.
     pub(crate) fn note_refusal(&mut self, refusal: &Refusal) {
+        // A single lost repeat is no reason to give up the room that is being made, but a second in a row is.
         let is_lost = matches!(refusal.code(), Code::Timeout | Code::Overloaded);
-        if let Some(target) = self.asked.take_if(|it| is_lost && it.is_confirmed) {
+        if is_lost && let Some(target) = self.asked.take_if(|target| target.is_confirmed) {
             self.accepted.push(Target { is_confirmed: false, ..target });
-            self.retry_after = Some(REPEAT_PAUSE.0);
+            self.retry_after = Some(SHORTEST_REPEAT_PAUSE);
         }
-        self.note_response(refusal.retry_after.filter(|_| refusal.is_standby()));
+
+        let retry_after = if refusal.is_standby() { refusal.retry_after } else { None };
+        self.note_response(retry_after);
     }
 
-    /// Forgets its orders. It places no others, so that the search ends even if the contract turns out to be unusable.
+    /// Forgets all standby orders, and places no others, so that the search ends even if its contract turns out to be
+    /// unusable.
     pub(crate) fn end(&mut self) {
         *self = Self { scope: Scope::All, ..Self::default() };
     }
 
-    /// Returns whether an accepted order makes an ordinary one pointless. Once guests are leaving, their room is better than
-    /// any that is paid for, borrowed, or of use to a large workload.
+    /// Returns whether an accepted standby order makes an ordinary attempt pointless.
     pub(crate) fn supersedes(&self, attempt: &Attempt) -> bool {
-        self.is_accepted(attempt.capacity.1)
-            || (attempt.is_priced() || attempt.has_notice || attempt.packing.matters()) && self.preemption().is_some()
+        if self.is_accepted(attempt.origin()) {
+            return true;
+        }
+        // Once guests are leaving, their room is better than room that is paid for, borrowed, or of use to a large
+        // workload.
+        let has_drawback = attempt.is_priced() || attempt.has_notice || attempt.packing.matters();
+        has_drawback && self.preemption().is_some()
     }
 
-    /// Returns what the replica waits for, with a refusal that says more than the ordinary one.
+    /// Returns what the replica waits for, with a refusal that says more than the search's `ordinary` refusal. Returns
+    /// `None` if there is nothing more to say.
     pub(crate) fn outlook(&self, ordinary: &Refusal) -> Option<(Outlook, Refusal)> {
         let (outlook, text) = if let Some(target) = self.preemption() {
             let machine = if matches!(target.machine, Machine::This) { "this node" } else { "a node of this domain" };
             let notice = target.notice.map_or_else(String::new, |notice| format!(" (their notice period is {notice})"));
             (Outlook::Preempting, format!("borrowers' workloads are leaving {machine} to make room{notice}"))
-        } else if self.accepted.is_empty() {
-            (
-                Outlook::Closed { left: self.reopens_in },
-                self.closure.clone().filter(|_| ordinary.code() == Code::Unavailable && !ordinary.is_eviction())?,
-            )
+        } else if !self.accepted.is_empty() {
+            (Outlook::NextInLine, self.describe_turns())
+        } else if ordinary.code() == Code::Unavailable && !ordinary.is_eviction() {
+            // A closed lender only explains a lack of room. Any other refusal is more specific, and must not be hidden.
+            (Outlook::Closed { left: self.reopens_in }, self.closure.clone()?)
         } else {
-            let lenders: BTreeSet<_> =
-                self.accepted.iter().map(|it| it.lender.as_deref().unwrap_or("this domain's machines")).collect();
-            let other = if self.accepted.iter().any(|it| it.needs_colleagues) { "user" } else { "borrower" };
-            let lenders = Vec::from_iter(lenders).join(", ");
-            (
-                Outlook::NextInLine,
-                format!(
-                    "the workload is first in the queue at {lenders}, and will start when another {other}'s task ends"
-                ),
-            )
+            return None;
         };
+
         let mut refusal = Refusal::new(Code::Unavailable, text);
         refusal.retry_after = self.retry_after;
         Some((outlook, refusal))
     }
 
-    fn is_accepted(&self, origin: FlavourId) -> bool {
-        self.accepted.iter().any(|it| it.origin == origin)
+    /// Tells the user where the workload waits for a turn.
+    fn describe_turns(&self) -> String {
+        let lenders: BTreeSet<_> =
+            self.accepted.iter().map(|target| target.lender.as_deref().unwrap_or("this domain's machines")).collect();
+        let lenders = Vec::from_iter(lenders).join(", ");
+        let other = if self.accepted.iter().any(|target| target.needs_colleagues) { "user" } else { "borrower" };
+        format!("the workload is first in the queue at {lenders}, and will start when another {other}'s task ends")
     }
 
+    fn is_accepted(&self, origin: FlavourId) -> bool {
+        self.accepted.iter().any(|target| target.origin == origin)
+    }
+
+    /// Returns the target whose guests are leaving for this search, if there is one.
     fn preemption(&self) -> Option<&Target> {
-        self.accepted.iter().find(|it| it.preempts())
+        self.accepted.iter().find(|target| target.preempts())
     }
 }

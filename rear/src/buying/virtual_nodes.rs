@@ -15,11 +15,11 @@ use crate::{
 pub(crate) struct VirtualNodes {
     by_order: BTreeMap<Key, AllocationId>,
     by_contract: BTreeMap<ContractId, AllocationId>,
-    /// The notices in their contracts.
+    /// The notice of each virtual node whose contract has one.
     notices: BTreeMap<AllocationId, Span>,
-    /// After a start: those that no contract has confirmed yet.
+    /// After a start: the virtual nodes that no contract has confirmed yet.
     unconfirmed: BTreeSet<AllocationId>,
-    /// After a start: where the data of their contracts is.
+    /// After a start: where the data of each contract is, until a request adopts the contract.
     places: BTreeMap<ContractId, RemoteData>,
 }
 
@@ -59,7 +59,9 @@ impl VirtualNodes {
         let allocation =
             Allocation { contract: Some(bought.id), ..Allocation::new(bought.allocation, role, bought.partition) };
         self.index(&allocation);
-        self.notices.extend(bought.notice.map(|notice| (bought.allocation, notice)));
+        if let Some(notice) = bought.notice {
+            self.notices.insert(bought.allocation, notice);
+        }
         capacity.put(cx, allocation);
     }
 
@@ -79,8 +81,13 @@ impl VirtualNodes {
 
     /// Notes where the data of bought contracts is, for the requests that adopt them.
     pub(crate) fn restore_places(&mut self, capacity: &Capacity, place: impl Fn(&ContractId) -> Option<RemoteData>) {
-        let for_requests = self.by_contract.iter().filter(|(_, allocation)| origin_of(capacity, allocation).is_some());
-        self.places = for_requests.filter_map(|(contract, _)| Some((*contract, place(contract)?))).collect();
+        self.places.clear();
+        for (contract, allocation) in &self.by_contract {
+            let is_for_request = origin_of(capacity, allocation).is_some();
+            if is_for_request && let Some(data) = place(contract) {
+                self.places.insert(*contract, data);
+            }
+        }
     }
 
     pub(super) fn take_place(&mut self, contract: &ContractId) -> Option<RemoteData> {
@@ -99,10 +106,13 @@ impl VirtualNodes {
     pub(super) fn confirm(&mut self, cx: &mut Context<'_>, capacity: &mut Capacity, key: Key, bought: &BoughtContract) {
         let allocation = bought.allocation;
         self.unconfirmed.remove(&allocation);
-        self.notices.extend(bought.notice.map(|notice| (allocation, notice)));
+        if let Some(notice) = bought.notice {
+            self.notices.insert(allocation, notice);
+        }
+
         if !is_virtual_node(capacity, &allocation) {
-            // Allocations and contracts are stored in one batch, so this does not happen; if it did, no request could
-            // claim it.
+            // An allocation is stored in one batch with its contract, so it shouldn't be missing. If it is, no request
+            // can claim the new allocation, whose origin is the order's key.
             self.allocate(cx, capacity, key, bought, Some(key));
         }
     }
@@ -116,9 +126,12 @@ impl VirtualNodes {
 
 /// Returns whether an allocation is a virtual node that has not been released.
 pub(crate) fn is_virtual_node(capacity: &Capacity, id: &AllocationId) -> bool {
-    capacity.allocation(id).is_some_and(|a| matches!(a.role, Role::VirtualNode { .. }) && a.status != Status::Released)
+    capacity.allocation(id).is_some_and(|allocation| {
+        matches!(allocation.role, Role::VirtualNode { .. }) && allocation.status != Status::Released
+    })
 }
 
+/// Returns the key of the order with which a virtual node was bought.
 pub(super) fn key_of(capacity: &Capacity, id: &AllocationId) -> Option<Key> {
     match capacity.allocation(id)?.role {
         Role::VirtualNode { key, .. } => Some(key),
@@ -126,7 +139,7 @@ pub(super) fn key_of(capacity: &Capacity, id: &AllocationId) -> Option<Key> {
     }
 }
 
-/// Returns the key of the request that a virtual node was bought for; `None` if the operator bought it.
+/// Returns the origin of the request that a virtual node was bought for; `None` if the operator bought it.
 pub(super) fn origin_of(capacity: &Capacity, id: &AllocationId) -> Option<Key> {
     match capacity.allocation(id)?.role {
         Role::VirtualNode { origin, .. } => origin,

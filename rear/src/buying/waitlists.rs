@@ -1,4 +1,5 @@
-//! The standby orders that providers have accepted or declined for this node's replicas.
+//! The standby orders that providers have accepted or declined for this node's replicas. Unlike a search, these records
+//! last from one attempt to place a replica to the next.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +13,13 @@ use crate::{
     messages::{Context, Effect},
 };
 
-/// While a standby order is accepted, only this often does a repeat also query other nodes.
+/// How often a replica queries other nodes while one of its standby orders is accepted. In between, it only repeats its
+/// orders.
 const SEARCH_INTERVAL: Span = Span::secs(30);
-/// How long a borrower leaves an offer alone that has declined, for each full offer that it knows. A large pool then gets no
-/// more orders than a single lender.
+/// How long a borrower doesn't ask an offer again that has declined its order. The pause is multiplied by the number of
+/// full offers that the borrower knows, so that a large pool gets no more orders than a single lender.
 const DECLINED_RETRY_PAUSE: Span = Span::secs(10);
-/// Limits that pause to half of the time after which a slot changes hands.
+/// The longest such pause, which is half of the time after which a slot changes hands.
 const LONGEST_DECLINED_PAUSE: Span = Span::secs(300);
 
 #[derive(Debug, Default)]
@@ -67,17 +69,16 @@ impl Waitlists {
 
     /// Makes a new search repeat the accepted orders of its replica, unless the replica's needs have changed.
     pub(super) fn resume(&mut self, cx: &mut Context<'_>, capacity: &mut Capacity, origin: Key, search: &mut Search) {
-        let is_same = |it: &&Accepted| it.selector == search.selector && it.has_data == search.data.is_some();
-        match self.accepted.get(&origin).filter(is_same).filter(|_| search.options.stands_by) {
-            Some(accepted) => {
-                search
-                    .standby
-                    .queue
-                    .extend(accepted.targets.iter().filter(|it| !search.options.avoids(it.site())).cloned());
-                search.standby.is_recent = accepted.searched.is_some_and(|at| cx.now.since(at) < SEARCH_INTERVAL);
-            }
-            None => self.end(cx, capacity, origin),
+        let Some(accepted) = self.accepted.get(&origin) else { return };
+        let has_same_needs = accepted.selector == search.selector && accepted.has_data == search.data.is_some();
+        if !has_same_needs || !search.options.stands_by {
+            self.end(cx, capacity, origin);
+            return;
         }
+
+        let targets = accepted.targets.iter().filter(|target| !search.options.avoids(target.site()));
+        search.standby.queue.extend(targets.cloned());
+        search.standby.is_recent = accepted.searched.is_some_and(|at| cx.now.since(at) < SEARCH_INTERVAL);
     }
 
     /// Withdraws all standby orders of a replica.
@@ -93,7 +94,11 @@ impl Waitlists {
     /// Remembers the orders that were accepted during a search; returns whether there are any.
     pub(super) fn keep(&mut self, now: Time, origin: &Key, search: &mut Search) -> bool {
         let targets = std::mem::take(&mut search.standby.accepted);
-        let Some(accepted) = self.accepted.get_mut(origin).filter(|_| !targets.is_empty()) else { return false };
+        if targets.is_empty() {
+            return false;
+        }
+        let Some(accepted) = self.accepted.get_mut(origin) else { return false };
+
         accepted.targets = targets;
         if search.rounds > 0 {
             accepted.searched = Some(now);
@@ -112,14 +117,20 @@ impl Waitlists {
     pub(super) fn refused(&mut self, now: Time, me: NodeId, search: &mut Search, refusal: &Refusal) {
         search.standby.note_refusal(refusal);
         if refusal.is_eviction() {
+            // The user should learn that the workload is evicted, so this counts like the refusal of an ordinary order.
             search.record_failure(me, refusal.clone());
-        } else if let Some(attempt) = search.current.take().filter(|_| !refusal.is_standby()) {
-            self.declined.retain(|_, it| now.since(it.at) < LONGEST_DECLINED_PAUSE);
-            self.declined.insert(attempt.capacity.1, Declined { at: now, need: search.selector.need() });
+            return;
+        }
+
+        let Some(attempt) = search.current.take() else { return };
+        let is_accepted = refusal.is_standby();
+        if !is_accepted {
+            self.declined.retain(|_, declined| now.since(declined.at) < LONGEST_DECLINED_PAUSE);
+            self.declined.insert(attempt.origin(), Declined { at: now, need: search.selector.need() });
         }
     }
 
-    /// Leaves out the lenders that have recently declined an order that was no larger.
+    /// Removes the lenders that have recently declined an order that was no larger than `need`.
     pub(super) fn skip_declined(&self, now: Time, need: &Resources, lenders: &mut Vec<Target>) {
         let pause = DECLINED_RETRY_PAUSE.times(lenders.len() as u64).min(LONGEST_DECLINED_PAUSE);
         lenders.retain(|lender| match self.declined.get(&lender.origin) {
@@ -129,7 +140,8 @@ impl Waitlists {
     }
 }
 
-/// Returns the id of a replica's standby orders. It survives a restart, and so does the replica's turn.
+/// Returns the id of a replica's standby orders. The id is the same after a restart, so the replica keeps its place in
+/// line.
 pub(super) fn standby_id(me: NodeId, origin: Key) -> Key {
     Key::derive("standby", &[me.as_bytes(), origin.as_bytes()])
 }

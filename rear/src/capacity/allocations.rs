@@ -1,6 +1,8 @@
 //! The table of allocations, and how much of each own flavour they take.
 //!
-//! Unused sales that are over their share of an offer *yield*: they count as available, until an order displaces them.
+//! A sale that its buyer doesn't use is only guaranteed for a short *firm time*. After that, all unused sales together
+//! may only keep a share of the offer. The sales beyond that share *yield*: they count as available, until an order
+//! displaces them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -17,17 +19,19 @@ use crate::{
     preemption::sum,
 };
 
-/// The drivers let every pod write this much, so a few small files must not keep others from reserving all storage.
+/// The bytes that an allocation may write without being charged for them. The drivers let every pod write this much, so
+/// a few small files must not keep other buyers from reserving all storage.
 const UNCHARGED: u64 = 256 << 20;
 
 #[derive(Debug, Default)]
 pub(crate) struct Allocations {
     living: BTreeMap<AllocationId, Allocation>,
-    /// The allocations of each own flavour, whether it is still offered or not.
+    /// The allocations of each own flavour, whether the flavour is still offered or not.
     parts: BTreeSet<(FlavourId, AllocationId)>,
     /// The allocations that are unused after their firm time; Contract names them again after a restart.
     unused: UnusedSales<FlavourId>,
-    /// All bytes of the allocations that may write beyond their storage; the Virtual Fabric names them again after a restart.
+    /// For each allocation that may write beyond its reserved storage, all bytes that it has on the disk. The Virtual
+    /// Fabric reports them again after a restart.
     written: BTreeMap<AllocationId, u64>,
     /// Recently freed allocations, oldest first; only for display.
     released: VecDeque<Allocation>,
@@ -50,10 +54,11 @@ impl Allocations {
 
     /// Returns the allocations, recently freed ones last.
     pub(crate) fn with_released(&self) -> impl Iterator<Item = &Allocation> {
-        // A customer that returns to its data gets the same id again.
+        // A customer that returns to its data gets the same id again, which must not be listed twice.
         self.living().chain(self.released.iter().filter(|freed| !self.living.contains_key(&freed.id)))
     }
 
+    /// Returns the allocations that take capacity from a flavour.
     pub(super) fn parts_of(&self, id: &FlavourId) -> impl Iterator<Item = &Allocation> {
         let all = (*id, AllocationId([0; 16]))..=(*id, AllocationId([0xff; 16]));
         self.parts.range(all).filter_map(|(_, allocation)| self.get(allocation))
@@ -61,24 +66,25 @@ impl Allocations {
 
     /// Returns the allocations of this node's capacity that have not ended.
     pub(crate) fn present(&self) -> impl Iterator<Item = &Allocation> {
-        self.parts.iter().filter_map(|(_, id)| self.get(id)).filter(|it| it.status != Status::Released)
+        self.parts.iter().filter_map(|(_, id)| self.get(id)).filter(|allocation| allocation.status != Status::Released)
     }
 
     /// Returns the allocations whose contracts have a notice, and have not ended.
     pub(super) fn present_guests(&self) -> impl Iterator<Item = (&Allocation, Guest)> {
-        self.present().filter_map(|it| Some((it, it.guest?)))
+        self.present().filter_map(|allocation| allocation.guest.map(|guest| (allocation, guest)))
     }
 
     pub(crate) fn kept(&self) -> impl Iterator<Item = &Allocation> {
-        self.living().filter(|it| it.status == Status::Kept)
+        self.living().filter(|allocation| allocation.status == Status::Kept)
     }
 
     pub(super) fn kept_of(&self, flavour: &FlavourId) -> impl Iterator<Item = &Allocation> {
-        self.parts_of(flavour).filter(|it| it.status == Status::Kept)
+        self.parts_of(flavour).filter(|part| part.status == Status::Kept)
     }
 
     pub(super) fn of_partner(&self, partner: DomainKey, zone: &ZoneId) -> impl Iterator<Item = &Allocation> {
-        self.living().filter(move |it| it.share().is_some_and(|it| it.partner == partner && it.zone == *zone))
+        self.living()
+            .filter(move |sale| sale.share().is_some_and(|share| share.partner == partner && share.zone == *zone))
     }
 
     /// Returns the flavour of each allocation of this node's capacity.
@@ -104,16 +110,16 @@ impl Allocations {
         Resources { storage: firm.storage.saturating_add(unreserved), ..firm }
     }
 
-    /// Returns the bytes that count for an allocation beyond its storage.
+    /// Returns the bytes that an allocation is charged for in addition to its reserved storage.
     pub(super) fn unreserved(&self, allocation: &Allocation) -> Quantity {
         let bytes = self.written(&allocation.id);
         let charged = if bytes > UNCHARGED { bytes } else { 0 };
         Quantity::bytes(charged).saturating_sub(allocation.resources.storage)
     }
 
-    /// Returns the storage of a flavour that belongs to kept data, or to owners who have returned to theirs.
+    /// Returns the storage of a flavour that belongs to kept data, or to customers who have returned to their data.
     pub(super) fn for_data(&self, flavour: &FlavourId) -> Quantity {
-        let parts = self.parts_of(flavour).filter(|it| it.kept.is_some() || !it.custody.assured.is_zero());
+        let parts = self.parts_of(flavour).filter(|part| part.kept.is_some() || !part.custody.assured.is_zero());
         sum(parts.map(|part| part.resources)).storage
     }
 
@@ -123,21 +129,26 @@ impl Allocations {
 
     /// Returns the capacity that would be free without guests, and without the allocations that are being cleared.
     pub(super) fn without_guests(&self, offered: &Flavour) -> Resources {
-        let passing = sum(self.parts_of(&offered.id).filter(|it| it.is_preemptible()).map(|it| self.reclaimable(it)));
-        let firm = self.used(&offered.id).saturating_sub(&passing);
-        offered.available.saturating_add(&passing).min(&offered.base.saturating_sub(&firm))
+        let preemptible = self.parts_of(&offered.id).filter(|part| part.is_preemptible());
+        let reclaimable = sum(preemptible.map(|part| self.reclaimable(part)));
+
+        // More than the whole offer may be allocated, and then some of the reclaimed capacity doesn't become free.
+        let firm = self.used(&offered.id).saturating_sub(&reclaimable);
+        let most = offered.base.saturating_sub(&firm);
+        offered.available.saturating_add(&reclaimable).min(&most)
     }
 
-    /// Returns the capacity that others gain when an allocation ends. An unused sale that yields counts as available already.
-    ///
-    /// A slot's files go once its results are fetched. A guest with data keeps it, and is assured of its storage.
+    /// Returns the capacity that other orders gain when an allocation ends.
     pub(super) fn reclaimable(&self, allocation: &Allocation) -> Resources {
         let yields = allocation.role.flavour().is_some_and(|flavour| self.unused.yields(&allocation.id, &flavour));
         if yields {
+            // An unused sale that yields counts as available already.
             Resources::default()
         } else if allocation.is_slot || allocation.is_stateless || allocation.status == Status::Released {
+            // A slot's storage counts too, because its files are deleted once its results have been fetched.
             allocation.resources
         } else {
+            // A guest with data keeps the data, and is assured of its storage.
             Resources { storage: Quantity::ZERO, ..allocation.resources }
         }
     }
@@ -153,9 +164,11 @@ impl Allocations {
     pub(super) fn insert(&mut self, allocation: Allocation) {
         let id = allocation.id;
         let flavour = allocation.role.flavour();
-        // An owner may return to its data through another offer.
-        if let Some(earlier) = self.living.insert(id, allocation).and_then(|earlier| earlier.role.flavour()) {
-            self.parts.remove(&(earlier, id));
+        let replaced = self.living.insert(id, allocation);
+
+        // A customer may return to its data through another offer, which moves the allocation to that flavour.
+        if let Some(earlier_flavour) = replaced.and_then(|earlier| earlier.role.flavour()) {
+            self.parts.remove(&(earlier_flavour, id));
         }
         if let Some(flavour) = flavour {
             self.parts.insert((flavour, id));
@@ -168,6 +181,7 @@ impl Allocations {
         if let Some(flavour) = freed.role.flavour() {
             self.parts.remove(&(flavour, *id));
         }
+
         self.released.retain(|earlier| earlier.id != *id);
         self.released.push_back(Allocation { status: Status::Released, devices: Vec::new(), ..freed.clone() });
         if self.released.len() > self.released_shown {

@@ -14,15 +14,11 @@ use crate::{
 };
 
 impl Capacity {
-    /// Returns the current state of an own flavour, if it is offered.
+    /// Returns an own flavour as other nodes see it at present, if it is offered.
     pub(crate) fn flavour(&self, id: &FlavourId) -> Option<Flavour> {
-        let flavour = self.queue.with_terms(
-            &self.offers,
-            &self.allocations,
-            &self.terms,
-            self.offers.unpaused(&self.allocations, id)?,
-        );
-        self.engine.restrict(&self.allocations, self.offers.get(id)?, flavour)
+        let unpaused = self.offers.unpaused(&self.allocations, id)?;
+        let with_terms = self.queue.with_terms(&self.offers, &self.allocations, &self.terms, unpaused);
+        self.engine.restrict(&self.allocations, self.offers.get(id)?, with_terms)
     }
 
     pub(crate) fn flavours(&self) -> impl Iterator<Item = Flavour> {
@@ -47,7 +43,7 @@ impl Capacity {
         Ok(())
     }
 
-    /// Offers nothing from now on, or everything again.
+    /// Stops offering anything if `on` is set, and otherwise offers all flavours again.
     pub(crate) fn drain(&mut self, cx: &mut Context<'_>, on: bool) {
         if self.offers.set_draining(on) {
             self.announce_all(cx);
@@ -67,7 +63,8 @@ impl Capacity {
 
     /// Applies the configured offers after a start, and announces all flavours with new epochs.
     pub(crate) fn start(&mut self, cx: &mut Context<'_>, starts: u32, configured: &[Offer]) {
-        for id in self.offers.start(starts, configured) {
+        let no_longer_configured = self.offers.start(starts, configured);
+        for id in no_longer_configured {
             self.offers.forget(cx, &id);
             self.changed(cx, id);
         }
@@ -79,7 +76,7 @@ impl Capacity {
         self.announce_all(cx);
     }
 
-    /// Applies a report, and announces the offers that it changes.
+    /// Applies a report on the container engine, and announces the offers that the report pauses or resumes.
     pub(crate) fn change_engine(&mut self, cx: &mut Context<'_>, change: impl FnOnce(&mut Engine)) {
         let before = self.engine.pause();
         change(&mut self.engine);
@@ -98,11 +95,11 @@ impl Capacity {
         }
     }
 
-    /// Gives devices to the allocations of versions that sold GPUs without any.
+    /// Assigns GPUs to allocations that have none, because an earlier version sold GPUs without choosing the devices.
     fn supply_devices(&mut self, cx: &mut Context<'_>) {
-        let lacks =
-            |it: &&Allocation| it.devices.is_empty() && !it.resources.gpu.is_zero() && it.status != Status::Released;
-        for allocation in self.allocations.living().filter(lacks).cloned().collect::<Vec<_>>() {
+        let lacking: Vec<_> =
+            self.allocations.living().filter(|allocation| lacks_devices(allocation)).cloned().collect();
+        for allocation in lacking {
             let Some(flavour) = allocation.role.flavour() else { continue };
             let devices = self.choose_devices(&flavour, allocation.resources.gpu);
             if !devices.is_empty() && devices.len() as u64 == allocation.resources.gpu.to_units() {
@@ -111,28 +108,33 @@ impl Capacity {
         }
     }
 
-    /// Announces the flavours with GPUs, since several may sell from the same devices.
+    /// Announces all flavours with GPUs, since several flavours may sell the same devices. `except` is a flavour that
+    /// the caller announces itself.
     pub(super) fn announce_gpus(&mut self, cx: &mut Context<'_>, except: Option<FlavourId>) {
         let with_gpus =
             self.offers.all().filter(|(id, own)| Some(**id) != except && self.offers.devices_for(&own.offer).is_some());
         self.all_changed(cx, with_gpus.map(|(id, _)| *id).collect());
     }
 
+    /// Gives a flavour a new epoch, and announces it.
     pub(super) fn changed(&mut self, cx: &mut Context<'_>, flavour: FlavourId) {
         let epoch = self.offers.next_epoch();
         self.announce(cx, flavour, epoch);
     }
 
+    /// Tells Discovery the current state of a flavour, which Discovery shows to other nodes.
     pub(super) fn announce(&mut self, cx: &mut Context<'_>, id: FlavourId, epoch: Epoch) {
+        // Whatever changes an offer may also change the limits of running workloads, and which guests have to leave.
         self.is_room_stale = true;
         self.terms.request_review();
         self.offers.set_epoch(&id, epoch);
-        cx.emit(Effect::Discovery(
-            match self.flavour(&id).or_else(|| self.offers.stub(&self.allocations, id, epoch)) {
-                Some(flavour) => ToDiscovery::OwnChanged(Box::new(flavour)),
-                None => ToDiscovery::OwnGone(id),
-            },
-        ));
+
+        let shown = self.flavour(&id).or_else(|| self.offers.stub(&self.allocations, id, epoch));
+        let message = match shown {
+            Some(flavour) => ToDiscovery::OwnChanged(Box::new(flavour)),
+            None => ToDiscovery::OwnGone(id),
+        };
+        cx.emit(Effect::Discovery(message));
     }
 
     pub(super) fn all_changed(&mut self, cx: &mut Context<'_>, flavours: Vec<FlavourId>) {
@@ -142,9 +144,16 @@ impl Capacity {
     }
 
     pub(super) fn announce_all(&mut self, cx: &mut Context<'_>) {
+        // A flavour that is no longer offered may still have allocations with data, and so need a stub.
         let own = self.offers.all().map(|(id, _)| id);
-        for id in own.chain(self.allocations.flavours()).copied().collect::<BTreeSet<_>>() {
+        let flavours: BTreeSet<_> = own.chain(self.allocations.flavours()).copied().collect();
+        for id in flavours {
             self.changed(cx, id);
         }
     }
+}
+
+/// Returns whether an allocation that hasn't ended includes GPUs, but has no devices for them.
+fn lacks_devices(allocation: &Allocation) -> bool {
+    allocation.devices.is_empty() && !allocation.resources.gpu.is_zero() && allocation.status != Status::Released
 }

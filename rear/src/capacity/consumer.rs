@@ -1,4 +1,4 @@
-//! Who asks for capacity of this node.
+//! The party that asks for capacity of this node.
 
 use kernel::{AllocationId, DomainKey, Key, NodeId, Resources};
 use manager_messages::{Customer, Holder};
@@ -7,7 +7,8 @@ use rear_proto::price::Rate;
 /// The party that takes capacity.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Consumer<'a> {
-    /// Another node: needs a price within its ceiling and, unless it only probes, a valid partition.
+    /// Another node. The price must be within its ceiling and, unless it only probes, the partition must be valid. The
+    /// fields are those of `ToRear::Reserve`.
     Remote {
         buyer: NodeId,
         ceiling: Rate,
@@ -21,12 +22,12 @@ pub(crate) enum Consumer<'a> {
         /// The amounts by which the order exceeds its domain's quota.
         excess: Option<&'a Resources>,
     },
-    /// This node: any amount that fits, without a price.
+    /// This node, which may take any amount that fits, and pays nothing.
     Local { origin: Key },
 }
 
 impl Consumer<'_> {
-    /// Returns its domain, unless it is an owner of this machine.
+    /// Returns the consumer's domain if that is another domain; `None` if the consumer is an owner of this machine.
     pub(super) const fn borrower(&self) -> Option<DomainKey> {
         match self {
             Self::Remote { customer: Customer::Partner(_) | Customer::Foreign, domain, .. } => Some(*domain),
@@ -34,7 +35,7 @@ impl Consumer<'_> {
         }
     }
 
-    /// Returns the id under which room may be kept for it.
+    /// Returns the id of the consumer's standby order, under which room may be kept for it.
     pub(super) const fn standby(&self) -> Option<Key> {
         match self {
             Self::Remote { standby, .. } => *standby,

@@ -1,4 +1,4 @@
-//! Pauses the sale of containers while their engine is unusable, or its disk is below the floor.
+//! Pauses the sale of containers while the container engine is unusable, or its disk is nearly full.
 //!
 //! Contracts and kept data are unaffected.
 
@@ -9,6 +9,7 @@ use rear_proto::{Code, Flavour, Kind, Refusal, lending::LendingTerms, library};
 use super::allocations::Allocations;
 use crate::{config::Config, offer::Offer};
 
+/// The name of the runtime for WebAssembly components, which need no container engine.
 const COMPONENTS: &str = "wasm";
 
 /// What the runtime has reported about the container engine.
@@ -21,9 +22,9 @@ pub(crate) struct Engine {
 /// The reason for a pause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Pause {
-    /// Offers still sell WebAssembly, since the driver starts no new containers.
+    /// The engine is unusable. Offers can still sell WebAssembly, since the driver starts no new containers anyway.
     Unusable,
-    /// Offers pause as a whole: an order doesn't say what it will run.
+    /// The engine's disk is nearly full. Offers pause as a whole, because an order doesn't say what it will run.
     FullDisk,
 }
 
@@ -49,16 +50,24 @@ impl Engine {
     }
 
     pub(super) const fn pause(&self) -> Option<Pause> {
+        if self.is_full {
+            return Some(Pause::FullDisk);
+        }
         match self.state {
-            _ if self.is_full => Some(Pause::FullDisk),
             Some(EngineState::Testing | EngineState::Unusable { .. }) => Some(Pause::Unusable),
             Some(EngineState::Ready { .. }) | None => None,
         }
     }
 
-    /// Returns an offer as others see it during a pause. If it has nothing to sell, it is only listed for the owners of kept data.
+    /// Returns the pause that applies to an offer. An offer without containers is never paused.
+    fn pause_of(&self, offer: &Offer) -> Option<Pause> {
+        if offer.runs_containers() { self.pause() } else { None }
+    }
+
+    /// Returns an offer as other nodes see it during a pause. An offer with nothing left to sell is only listed if
+    /// customers have kept data in it.
     pub(super) fn restrict(&self, allocations: &Allocations, offer: &Offer, mut flavour: Flavour) -> Option<Flavour> {
-        let Some(pause) = self.pause().filter(|_| offer.runs_containers()) else { return Some(flavour) };
+        let Some(pause) = self.pause_of(offer) else { return Some(flavour) };
         if pause == Pause::Unusable
             && runs_components(offer)
             && let Kind::K8Slice(slice) = &mut flavour.kind
@@ -67,15 +76,16 @@ impl Engine {
             flavour.available.gpu = Quantity::ZERO;
             return Some(flavour);
         }
-        // Preempting guests would gain nothing.
+
+        // Hide the lending terms, because a buyer would gain nothing by preempting the guests of a paused offer.
         LendingTerms::default().write(&mut flavour.properties);
         let has_data = allocations.parts_of(&flavour.id).any(|allocation| allocation.kept.is_some());
-        has_data.then(|| Flavour { available: Resources::default(), ..flavour })
+        if has_data { Some(Flavour { available: Resources::default(), ..flavour }) } else { None }
     }
 
     /// Refuses a new allocation that a pause excludes.
     pub(super) fn check(&self, id: &FlavourId, offer: &Offer, part: &Resources) -> Result<(), Refusal> {
-        let reason = match self.pause().filter(|_| offer.runs_containers()) {
+        let reason = match self.pause_of(offer) {
             None => return Ok(()),
             Some(Pause::Unusable) if runs_components(offer) && part.gpu.is_zero() => return Ok(()),
             Some(Pause::Unusable) => "its container engine is unavailable",

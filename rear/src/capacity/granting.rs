@@ -1,6 +1,8 @@
 //! The only functions that take and free capacity.
 //!
-//! If nothing is free, a few collectors may run outside an offer. They only buy the storage that their results are assured of.
+//! Two kinds of order return to kept data, and get special treatment. A *visit* orders an empty partition, only to read
+//! or delete the data. A *collector* fetches the results that a slot has left. If nothing is free, a few *extra*
+//! collectors may run on top of an offer. They only buy the storage that their results are assured of.
 
 use kernel::{
     AllocationId, FlavourId, Quantity, Resources, Span,
@@ -25,13 +27,15 @@ pub(crate) struct Grant {
     pub(crate) price: Rate,
     pub(crate) epoch: Epoch,
     pub(crate) notice: Option<Span>,
-    /// Whether it had been granted before.
+    /// Whether the same order had been granted before.
     pub(crate) repeated: bool,
 }
 
 impl Capacity {
-    /// Takes a partition of an own flavour; nothing else takes its capacity. Repeating a granted request returns the
-    /// same grant and changes nothing. The consumer may have seen an older epoch; only the available capacity matters.
+    /// Takes a partition of an own flavour. No other function takes capacity.
+    ///
+    /// Repeating a granted request returns the same grant and changes nothing. The consumer may have seen an older
+    /// epoch of the flavour, because only the available capacity matters.
     ///
     /// # Errors
     /// `NotFound`; for other nodes also `BelowMinimum`, `NotAStep`, `TooLarge`, `PriceTooLow` and `CurrencyMismatch`;
@@ -45,80 +49,81 @@ impl Capacity {
         consumer: Consumer<'_>,
         trace: Trace,
     ) -> Result<Grant, Refusal> {
+        // A known id means that the order either returns to kept data, or is a repeat.
         let kept = match self.allocations.get(&id) {
             Some(old) if old.status == Status::Kept => Some(old.clone()),
             Some(old) => return repeated_grant(old, flavour, &part, consumer),
             None => None,
         };
-        // An empty partition runs nothing, so it leads an owner to its data even if nothing is free or on offer.
-        let visited = kept.as_ref().filter(|_| part.is_zero());
-        let flavour = visited.and_then(|it| it.role.flavour()).unwrap_or(flavour);
-        let (price, guest) = match (visited, consumer) {
-            (Some(_), Consumer::Remote { ceiling, .. }) => (Rate { amount: Money(0), ..ceiling }, None),
-            (Some(_), Consumer::Local { .. }) => {
-                (Rate { amount: Money(0), currency: Currency::EUR, period: Period::Hour }, None)
-            }
-            (None, _) => self.make_room(cx, flavour, &part, consumer, kept.as_ref())?,
+
+        // An empty partition runs nothing, so a customer may visit its data even if nothing is free or on offer.
+        let visited = if part.is_zero() { kept.as_ref() } else { None };
+        let flavour = visited.and_then(|data| data.role.flavour()).unwrap_or(flavour);
+        let (price, guest) = match visited {
+            Some(_) => (price_of_visit(consumer), None),
+            None => self.make_room(cx, flavour, &part, consumer, kept.as_ref())?,
         };
+
         let epoch = self.offers.next_epoch();
-        let (role, status) = match consumer {
-            Consumer::Remote { buyer, .. } => (Role::Node { flavour, buyer, price, granted: epoch }, Status::Inactive),
-            Consumer::Local { origin } => (Role::Local { flavour, origin }, Status::Active),
+        let mut allocation = match consumer {
+            Consumer::Remote { buyer, name, customer, workload, .. } => Allocation {
+                custody: Custody { name: Some(name), customer: Some(customer.clone()), ..Custody::default() },
+                guest,
+                workload,
+                ..Allocation::new(id, Role::Node { flavour, buyer, price, granted: epoch }, part)
+            },
+            Consumer::Local { origin } => Allocation {
+                status: Status::Active,
+                custody: Custody { customer: Some(Customer::Domain), ..Custody::default() },
+                guest,
+                ..Allocation::new(id, Role::Local { flavour, origin }, part)
+            },
         };
-        let (name, customer, workload) = match consumer {
-            Consumer::Remote { name, customer, workload, .. } => (Some(name), Some(customer.clone()), workload),
-            Consumer::Local { .. } => (None, Some(Customer::Domain), None),
-        };
-        // After a loan, an order no longer names the terms under which the data counts.
-        let customer = visited.and_then(|it| it.custody.customer.clone()).or(customer);
-        let before =
-            kept.as_ref().map(|it| Custody { assured: it.custody.assured.max(part.storage), ..it.custody.clone() });
-        let custody = Custody { name, customer, ..before.unwrap_or_default() };
-        cx.emit_all(name.map(|name| Effect::Contract(ToContract::DataAt { name, allocation: Some(id) })));
-        if matches!(consumer, Consumer::Remote { .. }) {
+        if let Some(kept) = &kept {
+            inherit_data(&mut allocation, kept);
+        }
+        // After a loan has ended, an order doesn't name the terms under which the data counts, so a visit keeps the
+        // stored customer.
+        if let Some(customer) = visited.and_then(|data| data.custody.customer.clone()) {
+            allocation.custody.customer = Some(customer);
+        }
+        allocation.promise(self.promise);
+
+        if let Consumer::Remote { name, .. } = consumer {
+            cx.emit(Effect::Contract(ToContract::DataAt { name, allocation: Some(id) }));
             report_step(cx, trace, Action::FlavourReduced);
         }
-        let earlier = kept.as_ref().and_then(|kept| kept.role.flavour()).filter(|earlier| *earlier != flavour);
-        let is_slot = kept.as_ref().is_some_and(|it| it.is_slot);
-        // The data keeps its time until its user is certainly back.
-        let kept = kept.and_then(|kept| kept.kept).filter(|_| status == Status::Inactive);
-        let devices = self.choose_devices(&flavour, part.gpu);
-        let tenure = match consumer {
-            Consumer::Remote { holder, .. } if guest.is_some() || consumer.borrower().is_none() => {
-                holder.and_then(|it| self.begin_tenure(cx.now, flavour, it))
-            }
-            Consumer::Remote { .. } | Consumer::Local { .. } => None,
-        };
-        let has_devices = !devices.is_empty();
-        let mut allocation = Allocation {
-            id,
-            role,
-            status,
-            contract: None,
-            resources: part,
-            kept,
-            devices,
-            custody,
-            is_slot,
-            is_stateless: false,
-            guest,
-            workload,
-            tenure,
-        };
-        allocation.promise(self.promise);
+
+        allocation.devices = self.choose_devices(&flavour, part.gpu);
+        let has_devices = !allocation.devices.is_empty();
+
+        // A firm sale to another domain can't end early, so it takes no part in turns.
+        let takes_turns = guest.is_some() || consumer.borrower().is_none();
+        if takes_turns && let Consumer::Remote { holder: Some(holder), .. } = consumer {
+            allocation.tenure = self.begin_tenure(cx.now, flavour, holder);
+        }
         self.put(cx, allocation);
-        if let Some(earlier) = earlier {
-            self.changed(cx, earlier);
+
+        // If the customer has returned through another offer, its data no longer takes storage from the earlier offer.
+        if let Some(earlier_flavour) = kept.and_then(|data| data.role.flavour())
+            && earlier_flavour != flavour
+        {
+            self.changed(cx, earlier_flavour);
         }
         self.announce(cx, flavour, epoch);
         if has_devices {
             self.announce_gpus(cx, Some(flavour));
         }
+
         self.note_served(cx, id, consumer.borrower(), consumer.standby());
-        Ok(Grant { price, epoch, notice: guest.map(|it| it.notice), repeated: false })
+        Ok(Grant { price, epoch, notice: guest.map(|guest| guest.notice), repeated: false })
     }
 
-    /// Checks an order against its offer, displaces unused sales for it, and returns its price and its terms as a guest.
+    /// Checks an order against its offer, and displaces unused sales for it. `kept` is the allocation with the data to
+    /// which the order returns. Returns the price, and the terms as a guest if the sale has a notice.
+    ///
+    /// A standby order that doesn't fit is refused too, but may be queued. The refusal then says when to repeat the
+    /// order.
     fn make_room(
         &mut self,
         cx: &mut Context<'_>,
@@ -127,51 +132,53 @@ impl Capacity {
         consumer: Consumer<'_>,
         kept: Option<&Allocation>,
     ) -> Result<(Rate, Option<Guest>), Refusal> {
+        // A problem with the container engine doesn't keep a customer from its data.
         if kept.is_none()
             && let Some(offer) = self.offers.get_listed(&flavour)
         {
             self.engine.check(&flavour, offer, part)?;
         }
-        let mut offered = self
-            .offers
-            .unpaused(&self.allocations, &flavour)
-            .ok_or_else(|| Refusal::new(Code::NotFound, format!("offer {flavour} is not available from this node")))?;
-        self.shortfalls.check(
-            &self.offers,
-            &self.allocations,
-            cx.now,
-            User::ordering(flavour, consumer),
-            part,
-            kept,
-        )?;
-        let is_extra = is_storage_only(part) && kept.is_some_and(|it| it.is_slot);
-        if is_extra {
+        let Some(mut offered) = self.offers.unpaused(&self.allocations, &flavour) else {
+            return Err(Refusal::new(Code::NotFound, format!("offer {flavour} is not available from this node")));
+        };
+        let user = User::ordering(flavour, consumer);
+        self.shortfalls.check(&self.offers, &self.allocations, cx.now, user, part, kept)?;
+
+        let is_extra_collector = is_storage_only(part) && kept.is_some_and(|data| data.is_slot);
+        if is_extra_collector {
             self.terms.check_extra_collector(&self.allocations, &offered)?;
-        } else if matches!(consumer, Consumer::Remote { is_probe, .. } if !is_probe || part.is_zero()) {
-            partition::check(&offered, part).map_err(|refusal| match refusal.code() {
-                // The offer of a cluster is only what its own pods leave at present.
-                Code::TooLarge if offered.properties.is_from_cluster() => {
-                    Refusal::new(Code::Unavailable, refusal.text())
-                }
-                _ => refusal,
-            })?;
+        } else {
+            check_partition(&offered, part, consumer)?;
         }
         let price = price_for(&offered, part, consumer)?;
+
+        // A buyer that returns to its data is assured of the storage, so it only needs room for the rest.
+        let wanted = if kept.is_some() { Resources { storage: Quantity::ZERO, ..*part } } else { *part };
         let borrower = consumer.borrower();
-        // A buyer that returns to its data is assured of the storage.
-        let wanted = kept.map_or(*part, |_| Resources { storage: Quantity::ZERO, ..*part });
         let room =
             self.queue.room_for(&self.offers, &self.allocations, &self.terms, &offered, borrower, consumer.standby());
+
+        // An order that would fit anyway is an ordinary guest, however small it is.
+        let lacks_room = room.holds(&wanted).is_err();
         let is_collector =
-            is_extra || room.holds(&wanted).is_err() && kept.is_some_and(|it| is_collector(&offered, part, it));
-        if let Some(closed) = self.terms.closure_of(&offered).filter(|_| borrower.is_some() && !is_collector) {
+            is_extra_collector || (lacks_room && kept.is_some_and(|data| is_collector(&offered, part, data)));
+
+        // Results can be fetched even while the machine is closed to guests.
+        if let Some(closed) = self.terms.closure_of(&offered)
+            && borrower.is_some()
+            && !is_collector
+        {
             return Err(Refusal::new(Code::Unavailable, closed.cause.sentence()));
         }
+
+        // An order that exceeds its domain's quota can only wait for a colleague's slot.
         if let Consumer::Remote { excess: Some(_), .. } = consumer {
             let mut refusal = Refusal::new(Code::Unavailable, "the borrower's domain has used up its quota");
             refusal.retry_after = self.queue_order(cx, flavour, wanted, consumer);
             return Err(refusal);
         }
+
+        // A collector may use the same room as an owner of the machine.
         offered.available = if is_collector {
             self.queue.room_for(&self.offers, &self.allocations, &self.terms, &offered, None, None)
         } else {
@@ -190,11 +197,16 @@ impl Capacity {
             return Err(refusal);
         }
         self.displace(cx, flavour, &available, part, consumer)?;
-        let guest = |(domain, notice)| Guest { domain, notice, since: cx.now, is_collector, leaving: None };
-        Ok((price, borrower.zip(self.terms.notice_of(&offered)).map(guest)))
+
+        let guest = match (borrower, self.terms.notice_of(&offered)) {
+            (Some(domain), Some(notice)) => Some(Guest { domain, notice, since: cx.now, is_collector, leaving: None }),
+            _ => None,
+        };
+        Ok((price, guest))
     }
 
-    /// Frees the allocations that yield to an order, and ends their sales. They have never had a workload.
+    /// Frees the unused sales that yield to an order, and has Contract end them. They have never had a workload, so
+    /// there is nothing to clear first.
     ///
     /// # Errors
     /// `Unavailable` if the buyer's own unused sales take the room.
@@ -210,12 +222,13 @@ impl Capacity {
             Consumer::Remote { buyer, .. } => Some(buyer),
             Consumer::Local { .. } => None,
         };
-        let displaced = self.allocations.unused().displaced(&flavour, available, part, buyer).ok_or_else(|| {
+        let Some(displaced) = self.allocations.unused().displaced(&flavour, available, part, buyer) else {
             let text = format!(
                 "offer {flavour}: the capacity is held by the borrower's own unused reservations: use or release them"
             );
-            Refusal::new(Code::Unavailable, text)
-        })?;
+            return Err(Refusal::new(Code::Unavailable, text));
+        };
+
         for (allocation, _) in displaced {
             self.free(cx, &allocation);
             cx.emit(Effect::Contract(ToContract::Evict { allocation }));
@@ -223,20 +236,28 @@ impl Capacity {
         Ok(())
     }
 
-    /// Chooses the devices of a new allocation; those that outside programs use come last.
+    /// Chooses the GPUs of a new allocation. GPUs that the owner's outside programs use are chosen last.
     pub(super) fn choose_devices(&self, flavour: &FlavourId, count: Quantity) -> Vec<String> {
-        let Some(offer) = self.offers.get(flavour).filter(|_| !count.is_zero()) else { return Vec::new() };
+        if count.is_zero() {
+            return Vec::new();
+        }
+        let Some(offer) = self.offers.get(flavour) else { return Vec::new() };
+
         let mut free = self.offers.free_devices(&self.allocations, offer, None).unwrap_or_default();
         free.sort_by_key(|name| self.terms.is_used_outside(&self.offers, name));
-        free.into_iter().take(usize::try_from(count.to_units()).unwrap_or(usize::MAX)).collect()
+        free.truncate(usize::try_from(count.to_units()).unwrap_or(usize::MAX));
+        free
     }
 
     /// Frees an allocation of any type; returns `None` if there is no such allocation.
     pub(crate) fn free(&mut self, cx: &mut Context<'_>, id: &AllocationId) -> Option<Allocation> {
         let freed = self.allocations.remove(id)?;
         self.forget_usage(id);
-        cx.emit_all(freed.custody.name.map(|name| Effect::Contract(ToContract::DataAt { name, allocation: None })));
+        if let Some(name) = freed.custody.name {
+            cx.emit(Effect::Contract(ToContract::DataAt { name, allocation: None }));
+        }
         cx.emit(Effect::Keep(Row::drop(Table::Allocations, id.as_bytes())));
+
         if let Some(flavour) = freed.role.flavour() {
             self.changed(cx, flavour);
         }
@@ -248,28 +269,22 @@ impl Capacity {
 
     /// Reduces an allocation to the storage that its data takes.
     pub(crate) fn keep(&mut self, cx: &mut Context<'_>, id: &AllocationId, kept: KeptData) {
-        let Some(allocation) = self.allocations.get(id).cloned() else { return };
+        let Some(mut allocation) = self.allocations.get(id).cloned() else { return };
         self.forget_usage(id);
-        let (flavour, storage) = (allocation.role.flavour(), Quantity::bytes(kept.bytes));
-        let assured = allocation.custody.assured.max(allocation.resources.storage);
-        let custody = Custody { assured, ..allocation.custody };
-        let resources = Resources { storage, ..Resources::default() };
-        let (status, kept) = (Status::Kept, Some(kept));
+        let flavour = allocation.role.flavour();
         let had_devices = !allocation.devices.is_empty();
-        self.put(
-            cx,
-            Allocation {
-                status,
-                contract: None,
-                resources,
-                kept,
-                devices: Vec::new(),
-                custody,
-                guest: None,
-                tenure: None,
-                ..allocation
-            },
-        );
+
+        // Remember the reserved storage before it shrinks: the customer always gets that much when it returns.
+        allocation.custody.assured = allocation.custody.assured.max(allocation.resources.storage);
+        allocation.resources = Resources { storage: Quantity::bytes(kept.bytes), ..Resources::default() };
+        allocation.status = Status::Kept;
+        allocation.kept = Some(kept);
+        allocation.contract = None;
+        allocation.devices = Vec::new();
+        allocation.guest = None;
+        allocation.tenure = None;
+        self.put(cx, allocation);
+
         if had_devices {
             self.announce_gpus(cx, flavour);
         }
@@ -278,7 +293,7 @@ impl Capacity {
         }
     }
 
-    /// Stores a new or changed allocation. New ones that take capacity here are created by `take` alone.
+    /// Stores a new or changed allocation. Only `take` creates allocations that take capacity of this node.
     pub(crate) fn put(&mut self, cx: &mut Context<'_>, allocation: Allocation) {
         cx.emit(Effect::Keep(Row::put(Table::Allocations, allocation.id.as_bytes(), &allocation)));
         self.restore_allocation(allocation);
@@ -294,11 +309,13 @@ impl Capacity {
         }
     }
 
-    /// Sets an allocation's status without storing it: after a restart no allocation is active.
+    /// Sets an allocation's status in memory only. There is no need to store it, since a restart makes sales and
+    /// purchases inactive again.
     pub(crate) fn set_status(&mut self, id: &AllocationId, status: Status) {
         self.allocations.set_status(id, status);
     }
 
+    /// Adds or replaces an allocation in memory, without storing a row.
     pub(crate) fn restore_allocation(&mut self, allocation: Allocation) {
         if allocation.role.flavour().is_some() {
             self.terms.request_review();
@@ -315,7 +332,51 @@ pub(crate) fn report_step(cx: &mut Context<'_>, trace: Trace, action: Action) {
     }
 }
 
-/// Checks the ceiling, and returns the price.
+/// Carries the data's terms over from a kept allocation to the allocation with which the customer returns to the data.
+fn inherit_data(allocation: &mut Allocation, kept: &Allocation) {
+    allocation.custody = Custody {
+        name: allocation.custody.name,
+        customer: allocation.custody.customer.take(),
+        assured: kept.custody.assured.max(allocation.resources.storage),
+        ..kept.custody.clone()
+    };
+    allocation.is_slot = kept.is_slot;
+
+    // The data keeps its retention period until its customer is certainly back. A sale is inactive until it is peered.
+    if allocation.status == Status::Inactive {
+        allocation.kept = kept.kept;
+    }
+}
+
+/// Checks that an order is a valid partition of its offer.
+fn check_partition(offered: &Flavour, part: &Resources, consumer: Consumer<'_>) -> Result<(), Refusal> {
+    // This node may take any amount, and so may a probe, as long as it asks for something.
+    let may_take_any_amount = match consumer {
+        Consumer::Remote { is_probe, .. } => is_probe && !part.is_zero(),
+        Consumer::Local { .. } => true,
+    };
+    if may_take_any_amount {
+        return Ok(());
+    }
+
+    match partition::check(offered, part) {
+        // A cluster only offers what its own pods leave at present, so the same order may fit later.
+        Err(refusal) if refusal.code() == Code::TooLarge && offered.properties.is_from_cluster() => {
+            Err(Refusal::new(Code::Unavailable, refusal.text()))
+        }
+        result => result,
+    }
+}
+
+/// Returns the price of a visit to kept data: zero, in the buyer's currency if there is a buyer.
+fn price_of_visit(consumer: Consumer<'_>) -> Rate {
+    match consumer {
+        Consumer::Remote { ceiling, .. } => Rate { amount: Money(0), ..ceiling },
+        Consumer::Local { .. } => Rate { amount: Money(0), currency: Currency::EUR, period: Period::Hour },
+    }
+}
+
+/// Returns the price of a partition, after checking that it is within the buyer's ceiling.
 fn price_for(flavour: &Flavour, part: &Resources, consumer: Consumer<'_>) -> Result<Rate, Refusal> {
     let price = flavour.price_of(part).ok_or_else(|| {
         Refusal::new(Code::TooLarge, format!("offer {}: the price of {part} is too large to compute", flavour.id))
@@ -335,19 +396,26 @@ fn price_for(flavour: &Flavour, part: &Resources, consumer: Consumer<'_>) -> Res
     }
 }
 
-/// Answers a repeated request.
-fn repeated_grant(old: &Allocation, of: FlavourId, part: &Resources, consumer: Consumer<'_>) -> Result<Grant, Refusal> {
-    match (&old.role, consumer) {
-        _ if old.status == Status::Released => {
-            Err(Refusal::new(Code::Closed, format!("allocation {} has been released", old.id)))
-        }
-        (Role::Node { flavour, buyer, price, granted }, Consumer::Remote { buyer: requester, .. })
-            if *flavour == of && *buyer == requester && old.resources == *part =>
-        {
-            Ok(Grant { price: *price, epoch: *granted, notice: old.guest.map(|it| it.notice), repeated: true })
-        }
-        _ => Err(Refusal::new(Code::KeyReused, format!("allocation {} was already used for another order", old.id))),
+/// Answers an order whose allocation exists already. Only an exact repeat of a sale gets the earlier grant again.
+fn repeated_grant(
+    old: &Allocation,
+    ordered_flavour: FlavourId,
+    part: &Resources,
+    consumer: Consumer<'_>,
+) -> Result<Grant, Refusal> {
+    if old.status == Status::Released {
+        return Err(Refusal::new(Code::Closed, format!("allocation {} has been released", old.id)));
     }
+
+    if let Role::Node { flavour, buyer, price, granted } = old.role
+        && let Consumer::Remote { buyer: requester, .. } = consumer
+        && flavour == ordered_flavour
+        && buyer == requester
+        && old.resources == *part
+    {
+        return Ok(Grant { price, epoch: granted, notice: old.guest.map(|guest| guest.notice), repeated: true });
+    }
+    Err(Refusal::new(Code::KeyReused, format!("allocation {} was already used for another order", old.id)))
 }
 
 /// Returns whether an order is just large enough to fetch the results that a slot has left here.

@@ -1,6 +1,8 @@
-//! The flavours that this node offers, fitted to the GPUs of this machine.
+//! The flavours that this node offers, reduced to the GPUs that this machine really has.
 //!
-//! A GPU belongs to one allocation, until that is freed or has only data left.
+//! A GPU belongs to one allocation, until that allocation is freed or has only data left.
+//!
+//! A *stub* is an empty flavour that takes the place of a withdrawn offer, so that customers can still find their data.
 
 mod own_flavour;
 
@@ -28,7 +30,7 @@ use crate::{
 pub(crate) use self::own_flavour::OwnFlavour;
 pub use self::own_flavour::configured_offers;
 
-/// A stub never changes, so supernodes need to hear of it only rarely.
+/// How long a stub stays valid. A stub never changes, so supernodes need to hear of it only rarely.
 const STUB_LIFETIME: Span = Span::secs(300);
 
 #[derive(Debug)]
@@ -42,7 +44,8 @@ pub(crate) struct Offers {
     devices: Option<Vec<Device>>,
     /// Whether nothing is offered for now, not even to this node's own intents.
     draining: bool,
-    /// The current epoch. Its count of changes covers all flavours, so that a flavour that returns has a newer epoch.
+    /// The current epoch. One count of changes covers all flavours, so a flavour that is withdrawn and later offered
+    /// again still gets a newer epoch.
     epoch: Epoch,
 }
 
@@ -92,21 +95,34 @@ impl Offers {
 
     /// Returns the part of an offer that this machine can supply.
     pub(super) fn base(&self, offer: &Offer) -> Resources {
-        self.devices_for(offer).map_or(offer.base, |devices| offer.fitted(devices).base)
+        match self.devices_for(offer) {
+            Some(devices) => offer.fitted(devices).base,
+            None => offer.base,
+        }
     }
 
-    /// Returns an offered flavour with all free capacity, whatever the state of the container engine and the terms for guests.
+    /// Returns a flavour with all its free capacity, ignoring the state of the container engine and the terms for
+    /// guests. Returns `None` if the flavour isn't on offer.
     pub(super) fn unpaused(&self, allocations: &Allocations, id: &FlavourId) -> Option<Flavour> {
-        let own = self.own.get(id).filter(|own| !own.withdrawn && !self.draining)?;
+        let own = self.own.get(id)?;
+        if own.withdrawn || self.draining {
+            return None;
+        }
         let Some(devices) = self.devices_for(&own.offer) else {
             return Some(self.as_flavour(allocations, id, &own.offer, own.epoch));
         };
+
+        // A GPU of this offer may be faulty, or may have been sold through another offer.
         let mut flavour = self.as_flavour(allocations, id, &own.offer.fitted(devices), own.epoch);
         let free = self.free_devices(allocations, &own.offer, Some(id)).unwrap_or_default().len();
         flavour.available.gpu = flavour.available.gpu.min(Quantity::units(free as u64));
-        // Without the GPUs that the machine lacks, nothing may be left to buy.
-        let least = flavour.policies.partitionable.map(|rule| rule.min).unwrap_or_default();
-        (!flavour.base.is_zero() && flavour.base.holds(&least).is_ok()).then_some(flavour)
+
+        // Without the GPUs that the machine lacks, the offer may be smaller than its smallest partition.
+        let smallest = flavour.policies.partitionable.map(|rule| rule.min).unwrap_or_default();
+        if flavour.base.is_zero() || flavour.base.holds(&smallest).is_err() {
+            return None;
+        }
+        Some(flavour)
     }
 
     /// Returns an offer in the form for other nodes.
@@ -135,7 +151,12 @@ impl Offers {
 
     /// Returns the stub for a flavour that is not offered, as long as other nodes have data in it.
     pub(super) fn stub(&self, allocations: &Allocations, id: FlavourId, epoch: Epoch) -> Option<Flavour> {
-        allocations.parts_of(&id).find(|it| (it.kept.is_some() || it.is_data_only()) && !it.is_local())?;
+        let has_data_of_others =
+            allocations.parts_of(&id).any(|part| (part.kept.is_some() || part.is_data_only()) && !part.is_local());
+        if !has_data_of_others {
+            return None;
+        }
+
         let provider = Party { node: self.me, addresses: self.addresses.clone() };
         Some(Flavour {
             id,
@@ -147,22 +168,33 @@ impl Offers {
     /// Checks an offer of the operator.
     pub(crate) fn check(&self, allocations: &Allocations, offer: &Offer) -> Result<(), Refusal> {
         offer.check().map_err(|wrong| Refusal::new(Code::Malformed, wrong.to_string()))?;
-        // Other nodes reject a whole response for one invalid flavour.
-        let shown =
-            self.devices_for(offer).map(|devices| offer.fitted(devices)).filter(|shown| shown.base == offer.base);
-        let mut flavour =
-            self.as_flavour(allocations, &offer.flavour(&self.me), shown.as_ref().unwrap_or(offer), Epoch::default());
-        // The domain is checked elsewhere, and may be unknown yet.
+
+        // Other nodes reject a whole response for one invalid flavour, so validate the flavour as they will see it. An
+        // offer that lacks GPUs is validated as it was written, and refused below.
+        let fitted = self.devices_for(offer).map(|devices| offer.fitted(devices));
+        let shown = match &fitted {
+            Some(fitted) if fitted.base == offer.base => fitted,
+            Some(_) | None => offer,
+        };
+        let mut flavour = self.as_flavour(allocations, &offer.flavour(&self.me), shown, Epoch::default());
+        // The domain's name is checked elsewhere, and may not be known yet, so the offer's name stands in for it.
         flavour.domain.name.clone_from(&offer.name);
         flavour.validate()?;
-        let Some(shortage) = self.gpu_shortage(offer) else { return Ok(()) };
-        Err(Refusal::new(Code::Malformed, format!("offer '{}' {shortage}: {}", offer.name, shortage.remedy())))
+
+        if let Some(shortage) = self.gpu_shortage(offer) {
+            return Err(Refusal::new(
+                Code::Malformed,
+                format!("offer '{}' {shortage}: {}", offer.name, shortage.remedy()),
+            ));
+        }
+        Ok(())
     }
 
     /// Returns whether an offer is for this node's own capacity, whichever node shows it.
     pub(crate) fn is_own(&self, flavour: &Flavour) -> bool {
-        let own = |node: &NodeId| *node == self.me;
-        own(&flavour.provider.node) || own(&flavour.owner) || self.own.keys().any(|id| origin(id) == flavour.origin)
+        flavour.provider.node == self.me
+            || flavour.owner == self.me
+            || self.own.keys().any(|id| origin(id) == flavour.origin)
     }
 
     /// Returns whether the seller owns the capacity itself, as far as this node can tell: offers of other domains
@@ -180,9 +212,10 @@ impl Offers {
         self.devices.as_deref().unwrap_or_default()
     }
 
-    /// Returns the devices against which an offer is checked; `None` if it needs none.
+    /// Returns the GPUs against which an offer is checked; `None` if the offer needs no GPUs of this machine, or if
+    /// this node doesn't check its offers.
     pub(super) fn devices_for(&self, offer: &Offer) -> Option<&[Device]> {
-        self.devices.as_deref().filter(|_| offer.needs_devices())
+        if offer.needs_devices() { self.devices.as_deref() } else { None }
     }
 
     /// Returns the reason why this machine can't supply the GPUs of an offer.
@@ -190,32 +223,41 @@ impl Offers {
         offer.gpu_shortage(self.listed().map(|(_, other)| other), self.devices_for(offer)?)
     }
 
-    /// Returns the healthy devices of an offer that no allocation has, except one that yields to orders for a flavour.
-    /// `None` if it needs none.
+    /// Returns the names of an offer's healthy GPUs that no allocation has; `None` if the offer isn't checked against
+    /// GPUs.
+    ///
+    /// The GPUs of unused sales count as free if those sales yield to orders for the flavour `yields_to`.
     pub(super) fn free_devices(
         &self,
         allocations: &Allocations,
         offer: &Offer,
         yields_to: Option<&FlavourId>,
     ) -> Option<Vec<String>> {
-        let own = offer.devices(self.devices_for(offer)?);
-        let keeping = allocations
-            .living()
-            .filter(|allocation| !yields_to.is_some_and(|id| allocations.unused().yields(&allocation.id, id)));
-        let taken: Vec<_> = keeping.flat_map(|allocation| allocation.devices.clone()).collect();
-        // A device that an allocation has under an unknown name may be any of them.
-        let is_certain = self.devices().iter().filter(|device| device.is_among(&taken)).count() == taken.len();
-        let free = own.into_iter().filter(|device| is_certain && device.fault.is_none() && !device.is_among(&taken));
+        let offered = offer.devices(self.devices_for(offer)?);
+
+        let mut taken = Vec::new();
+        for allocation in allocations.living() {
+            let yields = yields_to.is_some_and(|flavour| allocations.unused().yields(&allocation.id, flavour));
+            if !yields {
+                taken.extend_from_slice(&allocation.devices);
+            }
+        }
+
+        // If an allocation has a GPU under a name that is no longer known, it may be any of the GPUs, so none is free.
+        let recognised = self.devices().iter().filter(|device| device.is_among(&taken)).count();
+        if recognised != taken.len() {
+            return Some(Vec::new());
+        }
+
+        let free = offered.into_iter().filter(|device| device.fault.is_none() && !device.is_among(&taken));
         Some(free.map(|device| device.name.clone()).collect())
     }
 
     /// Replaces the GPUs of this machine; returns whether more than their usage has changed.
     pub(super) fn set_devices(&mut self, devices: Vec<Device>) -> bool {
-        let same = |(old, new): (&Device, &Device)| *old == Device { usage: old.usage, ..new.clone() };
-        let is_known =
-            self.devices.as_ref().is_some_and(|old| old.len() == devices.len() && old.iter().zip(&devices).all(same));
+        let is_unchanged = self.devices.as_ref().is_some_and(|known| are_same_devices(known, &devices));
         self.devices = Some(devices);
-        !is_known
+        !is_unchanged
     }
 
     /// Stores an offer of the operator; returns whether that changes anything.
@@ -228,7 +270,8 @@ impl Offers {
         true
     }
 
-    /// Withdraws a flavour. A configured one is stored as withdrawn.
+    /// Withdraws a flavour, and returns whether it was on offer. A configured flavour is stored as withdrawn, or the
+    /// next start would offer it again.
     pub(super) fn withdraw(&mut self, cx: &mut Context<'_>, id: &FlavourId) -> bool {
         let Some(own) = self.own.get_mut(id).filter(|own| !own.withdrawn) else { return false };
         if own.by_hand {
@@ -254,7 +297,7 @@ impl Offers {
         self.own.insert(id, Box::new(own));
     }
 
-    /// Returns whether that changes anything.
+    /// Begins or ends draining; returns whether that is a change.
     pub(super) fn set_draining(&mut self, on: bool) -> bool {
         std::mem::replace(&mut self.draining, on) != on
     }
@@ -274,7 +317,7 @@ impl Offers {
         self.all().filter(|(id, own)| !own.by_hand && !ids.contains(id)).map(|(id, _)| *id).collect()
     }
 
-    /// Stores a configured offer. It stays withdrawn if it was.
+    /// Stores a configured offer. If the operator has withdrawn the offer, it stays withdrawn.
     pub(super) fn configure(&mut self, cx: &mut Context<'_>, offer: &Offer) {
         let id = offer.flavour(&self.me);
         let stored = self.own.get(&id);
@@ -285,7 +328,9 @@ impl Offers {
     }
 
     pub(super) fn next_epoch(&mut self) -> Epoch {
-        self.epoch.changes += u64::from(!planted::is(Bug::StaleEpoch));
+        if !planted::is(Bug::StaleEpoch) {
+            self.epoch.changes += 1;
+        }
         self.epoch
     }
 
@@ -294,6 +339,12 @@ impl Offers {
             own.epoch = epoch;
         }
     }
+}
+
+/// Returns whether two reports on the GPUs differ in nothing but the measured usage.
+fn are_same_devices(before: &[Device], after: &[Device]) -> bool {
+    before.len() == after.len()
+        && before.iter().zip(after).all(|(old, new)| *old == Device { usage: old.usage, ..new.clone() })
 }
 
 /// Returns the id that all paths to an own flavour share, although each node shows it under its own id.

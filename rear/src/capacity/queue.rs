@@ -1,10 +1,16 @@
-//! Standby orders: orders that don't fit yet, and for which room is made and kept. They live in memory, while their buyers
-//! repeat them. An offer has any number from owners, served in their order, and then one from a borrower.
+//! Standby orders: orders that don't fit yet, and for which this node makes room and keeps it.
+//!
+//! The orders are only in memory, and last as long as their buyers repeat them. An offer can have any number of orders
+//! from *owners* (nodes of this machine's domain), which are served oldest first. Behind them, one order from a
+//! *borrower* (another domain) is next in line. Each kind of buyer can have this much of an offer:
 //!
 //! ```text
 //! owners, collectors:  free − kept for owners
 //! other domains:       free − kept for owners − kept for a borrower − withheld;  nothing while the machine is closed
 //! ```
+//!
+//! *Withheld* capacity is in use by the owner's programs outside Tombolo. A borrower or a user has a *turn* when it
+//! gets capacity. Of two that hold equally much, the party whose last turn was longer ago goes first.
 
 mod guests;
 mod turns;
@@ -20,23 +26,25 @@ use rear_proto::{
 use super::{allocations::Allocations, offers::Offers, terms::Terms};
 use crate::{
     allocation::Allocation,
-    preemption::{Party, sum},
+    preemption::{Party, Scene, sum},
 };
 
 pub(super) use self::turns::Turn;
 
 /// A borrower's order lapses after this time, so that one long task doesn't keep other slots idle for days.
 const LONGEST_WAIT: Span = Span::secs(3600);
-/// A buyer repeats its order after an eighth of its wait so far, which adds little to that wait.
+/// A buyer repeats its order after an eighth of the time that it has waited so far, which adds little to the wait.
 const RETRIES_PER_WAIT: u64 = 8;
 const SHORTEST_RETRY_PAUSE: Span = Span::secs(1);
-/// The longest pause while guests are leaving for an order.
+/// The longest pause between two repeats of an order while guests are leaving for it.
 const IMMINENT_RETRY_PAUSE: Span = Span::secs(5);
-/// The longest pause otherwise; several repeats may be lost before the order lapses.
+/// The longest pause between two repeats of any other order. Several repeats may be lost before the order lapses.
 const LONGEST_RETRY_PAUSE: Span = Span::secs(20);
-/// Replicas that start together give their room back until all have some. Guests can't have it for three of their retries.
+/// How long guests can't have room that an owner has just taken, even if the owner gives it back. Replicas that must
+/// start together give their room back until all of them have some, so this covers three of their retries.
 const RETAKE_GRACE: Span = IMMINENT_RETRY_PAUSE.times(3);
-/// Maximum number of standby orders, and of borrowers whose last turn is remembered; far more than a machine has guests.
+/// Maximum number of standby orders, and of borrowers whose last turn is remembered. No machine has nearly this many
+/// guests.
 const MAX_ENTRIES: usize = 1024;
 
 /// An accepted standby order.
@@ -45,9 +53,10 @@ pub struct StandbyOrder {
     pub id: Key,
     pub flavour: FlavourId,
     pub part: Resources,
-    /// `None` for an owner.
+    /// The buyer's domain; `None` if the buyer is an owner of this machine.
     pub borrower: Option<DomainKey>,
     pub since: Time,
+    /// When the buyer last sent the order.
     repeated: Time,
     /// Since when a borrower's order has kept capacity idle.
     idle_since: Option<Time>,
@@ -55,18 +64,19 @@ pub struct StandbyOrder {
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
-    /// Oldest first.
+    /// The orders for which guests make room, oldest first.
     orders: Vec<StandbyOrder>,
     /// The room that owners have just taken, by the ids of their orders.
     taken: BTreeMap<Key, Taken>,
-    /// When each borrower or user last had a turn. Until a time in the future, it gets none.
+    /// When each borrower or user last had a turn. A time in the future bars the party from turns until then.
     served: BTreeMap<Party, Time>,
-    /// The orders that wait for colleagues.
+    /// The orders that wait for the slots of colleagues, who are other users of the buyer's domain.
     turns: Vec<Turn>,
-    /// The slots that start no further task, and whether each has finished its last one.
+    /// The slots that start no further task, and whether each slot has finished its last task.
     yielding: BTreeMap<AllocationId, bool>,
 }
 
+/// Room that an owner has taken with a standby order, and that guests can't have for [`RETAKE_GRACE`].
 #[derive(Debug)]
 struct Taken {
     flavour: FlavourId,
@@ -90,22 +100,52 @@ impl StandbyOrder {
         Self { id, flavour, part, borrower, since: now, repeated: now, idle_since: None }
     }
 
+    /// Returns when the order lapses, unless its buyer repeats it. Only a planted mistake makes this `None`.
     fn lapses(&self) -> Option<Time> {
-        let limit = self.borrower.map_or(Time::MAX, |_| self.since + LONGEST_WAIT);
-        (!Mutation::KeepStandby.is_active()).then_some(limit.min(self.repeated + STANDBY_TIMEOUT))
+        if Mutation::KeepStandby.is_active() {
+            return None;
+        }
+        let latest = if self.borrower.is_some() { self.since + LONGEST_WAIT } else { Time::MAX };
+        Some(latest.min(self.repeated + STANDBY_TIMEOUT))
     }
 
-    /// Notes that its buyer has repeated it, and returns the pause until the next repeat.
+    fn has_lapsed(&self, now: Time) -> bool {
+        self.lapses().is_some_and(|at| at <= now)
+    }
+
+    /// Returns until when the buyer gets no turn after this order has lapsed. The buyer sits out for as long as the
+    /// order has kept capacity idle in vain.
+    fn barred_until(&self, lapsed: Time) -> Time {
+        let idle_for = lapsed.since(self.idle_since.unwrap_or(lapsed));
+        lapsed + idle_for
+    }
+
+    /// Notes whether capacity is idle for the sake of this order.
+    fn note_idle(&mut self, now: Time, is_idle: bool) {
+        if !is_idle {
+            self.idle_since = None;
+        } else if self.idle_since.is_none() {
+            self.idle_since = Some(now);
+        }
+    }
+
+    /// Returns whether this is the order with this id from this borrower, or from an owner if `borrower` is `None`.
+    fn is_from(&self, borrower: Option<DomainKey>, id: Option<Key>) -> bool {
+        Some(self.id) == id && self.borrower == borrower
+    }
+
+    /// Notes that the buyer has repeated the order, and returns the pause until the next repeat.
     pub(super) fn repeat(&mut self, now: Time) -> Span {
         self.repeated = now;
         self.retry_pause()
     }
 
-    /// Returns whether only one of two orders can be next in line.
+    /// Returns whether two orders compete for the single place in line that an offer has for borrowers.
     pub(super) fn is_rival_of(&self, other: &Self) -> bool {
         self.flavour == other.flavour && self.borrower.is_some() && other.borrower.is_some()
     }
 
+    /// Returns how long the buyer should wait before it repeats the order.
     pub(super) fn retry_pause(&self) -> Span {
         let is_imminent = self.borrower.is_none() || self.idle_since.is_some();
         let longest = if is_imminent { IMMINENT_RETRY_PAUSE } else { LONGEST_RETRY_PAUSE };
@@ -122,34 +162,50 @@ impl Queue {
         self.orders.iter_mut().find(|order| order.id == id && order.flavour == flavour)
     }
 
-    /// Returns the number of orders, and of slots that yield to them.
+    /// Returns the number of standby orders, and of slots that yield to those orders.
     pub(crate) fn pending(&self) -> usize {
         self.orders.len() + self.turns.len() + self.yielding.len()
     }
 
     pub(super) fn of(&self, flavour: FlavourId) -> impl Iterator<Item = &StandbyOrder> {
-        self.orders.iter().filter(move |it| it.flavour == flavour)
+        self.orders.iter().filter(move |order| order.flavour == flavour)
     }
 
-    /// Returns the room that is kept for orders ahead of a buyer, whose own standby order may be `id`.
+    /// Returns the room that is kept for the orders ahead of a buyer. `id` is the buyer's own standby order, if it has
+    /// one.
     fn ahead(&self, flavour: FlavourId, borrower: Option<DomainKey>, id: Option<Key>) -> Resources {
-        let is_other = |it: &&StandbyOrder| Some(it.id) != id || it.borrower != borrower;
-        let owners = self.of(flavour).filter(|it| it.borrower.is_none()).take_while(is_other);
-        let next = self.of(flavour).filter(|it| it.borrower.is_some() && borrower.is_some()).filter(is_other);
-        sum(owners.chain(next).filter(|_| !Mutation::SellKeptRoom.is_active()).map(|it| it.part))
+        // An owner only waits behind older orders of owners. A borrower waits behind all owners, and behind the
+        // borrower that is next in line.
+        let of_owners =
+            self.of(flavour).filter(|order| order.borrower.is_none()).take_while(|order| !order.is_from(borrower, id));
+        let of_borrowers = self
+            .of(flavour)
+            .filter(|order| borrower.is_some() && order.borrower.is_some() && !order.is_from(borrower, id));
+
+        let mut kept = Resources::default();
+        for order in of_owners.chain(of_borrowers) {
+            if !Mutation::SellKeptRoom.is_active() {
+                kept = kept.saturating_add(&order.part);
+            }
+        }
+        kept
     }
 
     /// Returns the room that owners have given back right after taking it.
     fn given_back(&self, allocations: &Allocations, flavour: FlavourId) -> Resources {
-        let taken = self.taken.values().filter(|it| it.flavour == flavour);
-        sum(taken.filter(|it| allocations.get(&it.allocation).is_none()).map(|it| it.part))
+        let given_back = self
+            .taken
+            .values()
+            .filter(|taken| taken.flavour == flavour && allocations.get(&taken.allocation).is_none());
+        sum(given_back.map(|taken| taken.part))
     }
 
     pub(super) fn kept_room(&self, flavour: FlavourId) -> Resources {
         sum(self.orders().chain(self.turns()).filter(|order| order.flavour == flavour).map(|order| order.part))
     }
 
-    /// Returns the capacity that a borrower, or else an owner, can have now.
+    /// Returns the capacity that a buyer can have now. `borrower` is `None` for an owner, and `standby` is the id of
+    /// the buyer's own standby order, whose kept room the buyer may take.
     pub(super) fn room_for(
         &self,
         offers: &Offers,
@@ -167,14 +223,14 @@ impl Queue {
                 .saturating_sub(&terms.withheld(offers, allocations, offered))
                 .saturating_sub(&self.given_back(allocations, offered.id)),
             None if standby.is_some() && Mutation::GrantWhileLeaving.is_active() => {
-                let leaving = allocations.parts_of(&offered.id).filter(|it| it.notice().is_some());
-                room.saturating_add(&sum(leaving.map(|it| it.resources)))
+                let leaving = allocations.parts_of(&offered.id).filter(|part| part.notice().is_some());
+                room.saturating_add(&sum(leaving.map(|part| part.resources)))
             }
             None => room,
         }
     }
 
-    /// Returns an offer without the room that is kept for owners, and with the terms for guests.
+    /// Returns an offer as other nodes see it: without the room that is kept for owners, and with the terms for guests.
     pub(super) fn with_terms(
         &self,
         offers: &Offers,
@@ -183,22 +239,27 @@ impl Queue {
         mut offered: Flavour,
     ) -> Flavour {
         let available = self.room_for(offers, allocations, terms, &offered, None, None);
-        let guests = || allocations.parts_of(&offered.id).filter_map(|it| it.guest);
         let mut shown = LendingTerms::default();
         shown.notice = terms.notice_of(&offered);
         shown.closed = terms.closure_of(&offered);
-        // Without a standby order, it doesn't matter which domain borrows.
-        shown.lendable = Some(self.room_for(offers, allocations, terms, &offered, Some(offers.domain().key), None))
-            .filter(|it| *it != available);
-        shown.youngest = guests().map(|it| it.since).max();
+
+        // Without a standby order, it doesn't matter which domain borrows, so this node's own key stands in for any.
+        let any_borrower = Some(offers.domain().key);
+        let lendable = self.room_for(offers, allocations, terms, &offered, any_borrower, None);
+        if lendable != available {
+            shown.lendable = Some(lendable);
+        }
+
+        let guests = allocations.parts_of(&offered.id).filter_map(|part| part.guest);
+        shown.youngest = guests.map(|guest| guest.since).max();
         if shown.youngest.is_some() {
             let kept = self.ahead(offered.id, None, None);
             shown.preemptible = allocations.without_guests(&offered).saturating_sub(&kept).saturating_sub(&available);
         }
-        shown.slots = sum(allocations
-            .parts_of(&offered.id)
-            .filter(|part| part.is_slot && part.tenure.is_some())
-            .map(|slot| slot.resources));
+
+        let slots = allocations.parts_of(&offered.id).filter(|part| part.is_slot && part.tenure.is_some());
+        shown.slots = sum(slots.map(|slot| slot.resources));
+
         offered.available = available;
         shown.write(&mut offered.properties);
         offered
@@ -217,32 +278,50 @@ impl Queue {
         if self.would_spoil_turn(order) {
             return false;
         }
+
         let scene = self.scene(offers, allocations, terms, now, flavour, Some(order));
         if let Some(domain) = borrower {
-            let served = |domain| self.served.get(&Party::Domain(domain)).copied();
-            let rank = |domain| (scene.share_of(Party::Domain(domain)), served(domain));
+            let party = Party::Domain(domain);
+            // The borrower that is next in line keeps its place if it ranks no worse, or if slots are already leaving
+            // for it.
             let rival = self.orders().find(|other| other.is_rival_of(order)).and_then(|rival| rival.borrower);
             let is_behind = rival.is_some_and(|rival| {
-                rank(rival) <= rank(domain)
+                self.rank(&scene, Party::Domain(rival)) <= self.rank(&scene, party)
                     || self.scene(offers, allocations, terms, now, flavour, None).plan().is_turn_settled
             });
-            let is_barred = terms.closed().is_some() || served(domain) > Some(now);
-            if is_barred || is_behind && !Mutation::NewestStandbyWins.is_active() {
+
+            if terms.closed().is_some() || self.is_barred(party, now) {
+                return false;
+            }
+            if is_behind && !Mutation::NewestStandbyWins.is_active() {
                 return false;
             }
         }
+
         let has_guests = allocations.parts_of(&flavour).any(|part| part.guest.is_some());
         has_guests && self.orders.len() < MAX_ENTRIES && !scene.plan().refused.contains(&id)
+    }
+
+    /// Ranks a party's claim to the next turn, lowest first: by its share of the offer, and then by its last turn.
+    fn rank(&self, scene: &Scene, party: Party) -> (u128, Option<Time>) {
+        (scene.share_of(party), self.served.get(&party).copied())
+    }
+
+    /// Returns whether a party has to sit out, because an order of its own has kept capacity idle and then lapsed.
+    fn is_barred(&self, party: Party, now: Time) -> bool {
+        self.served.get(&party).is_some_and(|until| *until > now)
     }
 
     pub(super) fn push(&mut self, order: StandbyOrder) {
         self.orders.push(order);
     }
 
+    /// Removes the orders for which `is_over` holds, and returns their flavours.
     pub(super) fn remove_orders(&mut self, is_over: impl Fn(&StandbyOrder) -> bool) -> Vec<FlavourId> {
         self.orders.extract_if(.., |order| is_over(order)).map(|order| order.flavour).collect()
     }
 
+    /// Records the time of a party's turn, unless a later time is recorded already.
     pub(super) fn note_turn(&mut self, party: Party, at: Time) {
         let served = self.served.entry(party).or_default();
         *served = at.max(*served);
@@ -260,16 +339,15 @@ impl Queue {
         }
     }
 
-    /// Removes the orders that have lapsed, and returns their flavours. That counts as a borrower's turn, and it sits out for as
-    /// long as it has kept capacity idle in vain.
+    /// Removes the orders that have lapsed, and returns their flavours. A borrower's lapsed order counts as its turn.
     pub(super) fn expire_orders(&mut self, now: Time) -> Vec<FlavourId> {
-        let has_lapsed = |order: &StandbyOrder| order.lapses().is_some_and(|at| at <= now);
-        for order in self.orders().copied().filter(has_lapsed).collect::<Vec<_>>() {
-            if let Some((borrower, lapsed)) = order.borrower.zip(order.lapses()) {
-                self.note_turn(Party::Domain(borrower), lapsed + lapsed.since(order.idle_since.unwrap_or(lapsed)));
+        let lapsed_orders: Vec<_> = self.orders().copied().filter(|order| order.has_lapsed(now)).collect();
+        for order in lapsed_orders {
+            if let (Some(borrower), Some(lapsed)) = (order.borrower, order.lapses()) {
+                self.note_turn(Party::Domain(borrower), order.barred_until(lapsed));
             }
         }
-        self.remove_orders(has_lapsed)
+        self.remove_orders(|order| order.has_lapsed(now))
     }
 
     /// Stops keeping the room that owners have given back, and returns its flavours.

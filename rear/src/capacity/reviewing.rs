@@ -1,5 +1,10 @@
-//! Makes room for standby orders and for the machine's owner. The guests are reviewed after every change, and whenever the clock
-//! alone changes something. A notice is never withdrawn.
+//! Makes room for standby orders and for the machine's owner.
+//!
+//! A *review* plans which guests of each offer have to yield or leave, and gives them their notices. It runs after
+//! every change, and whenever the clock alone changes something. A notice is never withdrawn.
+//!
+//! A standby order waits either for guests of other domains (`queue.rs`), or for *colleagues*, who are other users of
+//! the buyer's domain (`queue/turns.rs`).
 
 use std::collections::BTreeSet;
 
@@ -19,9 +24,11 @@ use crate::{
     preemption::{Party, Plan, sum},
 };
 
-/// The least time in which a slot hands over at the end of its turn. No owner is waiting then.
+/// The shortest time that a guest's slot gets to hand over at the end of its turn. This may exceed the notice in its
+/// contract, because no owner is waiting for the room.
 const TURN_GRACE: Span = Span::secs(5);
-/// The time in which a member's idle slot sends its last results; the same as a guest gets by default.
+/// The time that an idle slot of a member of this domain gets to send its last results. It equals the default notice
+/// of a guest.
 const MEMBER_GRACE: Span = Span::secs(120);
 
 impl Capacity {
@@ -40,15 +47,14 @@ impl Capacity {
         self.terms.note_outside_use(now, report);
     }
 
+    /// Returns the capacity of all offers that is not lent, because the owner's outside programs use it.
     pub(crate) fn all_withheld(&self) -> Resources {
-        sum(self
-            .offers
-            .listed()
-            .filter_map(|(id, _)| self.offers.unpaused(&self.allocations, &id))
-            .map(|it| self.terms.withheld(&self.offers, &self.allocations, &it)))
+        let flavours = self.offers.listed().filter_map(|(id, _)| self.offers.unpaused(&self.allocations, &id));
+        sum(flavours.map(|offered| self.terms.withheld(&self.offers, &self.allocations, &offered)))
     }
 
-    /// Has guests, or else the buyer's colleagues, make room for a standby order. Returns when to repeat it, if they do.
+    /// Has guests, or else the buyer's colleagues, make room for another node's standby order. Returns the pause until
+    /// the buyer should repeat the order; `None` if it is no standby order, or if nobody makes room.
     pub(super) fn queue_order(
         &mut self,
         cx: &mut Context<'_>,
@@ -58,34 +64,44 @@ impl Capacity {
     ) -> Option<Span> {
         let Consumer::Remote { standby: Some(id), is_probe: false, holder, excess, .. } = consumer else { return None };
         let order = StandbyOrder::new(cx.now, id, flavour, part, consumer.borrower());
-        // Other domains can't help against a quota.
-        let pause = if excess.is_none() { self.stand_by(cx, order) } else { None };
-        pause.or_else(|| self.await_turn(cx, order, holder?, excess))
+
+        // If the order exceeds its domain's quota, it wouldn't help if guests of other domains left.
+        if excess.is_none()
+            && let Some(pause) = self.stand_by(cx, order)
+        {
+            return Some(pause);
+        }
+        self.await_turn(cx, order, holder?, excess)
     }
 
-    /// Accepts or renews a standby order, and returns when to repeat it; `None` if no room can be made for it.
+    /// Accepts or renews a standby order, and returns the pause until its repeat; `None` if no room can be made for it.
     pub(crate) fn stand_by(&mut self, cx: &mut Context<'_>, order: StandbyOrder) -> Option<Span> {
         let StandbyOrder { id, flavour, part, borrower, .. } = order;
         self.terms.request_review();
-        let is_same = |other: &StandbyOrder| other.id == id && other.flavour == flavour;
+
         match self.queue.order_mut(id, flavour) {
+            // The id belongs to another domain's order.
             Some(known) if known.borrower != borrower => return None,
             Some(known) if known.part == part => return Some(known.repeat(cx.now)),
-            Some(_) => self.remove_standbys(cx, is_same),
+            // An order for another amount is a new order, and loses the earlier order's place.
+            Some(_) => self.remove_standbys(cx, |other| other.id == id && other.flavour == flavour),
             None => {}
         }
         if !self.queue.admits(&self.offers, &self.allocations, &self.terms, cx.now, &order) {
             return None;
         }
-        // The rival's offer is the same, and is announced below.
+
+        // Removing the rival needs no announcement of its own: it concerns the same offer, which is announced below.
         self.queue.remove_orders(|other| other.is_rival_of(&order));
-        self.remove_turns(cx, is_same);
+        // An order waits either for guests or for colleagues, never for both.
+        self.remove_turns(cx, |other| other.id == id && other.flavour == flavour);
         self.queue.push(order);
         self.changed(cx, flavour);
         Some(order.retry_pause())
     }
 
-    /// Accepts or renews an order that waits for colleagues, and returns when to repeat it; `None` if it isn't next in line.
+    /// Accepts or renews an order that waits for colleagues, and returns the pause until its repeat; `None` if the
+    /// order isn't next in line.
     pub(crate) fn await_turn(
         &mut self,
         cx: &mut Context<'_>,
@@ -95,14 +111,14 @@ impl Capacity {
     ) -> Option<Span> {
         let turn = Turn::new(&self.allocations, order, holder, excess);
         self.terms.request_review();
-        let is_same = |other: &StandbyOrder| {
-            other.id == order.id && other.flavour == order.flavour && other.borrower == order.borrower
-        };
-        self.remove_standbys(cx, is_same);
+
+        self.remove_standbys(cx, |other| is_same_order(other, &order));
         if let Some(pause) = self.queue.repeat_turn(cx.now, &turn) {
             return Some(pause);
         }
-        self.remove_turns(cx, is_same);
+
+        // The order may be known with another amount, and is then treated as new.
+        self.remove_turns(cx, |other| is_same_order(other, &order));
         if !self.queue.add_turn(&self.offers, &self.allocations, &self.terms, cx.now, turn) {
             return None;
         }
@@ -111,8 +127,8 @@ impl Capacity {
     }
 
     pub(crate) fn withdraw_standby(&mut self, cx: &mut Context<'_>, id: Key) {
-        self.remove_turns(cx, |it| it.id == id);
-        self.remove_standbys(cx, |it| it.id == id && !Mutation::KeepStandby.is_active());
+        self.remove_turns(cx, |order| order.id == id);
+        self.remove_standbys(cx, |order| order.id == id && !Mutation::KeepStandby.is_active());
     }
 
     /// Notes that a buyer has got an allocation, which ends its standby order.
@@ -127,12 +143,14 @@ impl Capacity {
         if let Some(guest) = granted.guest {
             self.queue.note_turn(Party::Domain(guest.domain), cx.now);
         }
-        let Some((id, flavour)) = standby.zip(granted.role.flavour()) else { return };
+
+        let Some(id) = standby else { return };
+        let Some(flavour) = granted.role.flavour() else { return };
         if borrower.is_none() {
             self.queue.note_taken(cx.now, id, flavour, granted);
         }
-        self.remove_standbys(cx, |it| it.id == id && it.borrower == borrower);
-        self.remove_turns(cx, |it| it.id == id && it.borrower == borrower);
+        self.remove_standbys(cx, |order| order.id == id && order.borrower == borrower);
+        self.remove_turns(cx, |order| order.id == id && order.borrower == borrower);
     }
 
     fn remove_standbys(&mut self, cx: &mut Context<'_>, is_over: impl Fn(&StandbyOrder) -> bool) {
@@ -147,47 +165,55 @@ impl Capacity {
 
     /// Notes that a user has got capacity; returns `None` if the offer has no turns.
     pub(super) fn begin_tenure(&mut self, now: Time, flavour: FlavourId, holder: Holder) -> Option<Tenure> {
-        self.offers.unpaused(&self.allocations, &flavour).filter(|it| self.terms.can_reclaim(it))?;
+        let offered = self.offers.unpaused(&self.allocations, &flavour)?;
+        if !self.terms.can_reclaim(&offered) {
+            return None;
+        }
+
         self.queue.note_turn(Party::User(holder.user), now);
         Some(Tenure { holder, since: now, leaving: None })
     }
 
     /// Lets an allocation of this node's own intents take part in turns.
     pub(crate) fn note_local_holder(&mut self, cx: &mut Context<'_>, id: AllocationId, options: SearchOptions) {
-        let Some(flavour) = self.allocations.get(&id).filter(|it| it.tenure.is_none()).and_then(|it| it.role.flavour())
-        else {
+        let Some(allocation) = self.allocations.get(&id) else { return };
+        if allocation.tenure.is_some() {
             return;
-        };
-        let Some(tenure) = self.begin_tenure(cx.now, flavour, Holder::new(self.offers.me(), options.user)) else {
-            return;
-        };
-        self.update(cx, &id, |it| {
-            it.tenure = Some(tenure);
-            it.is_slot = options.is_slot;
+        }
+        let Some(flavour) = allocation.role.flavour() else { return };
+        let holder = Holder::new(self.offers.me(), options.user);
+        let Some(tenure) = self.begin_tenure(cx.now, flavour, holder) else { return };
+
+        self.update(cx, &id, |allocation| {
+            allocation.tenure = Some(tenure);
+            allocation.is_slot = options.is_slot;
         });
+        // An offer shows how much of it is held by slots that take turns.
         if options.is_slot {
             self.changed(cx, flavour);
         }
     }
 
+    /// Notes whether a guest leaves no data behind, which decides whether its storage counts as preemptible.
     pub(crate) fn note_stateless(&mut self, cx: &mut Context<'_>, id: AllocationId, on: bool) {
-        self.update(cx, &id, |it| it.is_stateless = on);
-        if let Some(flavour) = self.allocations.get(&id).and_then(|it| it.role.flavour()) {
+        self.update(cx, &id, |allocation| allocation.is_stateless = on);
+        if let Some(flavour) = self.allocations.get(&id).and_then(|allocation| allocation.role.flavour()) {
             self.changed(cx, flavour);
         }
     }
 
-    /// Notes that a worker for tasks has started. It doesn't know what an earlier one was told.
+    /// Notes that a worker for tasks has started on an allocation.
     pub(crate) fn note_slot(&mut self, cx: &mut Context<'_>, id: AllocationId) {
-        let shows = |it: &&Allocation| {
-            !it.is_slot && (it.tenure.is_some() || it.guest.is_some() && !it.resources.storage.is_zero())
+        let changed_flavour = match self.allocations.get(&id) {
+            Some(allocation) if !allocation.is_slot && shows_as_slot(allocation) => allocation.role.flavour(),
+            Some(_) | None => None,
         };
-        let flavour = self.allocations.get(&id).filter(shows).and_then(|it| it.role.flavour());
-        self.update(cx, &id, |it| it.is_slot = !it.is_local());
-        if let Some(flavour) = flavour {
-            // The offer now shows the slot, and a guest's storage as preemptible.
+        self.update(cx, &id, |allocation| allocation.is_slot = !allocation.is_local());
+        if let Some(flavour) = changed_flavour {
             self.changed(cx, flavour);
         }
+
+        // The new worker doesn't know whether an earlier worker in this slot was told to yield.
         self.queue.repeat_yield(cx, id);
     }
 
@@ -198,6 +224,7 @@ impl Capacity {
 
     /// Carries out the plan of each offer, and returns the allocations that must be told to leave.
     pub(crate) fn review(&mut self, cx: &mut Context<'_>) -> Vec<AllocationId> {
+        // First apply what the clock has changed, so that the plans see the current terms and orders.
         if self.terms.refresh(cx) {
             self.announce_all(cx);
         }
@@ -205,15 +232,27 @@ impl Capacity {
         self.all_changed(cx, lapsed);
         let given_back = self.queue.expire_taken(cx.now);
         self.all_changed(cx, given_back);
+
+        // While the machine is closed to guests, a collector may hand over results, but must not start a task.
         let is_closed = self.terms.closed().is_some();
-        let collectors = self.allocations.present_guests().filter(|(_, guest)| guest.is_collector && is_closed);
-        let mut yielding: BTreeSet<_> = collectors.map(|(it, _)| it.id).collect();
+        let mut yielding = BTreeSet::new();
+        for (allocation, guest) in self.allocations.present_guests() {
+            if is_closed && guest.is_collector {
+                yielding.insert(allocation.id);
+            }
+        }
+
+        let lent = self.allocations.present_guests().filter_map(|(allocation, _)| allocation.role.flavour());
+        let awaited = self.queue.orders().map(|order| order.flavour);
+        let flavours: BTreeSet<_> = lent.chain(awaited).collect();
+
         let mut noticed = Vec::new();
-        let lent = self.allocations.present_guests().filter_map(|(it, _)| it.role.flavour());
-        for flavour in lent.chain(self.queue.orders().map(|it| it.flavour)).collect::<BTreeSet<_>>() {
+        for flavour in flavours {
             let plan = self.queue.scene(&self.offers, &self.allocations, &self.terms, cx.now, flavour, None).plan();
-            let is_refused = |it: &StandbyOrder| plan.refused.contains(&it.id) || is_closed && it.borrower.is_some();
-            self.remove_standbys(cx, |it| it.flavour == flavour && is_refused(it));
+            self.remove_standbys(cx, |order| {
+                let is_shut_out = is_closed && order.borrower.is_some();
+                order.flavour == flavour && (is_shut_out || plan.refused.contains(&order.id))
+            });
             self.queue.note_idle(cx.now, flavour, &plan);
             yielding.extend(plan.yielding);
             for (id, cause) in plan.notices {
@@ -221,6 +260,7 @@ impl Capacity {
                 noticed.push(id);
             }
         }
+
         for plan in self.review_turns(cx) {
             yielding.extend(plan.yielding);
             for (id, cause) in plan.notices {
@@ -228,13 +268,15 @@ impl Capacity {
                 noticed.push(id);
             }
         }
+
         self.queue.set_yielding(cx, &self.allocations, &yielding);
         let next = self.queue.next_review(&self.allocations, &self.terms, cx.now);
         self.terms.note_review(next);
         noticed
     }
 
-    /// Drops the orders that have lapsed or become hopeless, and returns the plans for the others.
+    /// Reviews the orders that wait for colleagues. Drops the orders that have lapsed or can't get room any more, and
+    /// returns the plans for the others.
     fn review_turns(&mut self, cx: &mut Context<'_>) -> Vec<Plan> {
         let mut plans = Vec::new();
         for order in self.queue.turns().copied().collect::<Vec<_>>() {
@@ -246,17 +288,32 @@ impl Capacity {
         plans
     }
 
+    /// Stores the deadline by which an allocation has to leave. An allocation of this node's own intents gets no
+    /// deadline.
     pub(crate) fn give_notice(&mut self, cx: &mut Context<'_>, id: AllocationId, cause: NoticeCause) {
         let given = cx.now;
-        self.update(cx, &id, |it| {
-            let is_member = it.guest.is_none() && !it.is_local();
-            if let Some(tenure) = it.tenure.as_mut().filter(|_| is_member) {
+        self.update(cx, &id, |allocation| {
+            if let Some(guest) = &mut allocation.guest {
+                let length = if Mutation::ShortNotice.is_active() { guest.notice.divided(2) } else { guest.notice };
+                let least = if cause == NoticeCause::Turn { TURN_GRACE } else { Span::ZERO };
+                guest.leaving = Some(Notice { given, deadline: given + length.max(least), cause });
+            } else if !allocation.is_local()
+                && let Some(tenure) = &mut allocation.tenure
+            {
                 tenure.leaving = Some(Notice { given, deadline: given + MEMBER_GRACE, cause });
             }
-            let Some(guest) = &mut it.guest else { return };
-            let length = if Mutation::ShortNotice.is_active() { guest.notice.divided(2) } else { guest.notice };
-            let least = if cause == NoticeCause::Turn { TURN_GRACE } else { Span::ZERO };
-            guest.leaving = Some(Notice { given, deadline: given + length.max(least), cause });
         });
     }
+}
+
+/// Returns whether two standby orders are the same buyer's order for the same offer, whatever their amounts.
+fn is_same_order(first: &StandbyOrder, second: &StandbyOrder) -> bool {
+    first.id == second.id && first.flavour == second.flavour && first.borrower == second.borrower
+}
+
+/// Returns whether an allocation changes its offer by becoming a slot. An offer shows the slots that take turns, and
+/// counts the storage of a guest's slot as preemptible.
+fn shows_as_slot(allocation: &Allocation) -> bool {
+    let is_guest_with_storage = allocation.guest.is_some() && !allocation.resources.storage.is_zero();
+    allocation.tenure.is_some() || is_guest_with_storage
 }

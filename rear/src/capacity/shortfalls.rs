@@ -1,7 +1,8 @@
-//! Refuses an order again for which the cluster has had no room, although the offer may show enough.
+//! Refuses the repeat of an order for which the cluster has had no room, even if the offer shows enough capacity.
 //!
-//! An offer doesn't know everything that the scheduler does, such as the machine to which a volume is tied. The order is accepted
-//! again when it fits an offer that it didn't fit before, or else after a pause. Shortfalls end with a restart.
+//! An offer doesn't know everything that the cluster's scheduler knows, such as the machine to which a volume is tied.
+//! An allocation that ends for lack of room is therefore remembered as a *shortfall*. The same order is accepted again
+//! when it fits an offer that it didn't fit before, or else after a pause. A restart forgets all shortfalls.
 
 use kernel::{AllocationId, FlavourId, Key, NodeId, Quantity, Resources, Span, Time};
 use rear_proto::Refusal;
@@ -9,16 +10,20 @@ use rear_proto::Refusal;
 use super::{allocations::Allocations, consumer::Consumer, offers::Offers};
 use crate::allocation::{Allocation, Role};
 
-/// The first pause, which doubles with each shortfall: enough for a slow provisioner of volumes.
+/// The pause after the first shortfall, which is long enough for a slow provisioner of volumes. Each further shortfall
+/// doubles the pause.
 const FIRST_PAUSE: Span = Span::secs(120);
-/// The longest pause. A shortfall is forgotten this long after its pause.
+/// The longest pause. A shortfall is also forgotten once its pause has been over for this long.
 const LONGEST_PAUSE: Span = Span::secs(86_400);
-/// Every order is compared with all of them. Beyond this number, the oldest is forgotten.
+/// The most shortfalls that are remembered, since every order is compared with all of them. Beyond this number, the
+/// oldest is forgotten.
 const MAX_SHORTFALLS: usize = 256;
 
-/// The shortfalls, oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Shortfalls(Vec<Shortfall>);
+pub(super) struct Shortfalls {
+    /// The shortfalls, oldest first.
+    recent: Vec<Shortfall>,
+}
 
 /// An allocation that has ended for lack of room.
 #[derive(Debug)]
@@ -26,14 +31,14 @@ struct Shortfall {
     user: User,
     allocation: AllocationId,
     size: Resources,
-    /// The offers that seemed to have room for it.
+    /// The offers that seemed to have room for the allocation.
     roomy: Vec<FlavourId>,
     pause: Span,
     until: Time,
 }
 
 kernel::rebase!(Shortfall: until);
-kernel::rebase!(Shortfalls: 0);
+kernel::rebase!(Shortfalls: recent);
 
 /// The party behind an order, as far as the order tells.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,28 +76,29 @@ pub(crate) fn no_room() -> Refusal {
 }
 
 impl Shortfalls {
+    /// Remembers that the cluster has had no room for an allocation.
     pub(super) fn note(&mut self, offers: &Offers, allocations: &Allocations, now: Time, id: AllocationId) {
-        let Some((allocation, user)) = allocations.get(&id).and_then(|it| Some((it, User::of(it)?))) else {
-            return;
-        };
-        // Kept data counts against the storage of an offer, although its owner needs no more.
+        let Some(allocation) = allocations.get(&id) else { return };
+        let Some(user) = User::of(allocation) else { return };
+        // Ignore the storage: kept data counts against the storage of an offer, although its owner needs no more.
         let size = Resources { storage: Quantity::ZERO, ..allocation.resources };
-        let roomy = roomy(offers, allocations, &size, Some(allocation)).collect();
-        self.0.retain(|it| now.since(it.until) < LONGEST_PAUSE);
-        let earlier = self.0.iter().position(|it| it.user == user).map(|at| self.0.remove(at));
-        let pause = match earlier {
-            // The replicas of a workload fail together, which counts once.
-            Some(earlier) if earlier.until > now => earlier.pause,
-            Some(earlier) => earlier.pause.times(2).min(LONGEST_PAUSE),
-            None => FIRST_PAUSE,
-        };
-        if self.0.len() >= MAX_SHORTFALLS {
-            self.0.remove(0);
+        let roomy = offers_with_room(offers, allocations, &size, Some(allocation)).collect();
+
+        self.recent.retain(|shortfall| now.since(shortfall.until) < LONGEST_PAUSE);
+        let mut pause = FIRST_PAUSE;
+        if let Some(index) = self.recent.iter().position(|shortfall| shortfall.user == user) {
+            let earlier = self.recent.remove(index);
+            // The replicas of a workload fail together, so a shortfall during the pause doesn't double the pause.
+            pause = if earlier.until > now { earlier.pause } else { earlier.pause.times(2).min(LONGEST_PAUSE) };
         }
-        self.0.push(Shortfall { user, allocation: id, size, roomy, pause, until: now + pause });
+
+        if self.recent.len() >= MAX_SHORTFALLS {
+            self.recent.remove(0);
+        }
+        self.recent.push(Shortfall { user, allocation: id, size, roomy, pause, until: now + pause });
     }
 
-    /// Checks an order against the shortfalls. `kept` is the allocation with the data to which it returns.
+    /// Refuses an order that repeats a shortfall. `kept` is the allocation with the data to which the order returns.
     pub(super) fn check(
         &self,
         offers: &Offers,
@@ -102,27 +108,38 @@ impl Shortfalls {
         part: &Resources,
         kept: Option<&Allocation>,
     ) -> Result<(), Refusal> {
-        let repeats = |it: &Shortfall| {
-            it.user == user
-                && it.until > now
-                && (user.workload.is_some() || kept.is_none_or(|kept| kept.id == it.allocation))
-                && part.holds(&it.size).is_ok()
-                && roomy(offers, allocations, &it.size, None).all(|id| it.roomy.contains(&id))
-        };
-        if self.0.iter().any(repeats) { Err(no_room()) } else { Ok(()) }
+        for shortfall in self.recent.iter().filter(|shortfall| shortfall.user == user && shortfall.until > now) {
+            // Without an id for the workload, only a return to other data shows that the order is for another workload.
+            let is_other_workload = user.workload.is_none() && kept.is_some_and(|kept| kept.id != shortfall.allocation);
+            let is_smaller = part.holds(&shortfall.size).is_err();
+            if is_other_workload || is_smaller {
+                continue;
+            }
+
+            let has_new_room =
+                offers_with_room(offers, allocations, &shortfall.size, None).any(|id| !shortfall.roomy.contains(&id));
+            if !has_new_room {
+                return Err(no_room());
+            }
+        }
+        Ok(())
     }
 }
 
-/// Returns the offers that have room for a size, once an allocation has ended.
-fn roomy(
+/// Returns the offers that have room for `size`, counting the capacity of the allocation `ending` as free.
+fn offers_with_room(
     offers: &Offers,
     allocations: &Allocations,
     size: &Resources,
     ending: Option<&Allocation>,
 ) -> impl Iterator<Item = FlavourId> {
-    offers.listed().filter_map(move |(id, offer)| {
-        let freed = ending.filter(|it| it.role.flavour() == Some(id)).map(|it| it.resources).unwrap_or_default();
-        let room = offers.base(offer).saturating_sub(&allocations.used(&id).saturating_sub(&freed));
-        room.holds(size).is_ok().then_some(id)
-    })
+    let with_room = offers.listed().filter(move |(id, offer)| {
+        let freed = match ending {
+            Some(allocation) if allocation.role.flavour() == Some(*id) => allocation.resources,
+            Some(_) | None => Resources::default(),
+        };
+        let used = allocations.used(id).saturating_sub(&freed);
+        offers.base(offer).saturating_sub(&used).holds(size).is_ok()
+    });
+    with_room.map(|(id, _)| id)
 }

@@ -1,6 +1,8 @@
-//! The accounts of storage. Reserved storage counts in full; kept data, and files beyond a reservation, by their real bytes.
+//! The accounts of storage. Reserved storage counts in full. Kept data, and files beyond a reservation, count by their
+//! real size.
 //!
-//! A shortage refuses new volumes and limits further writing. It never deletes data, or keeps an owner from it.
+//! A shortage of storage refuses new volumes and limits further writing. It never deletes data, and never keeps a
+//! customer from its data. A *share* is a partner's terms in a zone, which may include a storage limit.
 
 mod budgets;
 
@@ -18,13 +20,13 @@ use crate::{
     preemption::sum,
 };
 
-/// Maximum number of kept allocations: each has a row, even if it takes no storage.
+/// Maximum number of kept allocations. A limit is needed because each has a row, even if it takes no storage.
 const MAX_KEPT: u64 = 4096;
 
-/// A limit on kept data that has been passed.
+/// A limit on kept data that has been exceeded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Excess {
-    /// The data takes more than its part of the offer with this name.
+    /// Kept data takes more than the permitted percentage of the storage in the offer with this name.
     Storage(String),
     /// There are at least this many kept allocations.
     Number(u64),
@@ -42,7 +44,7 @@ pub(crate) struct Storage {
 /// An allocation whose workloads may write beyond its storage.
 #[derive(Debug)]
 struct Writer {
-    /// The most that they may have beyond the storage.
+    /// The most bytes that the workloads may have beyond the reserved storage.
     room: u64,
     /// Whether the Virtual Fabric waits to be told the room.
     has_asked: bool,
@@ -56,7 +58,7 @@ enum Keeper {
     Unknown,
 }
 
-/// The storage in use, added up only once for each offer and each share.
+/// A cache of the storage in use, so that it is added up only once for each offer and each share.
 #[derive(Default)]
 struct Sums<'a> {
     of_offers: BTreeMap<FlavourId, Quantity>,
@@ -71,7 +73,7 @@ impl Storage {
     /// Returns the storage that is available to an order, which may return to `kept` data.
     ///
     /// # Errors
-    /// `QuotaExceeded` if its customer has or keeps too much.
+    /// `QuotaExceeded` if the order exceeds its customer's storage limit, or if the customer keeps too much data here.
     pub(super) fn storage_for(
         &self,
         offers: &Offers,
@@ -89,12 +91,17 @@ impl Storage {
             Consumer::Local { .. } => (Keeper::Node(offers.me()), None),
         };
         match kept {
+            // A returning customer always gets the storage that it had before, whatever has been sold since.
             Some(kept) if is_assured(kept, wanted) => return Ok(offered.available.storage.max(wanted)),
             Some(_) => {}
             None => self.check_kept(offers, allocations, &offered.id, wanted, keeper)?,
         }
+
+        // The order takes the place of the kept data, so the data must not count against the order.
         let own = kept.map_or(Quantity::ZERO, |kept| kept.resources.storage);
-        if let Some(share) = share.filter(|_| !wanted.is_zero()) {
+        if let Some(share) = share
+            && !wanted.is_zero()
+        {
             let limit = Quantity::bytes(share.storage);
             let used = used_by(allocations, share)
                 .max(self.occupied_by(allocations, share.partner, &share.zone))
@@ -108,13 +115,17 @@ impl Storage {
                 return Err(Refusal::new(Code::QuotaExceeded, text));
             }
         }
-        Ok(match kept.filter(|kept| kept.role.flavour() == Some(offered.id)) {
-            Some(_) => offered.base.storage.saturating_sub(allocations.used(&offered.id).storage.saturating_sub(own)),
-            None => offered.available.storage,
-        })
+
+        let is_data_in_this_offer = kept.is_some_and(|kept| kept.role.flavour() == Some(offered.id));
+        if !is_data_in_this_offer {
+            return Ok(offered.available.storage);
+        }
+        let used_by_others = allocations.used(&offered.id).storage.saturating_sub(own);
+        Ok(offered.base.storage.saturating_sub(used_by_others))
     }
 
-    /// Beyond a limit on kept data, refuses those who have at least an equal part of that limit.
+    /// Checks a new order against the limits on kept data. Once a limit is exceeded, only the customers who keep the
+    /// most are refused.
     fn check_kept(
         &self,
         offers: &Offers,
@@ -123,20 +134,15 @@ impl Storage {
         wanted: Quantity,
         keeper: Keeper,
     ) -> Result<(), Refusal> {
-        let keeps_most = |limit: u64, amounts: &mut dyn Iterator<Item = (&Allocation, u64)>| {
-            let mut sums = BTreeMap::<Keeper, u64>::new();
-            for (allocation, amount) in amounts.filter(|(_, amount)| *amount > 0) {
-                let sum = sums.entry(Keeper::of(offers.me(), allocation)).or_default();
-                *sum = sum.saturating_add(amount);
-            }
-            sums.get(&keeper).is_some_and(|own| *own >= limit / sums.len() as u64)
-        };
-        let mut sizes = allocations.kept_of(flavour).map(|it| (it, it.resources.storage.to_units()));
-        let refused = if keeps_too_many(allocations) && keeps_most(MAX_KEPT, &mut allocations.kept().map(|it| (it, 1)))
-        {
+        let me = offers.me();
+        let counts = allocations.kept().map(|data| (Keeper::of(me, data), 1));
+        let sizes = allocations.kept_of(flavour).map(|data| (Keeper::of(me, data), data.resources.storage.to_units()));
+
+        let refused = if keeps_too_many(allocations) && keeper.has_equal_part(MAX_KEPT, counts) {
             "workloads"
         } else if !wanted.is_zero()
-            && self.exceeded_part(offers, allocations, flavour).is_some_and(|limit| keeps_most(limit, &mut sizes))
+            && let Some(limit) = self.exceeded_part(offers, allocations, flavour)
+            && keeper.has_equal_part(limit, sizes)
         {
             "volumes"
         } else {
@@ -149,23 +155,33 @@ impl Storage {
         Err(Refusal::new(Code::QuotaExceeded, text))
     }
 
-    /// Returns the limits on kept data that have been passed.
+    /// Returns the limits on kept data that have been exceeded.
     pub(crate) fn excesses(&self, offers: &Offers, allocations: &Allocations) -> impl Iterator<Item = Excess> {
-        let offers = offers.all().filter(|(id, _)| self.exceeded_part(offers, allocations, id).is_some());
-        let number = keeps_too_many(allocations).then_some(Excess::Number(MAX_KEPT));
-        offers.map(|(_, own)| Excess::Storage(own.offer.name.clone())).chain(number)
+        let mut excesses = Vec::new();
+        for (id, own) in offers.all() {
+            if self.exceeded_part(offers, allocations, id).is_some() {
+                excesses.push(Excess::Storage(own.offer.name.clone()));
+            }
+        }
+        if keeps_too_many(allocations) {
+            excesses.push(Excess::Number(MAX_KEPT));
+        }
+        excesses.into_iter()
     }
 
-    /// Returns the bytes that kept data may take of an offer, if it takes more.
+    /// Returns the most bytes that kept data may take of an offer, but only if the data exceeds that limit.
     fn exceeded_part(&self, offers: &Offers, allocations: &Allocations, flavour: &FlavourId) -> Option<u64> {
         let limit = offered_storage(offers, flavour)?.to_units().saturating_mul(self.kept_storage) / 100;
-        (sum(allocations.kept_of(flavour).map(|data| data.resources)).storage.to_units() > limit).then_some(limit)
+        let kept = sum(allocations.kept_of(flavour).map(|data| data.resources)).storage;
+        if kept.to_units() > limit { Some(limit) } else { None }
     }
 
-    /// Follows an allocation whose workloads have this many bytes on the disk.
+    /// Notes that an allocation's workloads have this many bytes on the disk, and that the Virtual Fabric waits to be
+    /// told their room.
     pub(super) fn note_writer(&mut self, id: AllocationId, bytes: u64) {
-        // Workloads may always start with the files that they have.
-        self.writers.entry(id).or_insert(Writer { room: bytes, has_asked: true }).has_asked = true;
+        // Workloads may always start with the files that they have, so the first room covers those files.
+        let writer = self.writers.entry(id).or_insert(Writer { room: bytes, has_asked: true });
+        writer.has_asked = true;
     }
 
     pub(super) fn forget(&mut self, id: &AllocationId) {
@@ -173,6 +189,7 @@ impl Storage {
         self.occupants.remove(id);
     }
 
+    /// Returns the most bytes that an allocation may have on the disk, which is never less than it has reserved.
     pub(crate) fn storage_limit(&self, offers: &Offers, allocations: &Allocations, allocation: &Allocation) -> u64 {
         let reserved = allocation.resources.storage.to_units();
         let most = reserved.saturating_add(free_for(offers, allocations, allocation, &mut Sums::default()));
@@ -185,9 +202,9 @@ impl Storage {
         for (&id, writer) in &mut self.writers {
             let Some(allocation) = allocations.get(&id) else { continue };
             let free = free_for(offers, allocations, allocation, &mut sums);
-            // Bytes that were within the room stay so, whatever others have taken since.
-            let permitted =
-                allocations.written(&id).saturating_sub(allocation.resources.storage.to_units()).min(writer.room);
+            // Bytes that were written within the room stay permitted, whatever other allocations have taken since.
+            let unreserved = allocations.written(&id).saturating_sub(allocation.resources.storage.to_units());
+            let permitted = unreserved.min(writer.room);
             let room = free.max(permitted);
             if writer.has_asked || writer.room != room {
                 *writer = Writer { room, has_asked: false };
@@ -199,12 +216,31 @@ impl Storage {
 
 impl Keeper {
     fn of(me: NodeId, allocation: &Allocation) -> Self {
-        let node = allocation.role.buyer().or_else(|| allocation.is_local().then_some(me));
-        allocation.share().map(|share| Self::Partner(share.partner)).or(node.map(Self::Node)).unwrap_or(Self::Unknown)
+        if let Some(share) = allocation.share() {
+            Self::Partner(share.partner)
+        } else if let Some(buyer) = allocation.role.buyer() {
+            Self::Node(buyer)
+        } else if allocation.is_local() {
+            Self::Node(me)
+        } else {
+            Self::Unknown
+        }
+    }
+
+    /// Returns whether this keeper has at least the part of `limit` that it would get if all keepers shared it equally.
+    /// `amounts` has an entry for each kept allocation.
+    fn has_equal_part(self, limit: u64, amounts: impl Iterator<Item = (Self, u64)>) -> bool {
+        let mut sums = BTreeMap::<Self, u64>::new();
+        for (keeper, amount) in amounts.filter(|(_, amount)| *amount > 0) {
+            let sum = sums.entry(keeper).or_default();
+            *sum = sum.saturating_add(amount);
+        }
+        sums.get(&self).is_some_and(|own| *own >= limit / sums.len() as u64)
     }
 }
 
 fn keeps_too_many(allocations: &Allocations) -> bool {
+    // The first test is cheap, and nearly always saves counting.
     allocations.living().len() as u64 >= MAX_KEPT && allocations.kept().count() as u64 >= MAX_KEPT
 }
 
@@ -213,31 +249,41 @@ fn offered_storage(offers: &Offers, flavour: &FlavourId) -> Option<Quantity> {
     offers.get(flavour).map(|offer| offer.base.storage).filter(|storage| !storage.is_zero())
 }
 
-/// Returns the storage that a partner has on this machine. A sale that is ending may have yielded to the next order.
+/// Returns the storage that a partner has on this machine. Released sales don't count, because their quota may already
+/// have gone to the next order.
 fn used_by(allocations: &Allocations, share: &Share) -> Quantity {
-    let own = allocations.living().filter(|it| it.share().is_some_and(|other| other.is_same(share)));
+    let own = allocations.living().filter(|sale| sale.share().is_some_and(|other| other.is_same(share)));
     let staying = own.filter(|sale| sale.status != Status::Released);
     staying
         .map(|sale| sale.resources.storage.saturating_add(allocations.unreserved(sale)))
         .fold(Quantity::ZERO, Quantity::saturating_add)
 }
 
-/// Returns the bytes that its offer and its share leave for an allocation, beyond its storage.
+/// Returns the bytes that an allocation may have beyond its reserved storage, as limited by its offer and by its share.
 fn free_for<'a>(offers: &Offers, allocations: &Allocations, allocation: &'a Allocation, sums: &mut Sums<'a>) -> u64 {
-    let offer = allocation.role.flavour().and_then(|flavour| {
-        let limit = offered_storage(offers, &flavour)?;
-        Some((limit, *sums.of_offers.entry(flavour).or_insert_with(|| allocations.used(&flavour).storage)))
-    });
-    let share = allocation.share().map(|share| {
-        let used = sums.of_shares.entry((share.partner, &share.zone)).or_insert_with(|| used_by(allocations, share));
-        (Quantity::bytes(share.storage), *used)
-    });
+    // The sums include what the allocation itself has written, which must not reduce its own room.
     let own = allocations.unreserved(allocation);
-    let free = offer.into_iter().chain(share).map(|(limit, used)| limit.saturating_sub(used.saturating_sub(own)));
-    free.min().map_or(u64::MAX, Quantity::to_units)
+    let mut free = u64::MAX;
+
+    if let Some(flavour) = allocation.role.flavour()
+        && let Some(limit) = offered_storage(offers, &flavour)
+    {
+        let used = *sums.of_offers.entry(flavour).or_insert_with(|| allocations.used(&flavour).storage);
+        free = limit.saturating_sub(used.saturating_sub(own)).to_units();
+    }
+
+    if let Some(share) = allocation.share() {
+        let limit = Quantity::bytes(share.storage);
+        let used = *sums.of_shares.entry((share.partner, &share.zone)).or_insert_with(|| used_by(allocations, share));
+        free = free.min(limit.saturating_sub(used.saturating_sub(own)).to_units());
+    }
+    free
 }
 
-/// Returns whether the owner of kept data has had this much storage before, or may have.
+/// Returns whether the owner of kept data has had this much storage before, or may have had it.
 fn is_assured(kept: &Allocation, wanted: Quantity) -> bool {
-    wanted <= kept.custody.assured.max(kept.resources.storage) || kept.kept.is_some_and(|it| it.expiry == Expiry::Never)
+    let had_before = kept.custody.assured.max(kept.resources.storage);
+    // Data that never expires was found on the disk, and nobody knows how much storage its owner had.
+    let are_terms_unknown = kept.kept.is_some_and(|data| data.expiry == Expiry::Never);
+    wanted <= had_before || are_terms_unknown
 }

@@ -1,8 +1,11 @@
-//! What the lending terms and the owner's outside programs mean for each offer at present.
+//! What the lending terms and the owner's programs outside Tombolo mean for each offer at present.
+//!
+//! The machine is *closed* to guests during a pause and outside the lending hours. Capacity that outside programs use
+//! is first *withheld* from new guests, and may later be *reclaimed* from running guests.
 
 mod outside;
 
-use kernel::{ClockCorrection, FlavourId, Quantity, Rebase as _, Resource, Resources, Span, Time, planted::Mutation};
+use kernel::{ClockCorrection, FlavourId, Quantity, Rebase as _, Resources, Span, Time, planted::Mutation};
 use manager_messages::{OutsideUse, is_storage_only};
 use rear_proto::{Code, Flavour, Kind, Refusal, Row, Table, lending::Closed};
 
@@ -17,7 +20,7 @@ use crate::{
     preemption::sum,
 };
 
-/// The most collectors outside an offer. Together, they can take 0.4 cores and 512 MiB from the owner.
+/// The most collectors that may run on top of a full offer. Together, they take 0.4 cores and 512 MiB from the owner.
 const MAX_EXTRA_COLLECTORS: usize = 4;
 
 #[derive(Debug, Default)]
@@ -25,9 +28,11 @@ pub(crate) struct Terms {
     lending: Lending,
     /// Whether data stays after a contract.
     keeps_data: bool,
-    /// As of the last review, like `hours_end` and `outside`.
+    /// Why the machine is closed to guests, as of the last review.
     closed: Option<Closed>,
+    /// When the current lending hours end, as of the last review.
     hours_end: Option<Time>,
+    /// What outside programs need, as of the last review.
     outside: OutsideNeed,
     history: OutsideHistory,
     /// Whether anything has changed since the last review of the guests.
@@ -101,6 +106,7 @@ impl Terms {
             self.store(cx);
         }
         self.history.expire(cx.now);
+
         let closed = self.lending.closed(cx.now);
         let outside = self.history.need();
         let has_changed = closed != self.closed || outside != self.outside;
@@ -121,27 +127,36 @@ impl Terms {
         [closes, self.closed.and_then(|closed| closed.until), self.lending.pause_ends(), self.history.expires()]
     }
 
-    /// Returns the notice that an offer has for other domains. Priced offers are firm, and so are all if a preemption would
-    /// delete data.
+    /// Returns the notice that an offer has for other domains; `None` if its sales are firm.
     pub(super) fn notice_of(&self, offered: &Flavour) -> Option<Span> {
-        self.lending.notice.filter(|_| self.can_reclaim(offered))
+        let notice = self.lending.notice?;
+        if self.can_reclaim(offered) { Some(notice) } else { None }
     }
 
     /// Returns whether sales of an offer may end early, for an owner or for a turn.
     pub(super) fn can_reclaim(&self, offered: &Flavour) -> bool {
-        let is_free = || offered.price_of(&offered.base).is_some_and(|rate| rate.amount.0 == 0);
-        let can_preempt = runs_workloads(offered) && !offered.properties.additional.contains_key(FIRM_PROPERTY);
-        can_preempt && is_free() && self.keeps_data
+        let is_marked_firm = offered.properties.additional.contains_key(FIRM_PROPERTY);
+        if !runs_workloads(offered) || is_marked_firm {
+            return false;
+        }
+
+        // Priced offers are firm. So are all offers of a node that keeps no data, where a preemption would delete data.
+        let is_free = offered.price_of(&offered.base).is_some_and(|rate| rate.amount.0 == 0);
+        is_free && self.keeps_data
     }
 
+    /// Returns why an offer is closed to guests; `None` if it is open.
     pub(super) fn closure_of(&self, offered: &Flavour) -> Option<Closed> {
-        self.closed.filter(|_| runs_workloads(offered) && !Mutation::SellPaused.is_active())
+        let closed = self.closed?;
+        if runs_workloads(offered) && !Mutation::SellPaused.is_active() { Some(closed) } else { None }
     }
 
-    /// Checks that another collector can run outside an offer. A full cluster would not schedule it.
+    /// Checks that another collector can run on top of an offer. That is never possible in a cluster, because a full
+    /// cluster would not schedule the collector.
     pub(super) fn check_extra_collector(&self, allocations: &Allocations, offered: &Flavour) -> Result<(), Refusal> {
-        let running =
-            allocations.parts_of(&offered.id).filter(|it| it.status != Status::Kept && is_storage_only(&it.resources));
+        let running = allocations
+            .parts_of(&offered.id)
+            .filter(|part| part.status != Status::Kept && is_storage_only(&part.resources));
         if self.notice_of(offered).is_none()
             || offered.properties.is_from_cluster()
             || running.count() >= MAX_EXTRA_COLLECTORS
@@ -156,11 +171,18 @@ impl Terms {
 
     /// Returns the part of an offer that is not lent because of outside programs.
     pub(super) fn withheld(&self, offers: &Offers, allocations: &Allocations, offered: &Flavour) -> Resources {
-        let Some(offer) = self.notice_of(offered).and(offers.get(&offered.id)) else { return Resources::default() };
-        let free = offers.free_devices(allocations, offer, Some(&offered.id));
-        let idle = free.map(|free| free.iter().filter(|name| !self.is_used_outside(offers, name)).count() as u64);
-        let gpu = idle.map_or(Quantity::ZERO, |idle| offered.available.gpu.saturating_sub(Quantity::units(idle)));
-        Resources { gpu, ..self.reach(offers, &offered.id, &self.outside.withheld) }
+        // Nothing is withheld from an offer whose sales are firm.
+        if self.notice_of(offered).is_none() {
+            return Resources::default();
+        }
+        let Some(offer) = offers.get(&offered.id) else { return Resources::default() };
+
+        let mut withheld = self.reach(offers, &offered.id, &self.outside.withheld);
+        if let Some(free) = offers.free_devices(allocations, offer, Some(&offered.id)) {
+            let idle = free.iter().filter(|name| !self.is_used_outside(offers, name)).count();
+            withheld.gpu = offered.available.gpu.saturating_sub(Quantity::units(idle as u64));
+        }
+        withheld
     }
 
     /// Returns the part of an offer that outside programs take back from guests.
@@ -168,29 +190,47 @@ impl Terms {
         self.reach(offers, flavour, &self.outside.reclaimed)
     }
 
-    /// Returns how far outside programs reach into an offer. They first use the part of the machine that is not offered, and
-    /// the offers share the rest by their sizes.
+    /// Returns how many of an offer's cores and how much of its memory outside programs take, if they use `used` in
+    /// all.
     fn reach(&self, offers: &Offers, flavour: &FlavourId, used: &Resources) -> Resources {
-        let is_here = |it: &&Offer| matches!(it.kind, Kind::K8Slice(_)) && !it.properties.is_from_cluster();
-        let mut reach = Resources::default();
-        let Some(offer) = offers.get(flavour).filter(is_here) else { return reach };
-        let all = sum(offers.listed().map(|(_, offer)| offer).filter(is_here).map(|it| it.base));
-        let excess = used.saturating_sub(&self.outside.machine.saturating_sub(&all)).min(&all);
-        let part = |resource, count: fn(Quantity) -> u64| {
-            let [excess, own, all] = [excess, offer.base, all].map(|it| u128::from(count(it.of(resource))));
-            (excess * own).checked_div(all).and_then(|it| u64::try_from(it).ok()).unwrap_or_default()
+        let Some(offer) = offers.get(flavour).filter(|offer| runs_on_this_machine(offer)) else {
+            return Resources::default();
         };
-        reach.cpu = Quantity::millis(part(Resource::Cpu, Quantity::to_millis));
-        reach.memory = Quantity::bytes(part(Resource::Memory, Quantity::to_units));
-        reach
+        let offers_here = offers.listed().map(|(_, offer)| offer).filter(|offer| runs_on_this_machine(offer));
+        let all_offered = sum(offers_here.map(|offer| offer.base));
+
+        // Outside programs first use the part of the machine that is not offered.
+        let not_offered = self.outside.machine.saturating_sub(&all_offered);
+        let excess = used.saturating_sub(&not_offered).min(&all_offered);
+
+        // The offers share the rest in proportion to their sizes.
+        let cpu = proportion(excess.cpu.to_millis(), offer.base.cpu.to_millis(), all_offered.cpu.to_millis());
+        let memory = proportion(excess.memory.to_units(), offer.base.memory.to_units(), all_offered.memory.to_units());
+        Resources { cpu: Quantity::millis(cpu), memory: Quantity::bytes(memory), ..Resources::default() }
     }
 
+    /// Returns whether outside programs use the GPU with this name.
     pub(super) fn is_used_outside(&self, offers: &Offers, gpu: &String) -> bool {
-        offers.devices().iter().any(|it| it.is_among(std::slice::from_ref(gpu)) && it.is_among(&self.outside.gpus))
+        offers
+            .devices()
+            .iter()
+            .any(|device| device.is_among(std::slice::from_ref(gpu)) && device.is_among(&self.outside.gpus))
     }
 }
 
-/// Services and sensors don't occupy the machine, so the terms for guests don't apply to them.
+/// Returns whether an offer's workloads run on this machine, where they compete with the owner's outside programs.
+fn runs_on_this_machine(offer: &Offer) -> bool {
+    matches!(offer.kind, Kind::K8Slice(_)) && !offer.properties.is_from_cluster()
+}
+
+/// Returns `amount × part ÷ whole`; zero if `whole` is zero or the result is out of range.
+fn proportion(amount: u64, part: u64, whole: u64) -> u64 {
+    let product = u128::from(amount) * u128::from(part);
+    let quotient = product.checked_div(u128::from(whole)).unwrap_or_default();
+    u64::try_from(quotient).unwrap_or_default()
+}
+
+/// Returns whether the terms for guests apply to an offer. Services and sensors don't occupy the machine.
 const fn runs_workloads(offered: &Flavour) -> bool {
     matches!(offered.kind, Kind::K8Slice(_))
 }

@@ -1,4 +1,4 @@
-//! Reports on how allocations are really used, and the limits that the Virtual Fabric is told in return.
+//! Handles reports on how allocations are really used, and tells the Virtual Fabric the limits that follow from them.
 
 use kernel::{AllocationId, Time};
 use manager_messages::{Customer, DiskUse, Share, ToVfabric};
@@ -6,18 +6,24 @@ use rear_proto::unused::UnusedSale;
 
 use super::Capacity;
 use crate::{
-    allocation::{Allocation, Status},
+    allocation::Status,
     messages::{Context, Effect},
 };
 
 impl Capacity {
-    /// Notes that a sale is still unused after its firm time.
+    /// Notes that a sale is still unused after its firm time, so that another order may displace it.
     pub(crate) fn mark_unused(&mut self, cx: &mut Context<'_>, sale: UnusedSale) {
         let id = sale.allocation;
-        // Displacing an allocation would lose track of the data that its buyer comes back to.
-        let allocation = self.allocations.get(&id).filter(|it| it.status == Status::Inactive && it.kept.is_none());
-        let Some((flavour, part)) = allocation.and_then(|it| Some((it.role.flavour()?, it.resources))) else { return };
-        let Some(whole) = self.offers.get(&flavour).map(|offer| self.offers.base(offer)) else { return };
+        let Some(allocation) = self.allocations.get(&id) else { return };
+        // An allocation with kept data is never displaced: that would lose track of the data that its buyer returns to.
+        if allocation.status != Status::Inactive || allocation.kept.is_some() {
+            return;
+        }
+        let Some(flavour) = allocation.role.flavour() else { return };
+        let Some(offer) = self.offers.get(&flavour) else { return };
+
+        let part = allocation.resources;
+        let whole = self.offers.base(offer);
         if self.allocations.unused_mut().add(id, sale, flavour, part, &whole) {
             self.changed(cx, flavour);
         }
@@ -30,14 +36,20 @@ impl Capacity {
         }
     }
 
-    /// Applies the present terms of partners to their allocations.
+    /// Applies the current terms of partners to their allocations.
     pub(crate) fn apply_shares(&mut self, cx: &mut Context<'_>, shares: &[Share]) {
-        let changed = |it: &Allocation| {
-            let before = it.share()?;
-            Some((it.id, shares.iter().find(|share| share.is_same(before) && *share != before)?))
-        };
-        for (id, share) in self.allocations.living().filter_map(changed).collect::<Vec<_>>() {
-            self.update(cx, &id, |it| it.custody.customer = Some(Customer::Partner(share.clone())));
+        let mut changes = Vec::new();
+        for allocation in self.allocations.living() {
+            if let Some(before) = allocation.share()
+                && let Some(share) = shares.iter().find(|share| share.is_same(before) && *share != before)
+            {
+                changes.push((allocation.id, share));
+            }
+        }
+
+        for (id, share) in changes {
+            self.update(cx, &id, |allocation| allocation.custody.customer = Some(Customer::Partner(share.clone())));
+            // The partner may have had no storage limit until now.
             self.storage.open_budget(&self.allocations, id);
             self.is_room_stale = true;
         }
@@ -45,14 +57,19 @@ impl Capacity {
 
     /// Notes the bytes that the workloads of an allocation have on the disk.
     pub(crate) fn written(&mut self, cx: &mut Context<'_>, id: AllocationId, bytes: u64) {
-        let Some(allocation) = self.allocations.get(&id).filter(|it| it.status != Status::Kept) else {
-            return cx.emit(Effect::Vfabric(ToVfabric::Room { allocation: id, bytes: 0 }));
+        let Some(allocation) = self.allocations.get(&id).filter(|allocation| allocation.status != Status::Kept) else {
+            // The Virtual Fabric waits for a response, even if the allocation has ended.
+            cx.emit(Effect::Vfabric(ToVfabric::Room { allocation: id, bytes: 0 }));
+            return;
         };
+
         let flavour = allocation.role.flavour();
         let before = self.allocations.unreserved(allocation);
         self.allocations.note_written(id, bytes);
         self.storage.note_writer(id, bytes);
         self.is_room_stale = true;
+
+        // The offer only changes if the bytes beyond the reserved storage do.
         let after = self.allocations.get(&id).map(|writer| self.allocations.unreserved(writer));
         if after != Some(before)
             && let Some(flavour) = flavour
@@ -68,12 +85,15 @@ impl Capacity {
     }
 
     pub(crate) fn note_disk_use(&mut self, id: &AllocationId, used: DiskUse) {
-        self.is_room_stale |= self.storage.note_disk_use(id, used);
+        if self.storage.note_disk_use(id, used) {
+            self.is_room_stale = true;
+        }
     }
 
     pub(crate) fn note_burstable(&mut self, id: AllocationId) {
-        if let Some(allocation) = self.allocations.get(&id) {
-            self.is_room_stale |= self.burstable.add(allocation);
+        let Some(allocation) = self.allocations.get(&id) else { return };
+        if self.burstable.add(allocation) {
+            self.is_room_stale = true;
         }
     }
 

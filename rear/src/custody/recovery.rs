@@ -1,5 +1,5 @@
-//! Takes data into custody again after a start, also if the ledger knows too little: after an upgrade, or after a restore from
-//! a backup. In doubt, data stays longer.
+//! Takes data into custody again after a start, even if the ledger knows too little about the data: after an upgrade,
+//! or after a restore from a backup. When in doubt, the data stays longer.
 
 use kernel::{AllocationId, ContractId, NodeId, Resources, Span, planted::Mutation};
 use manager_messages::{Customer, Keep, ToContract};
@@ -13,31 +13,39 @@ use crate::{
 };
 
 impl Custodian {
-    /// Completes the allocations that an earlier version has stored.
+    /// Fills in the custody of allocations that an earlier version has stored without one.
     pub(crate) fn complete_sales(
         &self,
         capacity: &mut Capacity,
         identify: impl Fn(NodeId, Option<ContractId>) -> (Customer, Option<AllocationId>),
     ) {
-        let incomplete: Vec<_> =
-            capacity.allocations().living().filter(|it| it.custody.customer.is_none()).cloned().collect();
+        let incomplete: Vec<_> = capacity
+            .allocations()
+            .living()
+            .filter(|allocation| allocation.custody.customer.is_none())
+            .cloned()
+            .collect();
         for mut allocation in incomplete {
             let (customer, name) = match allocation.role {
                 Role::Node { buyer, .. } => {
                     let (customer, name) = identify(buyer, allocation.contract);
-                    let unused = name.filter(|name| capacity.allocation(name).is_none());
-                    (customer, unused.or(Some(allocation.id)))
+                    // The name must not be the id of an existing allocation.
+                    let unused_name = name.filter(|name| capacity.allocation(name).is_none());
+                    (customer, Some(unused_name.unwrap_or(allocation.id)))
                 }
                 Role::Local { .. } => (Customer::Domain, None),
                 Role::VirtualNode { .. } | Role::Forwarding { .. } | Role::Found { .. } => continue,
             };
-            // Behind a supernode, a free sale may be a loan.
+
+            // A node that sells through a supernode can't tell whether a free sale was a loan, so it assumes that it
+            // was.
             allocation.custody.becomes_overdue =
                 customer == Customer::Foreign && allocation.is_free() && self.config.becomes_overdue();
-            (allocation.custody.customer, allocation.custody.name) = (Some(customer), name);
+            allocation.custody.customer = Some(customer);
+            allocation.custody.name = name;
             allocation.custody.kept_for = allocation.kept.map_or(Span::ZERO, |kept| kept.left);
             if allocation.status == Status::Kept {
-                // Clearing it again shows whether its owner wants the data.
+                // Clear the allocation again, since the response shows whether its owner wants the data.
                 allocation.status = Status::Released;
             }
             capacity.restore_allocation(allocation);
@@ -48,11 +56,14 @@ impl Custodian {
     pub(crate) fn resume(&mut self, cx: &mut Context<'_>, capacity: &mut Capacity, stored: &Allocation) {
         let id = stored.id;
         let is_restored = self.config.restore.is_some_and(|restore| stored.custody.restore != Some(restore));
-        capacity.update(cx, &id, |it| it.promise(Promise::of(&self.config)));
+        capacity.update(cx, &id, |allocation| allocation.promise(Promise::of(&self.config)));
         if is_restored {
             restart_time(cx, capacity, id);
         }
-        match (stored.status, stored.custody.deletion.filter(|_| !is_restored)) {
+
+        // Don't repeat a deletion that comes from a backup: the data may have been in use since the backup was made.
+        let deletion = if is_restored { None } else { stored.custody.deletion };
+        match (stored.status, deletion) {
             (Status::Released, Some(reason)) => delete_data(cx, capacity, id, reason),
             (Status::Released, None) => self.release(cx, capacity, id, Keep::All),
             (Status::Kept | Status::Inactive | Status::Active, _) => self.plan_step(capacity, cx.now, &id),
@@ -64,35 +75,44 @@ impl Custodian {
         if capacity.allocation(&id).is_none() {
             let flavour = capacity.offers().listed().find(|(_, offer)| offer.runs_containers()).map(|(id, _)| id);
             let mut found = Allocation::new(id, Role::Found { flavour }, Resources::default());
-            (found.status, found.custody.name, found.custody.restore) =
-                (Status::Released, Some(id), self.config.restore);
+            found.status = Status::Released;
+            found.custody.name = Some(id);
+            found.custody.restore = self.config.restore;
             capacity.put(cx, found);
             cx.emit(Effect::Contract(ToContract::DataAt { name: id, allocation: Some(id) }));
         }
+
+        let Some(allocation) = capacity.allocation(&id) else { return };
+        if allocation.custody.deletion.is_some() {
+            return;
+        }
+
         let kept = Some(KeptData { since: cx.now, left: Span::ZERO, bytes: 0, expiry: Expiry::Never });
-        let undeleted = capacity.allocation(&id).filter(|it| it.custody.deletion.is_none());
-        match undeleted.map(|it| it.status) {
-            Some(Status::Released | Status::Kept) if Mutation::DeleteUnknown.is_active() => {
+        match allocation.status {
+            Status::Released | Status::Kept if Mutation::DeleteUnknown.is_active() => {
                 delete_data(cx, capacity, id, Deletion::Expired);
             }
-            Some(Status::Released | Status::Kept) => {
-                capacity.update(cx, &id, |it| it.kept = kept);
+            Status::Released | Status::Kept => {
+                capacity.update(cx, &id, |allocation| allocation.kept = kept);
                 self.release(cx, capacity, id, Keep::All);
             }
-            // The ledger may take it for a sale that was never used, which would end without custody.
-            Some(Status::Inactive) => {
+            // According to the ledger, this sale may never have been used. It would then end without keeping its data.
+            Status::Inactive => {
                 capacity.unmark_unused(cx, &id);
-                capacity.update(cx, &id, |it| it.kept = kept);
+                capacity.update(cx, &id, |allocation| allocation.kept = kept);
             }
-            Some(Status::Active) | None => {}
+            Status::Active => {}
         }
     }
 }
 
-/// Gives kept data its whole time again: its owner may have used it since the backup, and may still want it.
+/// Gives kept data its whole retention period again after a restore. The data's owner may have used it since the backup
+/// was made, and may still want it.
 fn restart_time(cx: &mut Context<'_>, capacity: &mut Capacity, id: AllocationId) {
     capacity.update(cx, &id, |Allocation { kept, custody, .. }| {
+        let Some(kept) = kept else { return };
         let expiry = if custody.becomes_overdue { Expiry::Overdue } else { Expiry::Deletion };
-        *kept = kept.map(|it| KeptData { left: it.left.max(custody.kept_for), expiry: it.expiry.max(expiry), ..it });
+        kept.left = kept.left.max(custody.kept_for);
+        kept.expiry = kept.expiry.max(expiry);
     });
 }

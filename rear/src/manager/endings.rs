@@ -1,18 +1,19 @@
-//! The ends of allocations that concern several parts, since a buyer or this node's own intents may be using the capacity.
+//! Ends allocations in the cases that concern several parts of the manager, because the capacity may be in use either
+//! by a buyer or by this node's own intents.
 //!
-//! The deadline of a notice is stored first, and holds whether or not the guest's customer can be reached.
+//! The deadline of a notice is stored first, and applies whether or not the guest's customer can be reached.
 //!
 //! ```text
 //! review ── Vacate ──► V. Fabric ── Vacated, or the deadline ──► Evict ──► Contract ── Close ──► as at any other end
 //! ```
 
-use kernel::{AllocationId, planted::Mutation};
+use kernel::{AllocationId, Time, planted::Mutation};
 use manager_messages::{Keep, LeftData, ToContract, ToOrchestrator, ToVfabric};
 use rear_proto::{gpu::Device, lending::NoticeCause, message::EndReason};
 
 use super::Manager;
 use crate::{
-    allocation::{Allocation, Guest, Role, Status},
+    allocation::{Allocation, Role, Status},
     capacity::no_room,
     messages::{Context, Effect},
     selling::{is_in_use, send_notice},
@@ -24,7 +25,9 @@ impl Manager {
         if !self.capacity.terms().need_review(cx.now) {
             return;
         }
+
         for id in self.capacity.review(cx) {
+            // A slot of this node's own job gets no deadline. The orchestrator closes the slot after its current task.
             if self.capacity.allocation(&id).is_some_and(Allocation::is_local) {
                 for request in self.buyer.requests().users_of(&id) {
                     cx.emit(Effect::Orchestrator(ToOrchestrator::GiveWay { request }));
@@ -32,26 +35,31 @@ impl Manager {
             }
             send_notice(cx, &self.capacity, id);
         }
-        // A hold has no workloads that could use the time.
-        let is_over =
-            |it: &&Allocation| it.notice().is_some_and(|notice| notice.deadline <= cx.now || it.contract.is_none());
-        for id in self.capacity.allocations().present().filter(is_over).map(|it| it.id).collect::<Vec<_>>() {
-            self.seller.end_sale(cx, id);
+
+        for allocation in self.capacity.allocations().present() {
+            if is_notice_over(allocation, cx.now) {
+                self.seller.end_sale(cx, allocation.id);
+            }
         }
     }
 
-    /// Repeats all notices, after a start or a correction of the clock.
+    /// Sends all notices to the Virtual Fabric again, after a start or a correction of the clock.
     pub(super) fn resume_notices(&mut self, cx: &mut Context<'_>) {
-        for id in self.capacity.allocations().present().map(|it| it.id).collect::<Vec<_>>() {
+        let present: Vec<_> = self.capacity.allocations().present().map(|allocation| allocation.id).collect();
+        for id in present {
             if Mutation::ForgetDeadline.is_active() {
-                self.capacity.update(cx, &id, |it| it.guest = it.guest.map(|guest| Guest { leaving: None, ..guest }));
+                self.capacity.update(cx, &id, |allocation| {
+                    if let Some(guest) = &mut allocation.guest {
+                        guest.leaving = None;
+                    }
+                });
             }
             send_notice(cx, &self.capacity, id);
         }
         self.review_guests(cx);
     }
 
-    /// Ends an allocation that has found no room, and keeps its user from buying the same again.
+    /// Ends an allocation for which the cluster has had no room, and keeps its user from placing the same order again.
     pub(super) fn lacks_room(&mut self, cx: &mut Context<'_>, id: AllocationId) {
         if self.seller.staying(&self.capacity, id).is_some() {
             self.capacity.note_shortfall(cx.now, id);
@@ -59,7 +67,8 @@ impl Manager {
         }
     }
 
-    /// Ends an allocation as early as its contract permits. The other workloads of a guest still get their notice.
+    /// Ends an allocation that has lost its room in the cluster, as early as its contract permits. If the allocation is
+    /// a guest, its other workloads still get their notice.
     pub(super) fn displaced(&mut self, cx: &mut Context<'_>, id: AllocationId) {
         let Some(allocation) = self.seller.staying(&self.capacity, id) else { return };
         if allocation.guest.is_some() {
@@ -82,7 +91,7 @@ impl Manager {
         }
     }
 
-    /// Stops selling faulty GPUs, and has their workloads move.
+    /// Handles a report on this machine's GPUs: stops selling faulty GPUs, and makes their workloads move elsewhere.
     pub(super) fn gpus_found(&mut self, cx: &mut Context<'_>, devices: Vec<Device>) {
         self.capacity.set_devices(cx, devices);
         for id in self.gpu_faults.count(&self.capacity) {
@@ -90,8 +99,8 @@ impl Manager {
         }
     }
 
-    /// Ends an allocation of this node's capacity, whose intents look for another place then. Only this node's own intents learn
-    /// the reason.
+    /// Ends an allocation of this node's capacity, so that its intents look for another place. Only this node's own
+    /// intents are told the `reason`.
     fn end_here(&mut self, cx: &mut Context<'_>, id: AllocationId, reason: &str) {
         match self.capacity.allocation(&id).map(|allocation| &allocation.role) {
             Some(Role::Local { .. }) => {
@@ -105,21 +114,28 @@ impl Manager {
         }
     }
 
-    /// Frees a released allocation after its workloads are gone. If it was not released, the Virtual Fabric removed
-    /// them for reasons of its own, and will report again after `Clear`.
+    /// Frees a released allocation after its workloads are gone. `left` describes the data that they have left, if any.
     pub(super) fn cleared(&mut self, cx: &mut Context<'_>, id: AllocationId, left: Option<LeftData>) {
-        let Some(allocation) = self.capacity.allocation(&id).filter(|a| a.status == Status::Released) else { return };
+        let Some(allocation) = self.capacity.allocation(&id) else { return };
+        if allocation.status != Status::Released {
+            // The Virtual Fabric has removed the workloads for reasons of its own, and will report again after `Clear`.
+            return;
+        }
         let is_local = match allocation.role {
             Role::Local { .. } => true,
             Role::Node { .. } | Role::Found { .. } => false,
             Role::VirtualNode { .. } | Role::Forwarding { .. } => return,
         };
+
         match left {
-            // This report is older than the order to delete, and another follows.
+            // This report is older than the order to delete the data, and another report will follow.
             Some(_) if allocation.custody.deletion.is_some() => return,
             Some(left) => self.custodian.keep_data(cx, &mut self.capacity, id, left),
-            None => drop(self.capacity.free(cx, &id)),
+            None => {
+                self.capacity.free(cx, &id);
+            }
         }
+
         if is_local {
             self.buyer.requests_mut().local_freed(cx, id);
         } else {
@@ -127,4 +143,12 @@ impl Manager {
         }
         self.seller.report_evicted(cx, id);
     }
+}
+
+/// Returns whether an allocation has been given notice, and must end now.
+fn is_notice_over(allocation: &Allocation, now: Time) -> bool {
+    let Some(notice) = allocation.notice() else { return false };
+    // A hold, which has no contract yet, has no workloads that could use the time until the deadline.
+    let is_hold = allocation.contract.is_none();
+    is_hold || notice.deadline <= now
 }

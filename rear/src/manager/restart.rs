@@ -20,15 +20,14 @@ impl Manager {
     /// # Errors
     /// When the row can't be read.
     pub fn restore(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
-        let wrong =
-            || RecordError { table: table.name(), why: format!("unexpected key length of {} bytes", key.len()) };
         match table {
+            // The evictions share this table with the lending terms.
             Table::Starts if key.starts_with(EVICTION_PREFIX) => {
                 self.seller.evictions_mut().restore(record::decode(table, value)?);
             }
             Table::Starts => self.capacity.restore_lending(record::decode(table, value)?),
             Table::Flavours => {
-                let id = FlavourId(key.try_into().map_err(|_| wrong())?);
+                let id = FlavourId(sized_key(table, key)?);
                 self.capacity.restore_flavour(id, record::decode(table, value)?);
             }
             Table::Allocations => {
@@ -37,7 +36,7 @@ impl Manager {
                 self.capacity.restore_allocation(allocation);
             }
             Table::Ratings => {
-                let peer = NodeId(key.try_into().map_err(|_| wrong())?);
+                let peer = NodeId(sized_key(table, key)?);
                 self.buyer.ratings_mut().restore(peer, record::decode(table, value)?);
             }
             other => {
@@ -48,8 +47,8 @@ impl Manager {
         Ok(())
     }
 
-    /// Before the start: completes the allocations that an earlier version has stored. For a buyer and its contract, `identify`
-    /// returns the customer and the name of its data.
+    /// Before the start: fills in the fields that are missing from allocations that an earlier version has stored.
+    /// Given a buyer and its contract, `identify` returns the customer and the name of the customer's data.
     pub fn complete_sales(
         &mut self,
         identify: impl Fn(NodeId, Option<ContractId>) -> (Customer, Option<AllocationId>),
@@ -70,6 +69,7 @@ impl Manager {
         let cx = &mut Context::new(now, out);
         self.buyer.start(now, starts);
         self.capacity.start(cx, starts, &self.config.offers);
+
         let stored: Vec<Allocation> = self.capacity.allocations().living().cloned().collect();
         for allocation in stored {
             match (&allocation.role, allocation.status) {
@@ -93,6 +93,7 @@ impl Manager {
                 }
             }
         }
+
         self.resume_notices(cx);
         self.seller.enforce_evictions(cx, &self.capacity);
     }
@@ -109,16 +110,21 @@ impl Manager {
                 self.buyer.drop_virtual_node(cx, &mut self.capacity, id, EndReason::Forgotten, &refusal);
             }
         }
-        let unclaimed = |id: &AllocationId| self.buyer.requests().users_of(id).is_empty();
-        let is_used = |a: &&Allocation| !matches!(a.status, Status::Released | Status::Kept);
-        let live = self.capacity.allocations().living().filter(is_used).filter(|a| unclaimed(&a.id));
-        let unclaimed: Vec<_> = live.map(|allocation| (allocation.id, allocation.role.clone())).collect();
+
+        let mut unclaimed = Vec::new();
+        for allocation in self.capacity.allocations().living() {
+            let has_ended = matches!(allocation.status, Status::Released | Status::Kept);
+            if !has_ended && self.buyer.requests().users_of(&allocation.id).is_empty() {
+                unclaimed.push((allocation.id, allocation.role.clone()));
+            }
+        }
         for (id, role) in unclaimed {
             match role {
                 Role::VirtualNode { key, origin: Some(_), .. } => {
                     self.buyer.end_order(cx, &mut self.capacity, key, None, EndReason::Released);
                 }
                 Role::Local { .. } => self.custodian.release(cx, &mut self.capacity, id, Keep::Wanted),
+                // These allocations exist without a request. A virtual node without an origin is the operator's.
                 Role::VirtualNode { origin: None, .. }
                 | Role::Node { .. }
                 | Role::Forwarding { .. }
@@ -126,4 +132,10 @@ impl Manager {
             }
         }
     }
+}
+
+/// Returns the key of a row as an array, if the key has the length that its table requires.
+fn sized_key<const LENGTH: usize>(table: Table, key: &[u8]) -> Result<[u8; LENGTH], RecordError> {
+    key.try_into()
+        .map_err(|_| RecordError { table: table.name(), why: format!("unexpected key length of {} bytes", key.len()) })
 }

@@ -1,4 +1,4 @@
-//! What the daemon and the simulator can read.
+//! Read-only views of the manager's state, for the daemon and the simulator.
 
 use kernel::{AllocationId, ContractId, DomainKey, NodeId, Quantity, RequestId, Resources, Time};
 use manager_messages::{Customer, EngineState};
@@ -38,13 +38,18 @@ impl Manager {
         self.capacity.allocation(id)
     }
 
-    /// Returns the contract that uses an allocation of this node's capacity, and the offer that it is for, as long as that exists.
-    /// Intents of this node have no contract, and neither has kept data: the allocation's id takes its place.
+    /// Returns the contract that uses an allocation of this node's capacity, and the allocation's offer if that still
+    /// exists. Intents of this node have no contract, and neither has kept data: the allocation's id takes its place.
     pub fn sold(&self, allocation: &AllocationId) -> Option<(ContractId, Option<&Offer>)> {
         let allocation = self.capacity.allocation(allocation)?;
         let flavour = allocation.role.flavour()?;
-        let has_none = allocation.is_local() || allocation.kept.is_some() && allocation.status != Status::Inactive;
-        let contract = allocation.contract.or_else(|| has_none.then_some(ContractId(allocation.id.0)))?;
+
+        let is_only_data = allocation.kept.is_some() && allocation.status != Status::Inactive;
+        let contract = match allocation.contract {
+            Some(contract) => contract,
+            None if allocation.is_local() || is_only_data => ContractId(allocation.id.0),
+            None => return None,
+        };
         Some((contract, self.capacity.offers().get(&flavour)))
     }
 
@@ -63,7 +68,7 @@ impl Manager {
         self.buyer.sellers().setbacks().is_last(now, Source::of(offer, self.capacity.offers().is_of_domain(offer)))
     }
 
-    /// Ranks candidates as a request would, best first; leaves out those that don't match the selector.
+    /// Ranks candidates as a request would, best first. Candidates that don't match the selector are left out.
     pub fn rank(&self, selector: &Selector, candidates: Vec<Candidate>) -> Vec<Ranked> {
         self.buyer.sellers().rank(self.capacity.offers(), selector, candidates)
     }
@@ -78,17 +83,19 @@ impl Manager {
         self.buyer.requests().get(&request)?.choice
     }
 
-    /// Returns the number of open requests, operators' orders, standby orders, and slots that yield to these.
+    /// Returns the number of open requests, operators' orders, standby orders, and slots that yield to standby orders.
     pub fn pending(&self) -> usize {
         self.buyer.pending() + self.capacity.queue().pending()
     }
 
-    /// Returns the capacity of an allocation that a workload of this node is using. A probe uses none.
+    /// Returns the capacity of an allocation that a workload of this node is using. The hold of a probe isn't in use.
     pub fn local_use(&self, id: &AllocationId) -> Option<Resources> {
-        let allocation = self.capacity.allocation(id).filter(|it| it.status == Status::Active)?;
+        let allocation = self.capacity.allocation(id).filter(|allocation| allocation.status == Status::Active)?;
         let Role::Local { origin, .. } = allocation.role else { return None };
-        let is_probe = self.living().any(|it| it.is_local() && probe_origin(&it.id) == origin);
-        (!is_probe).then_some(allocation.resources)
+
+        // A probe's origin is derived from the id of the allocation that it probes.
+        let is_probe = self.living().any(|probed| probed.is_local() && probe_origin(&probed.id) == origin);
+        if is_probe { None } else { Some(allocation.resources) }
     }
 
     /// Returns whether this node is being drained.
@@ -96,7 +103,7 @@ impl Manager {
         self.capacity.offers().is_draining()
     }
 
-    /// Returns whether the offers with containers pause, because the disk of the container engine is below its floor.
+    /// Returns whether the offers with containers are paused, because the container engine's disk is nearly full.
     pub const fn is_engine_full(&self) -> bool {
         self.capacity.engine().is_full()
     }
@@ -111,15 +118,19 @@ impl Manager {
         self.capacity.offers().devices()
     }
 
-    /// Returns whether an offer sells from a GPU.
+    /// Returns whether any of this node's offers sells this GPU.
     pub fn offers_gpu(&self, device: &Device) -> bool {
         self.capacity.offers().listed().any(|(_, offer)| offer.devices(self.gpus()).contains(&device))
     }
 
-    /// Returns the offers that have more GPUs than this machine can supply. Others see them with fewer.
+    /// Returns the offers that have more GPUs than this machine can supply. Other nodes see these offers with fewer
+    /// GPUs.
     pub fn gpu_shortages(&self) -> impl Iterator<Item = (&Offer, GpuShortage)> {
         let offers = self.capacity.offers();
-        offers.listed().filter_map(|(_, offer)| Some((offer, offers.gpu_shortage(offer)?)))
+        offers.listed().filter_map(|(_, offer)| {
+            let shortage = offers.gpu_shortage(offer)?;
+            Some((offer, shortage))
+        })
     }
 
     /// Returns the terms on which this machine is lent.
@@ -137,11 +148,14 @@ impl Manager {
         self.capacity.allocation(id)?.guest.as_ref()
     }
 
-    /// Returns the allocations in which other domains may run workloads, including firm ones, but no collectors.
+    /// Returns the allocations in which other domains may run workloads. These include firm sales, but no collectors.
     pub fn guests(&self) -> impl Iterator<Item = &Allocation> {
-        let sold = self.living().filter(|it| it.role.buyer().is_some() && it.status != Status::Kept);
-        let foreign = sold.filter(|it| it.custody.customer != Some(Customer::Domain));
-        foreign.filter(|it| !it.resources.cpu.is_zero() && !it.guest.is_some_and(|guest| guest.is_collector))
+        self.living().filter(|allocation| {
+            let is_sold = allocation.role.buyer().is_some() && allocation.status != Status::Kept;
+            let is_foreign = allocation.custody.customer != Some(Customer::Domain);
+            let is_collector = allocation.guest.is_some_and(|guest| guest.is_collector);
+            is_sold && is_foreign && !allocation.resources.cpu.is_zero() && !is_collector
+        })
     }
 
     /// Returns the offered capacity that is not lent, because programs outside Tombolo use it.
@@ -164,29 +178,32 @@ impl Manager {
         self.capacity.allocations().kept()
     }
 
-    /// Returns the limits on kept data that have been passed.
+    /// Returns the limits on kept data that have been exceeded.
     pub fn excesses(&self) -> impl Iterator<Item = Excess> {
         self.capacity.storage().excesses(self.capacity.offers(), self.capacity.allocations())
     }
 
     /// Returns whether a sold contract only lets its buyer read or delete kept data.
     pub fn is_data_only(&self, contract: ContractId) -> bool {
-        self.living().any(|it| it.contract == Some(contract) && it.is_data_only())
+        self.living().any(|sale| sale.contract == Some(contract) && sale.is_data_only())
     }
 
     /// Returns the most bytes that an allocation may have: its storage, and whatever is free in its offer and its loan.
     pub fn storage_limit(&self, id: &AllocationId) -> u64 {
-        let is_in_use = |it: &&Allocation| it.status == Status::Active && !it.is_data_only();
-        let Some(allocation) = self.allocation(id).filter(is_in_use) else { return 0 };
+        let Some(allocation) = self.allocation(id) else { return 0 };
+        if allocation.status != Status::Active || allocation.is_data_only() {
+            return 0;
+        }
         self.capacity.storage().storage_limit(self.capacity.offers(), self.capacity.allocations(), allocation)
     }
 
-    /// Returns the storage that a partner has reserved or filled on this machine. Running workloads are only measured if it has a limit.
+    /// Returns the storage that a partner has reserved or filled on this machine. Running workloads are only measured
+    /// if the partner has a storage limit.
     pub fn occupied_by(&self, partner: DomainKey, zone: &ZoneId) -> Quantity {
         self.capacity.storage().occupied_by(self.capacity.allocations(), partner, zone)
     }
 
-    /// Returns the filled part of that storage, in bytes.
+    /// Returns the bytes that a partner has really filled on this machine, as opposed to reserved.
     pub fn filled_by(&self, partner: DomainKey, zone: &ZoneId) -> u64 {
         self.capacity.storage().filled_by(self.capacity.allocations(), partner, zone)
     }
@@ -198,6 +215,6 @@ impl Manager {
 
     /// Returns the names by which orders find data here, each with its allocation.
     pub fn data_names(&self) -> impl Iterator<Item = (AllocationId, AllocationId)> {
-        self.living().filter_map(|it| Some((it.custody.name?, it.id)))
+        self.living().filter_map(|allocation| allocation.custody.name.map(|name| (name, allocation.id)))
     }
 }

@@ -51,7 +51,7 @@ pub enum AccountSource {
         /// Removes the account. It must also succeed if there is none.
         remove: Option<String>,
     },
-    /// A file with such lines, the same for all buyers.
+    /// A file with lines of the form `NAME=value`, which all buyers get.
     File(String),
 }
 
@@ -94,13 +94,14 @@ impl From<AccountSource> for Option<AccountText> {
 }
 
 impl AccountSource {
-    fn paths(&mut self) -> impl Iterator<Item = &mut String> {
-        let (first, second) = match self {
-            Self::None => (None, None),
-            Self::Commands { create, remove } => (Some(create), remove.as_mut()),
-            Self::File(file) => (Some(file), None),
-        };
-        first.into_iter().chain(second)
+    /// Returns the paths of the commands, or of the file.
+    fn paths(&mut self) -> Vec<&mut String> {
+        match self {
+            Self::None => Vec::new(),
+            Self::Commands { create, remove: Some(remove) } => vec![create, remove],
+            Self::Commands { create, remove: None } => vec![create],
+            Self::File(file) => vec![file],
+        }
     }
 }
 
@@ -111,6 +112,7 @@ impl Access {
         if endpoints.is_empty() || endpoints.len() > MAX_PORTS {
             return Some(format!("needs 1 to {MAX_PORTS} 'endpoints'"));
         }
+
         for (at, Endpoint { name, port, to }) in endpoints.iter().enumerate() {
             if limits::port_name(name).is_err() || *port == ACCOUNT_PORT {
                 return Some(format!("has an invalid name or port in 'endpoints[{at}]'"));
@@ -118,14 +120,15 @@ impl Access {
             if endpoints[..at].iter().any(|other| other.name == *name || other.port == *port) {
                 return Some(format!("repeats a name or port in 'endpoints[{at}]'"));
             }
-            let is_address =
-                |(host, port): (&str, &str)| !host.is_empty() && port.parse::<u16>().is_ok_and(|it| it > 0);
-            if to.len() > MAX_PATH || !to.rsplit_once(':').is_some_and(is_address) {
+            if !is_address(to) {
                 return Some(format!("needs a host and a port in 'endpoints[{at}].to', such as 127.0.0.1:5432"));
             }
         }
-        let is_path = |path: &mut String| (1..=MAX_PATH).contains(&path.len()) && !path.contains('\0');
-        (!account.clone().paths().all(is_path)).then(|| "has an invalid path in 'account'".to_owned())
+
+        if !account.clone().paths().iter().all(|path| is_path(path)) {
+            return Some("has an invalid path in 'account'".to_owned());
+        }
+        None
     }
 }
 
@@ -135,7 +138,8 @@ impl Offer {
     /// # Errors
     /// The first error of `resolve`.
     pub fn resolve_paths<E>(&mut self, resolve: impl Fn(&str) -> Result<String, E>) -> Result<(), E> {
-        for path in self.access.iter_mut().flat_map(|access| access.account.paths()) {
+        let Some(access) = &mut self.access else { return Ok(()) };
+        for path in access.account.paths() {
             *path = resolve(path)?;
         }
         Ok(())
@@ -144,8 +148,19 @@ impl Offer {
     /// Adds the properties by which buyers find a service that they can use.
     pub(super) fn announce_access(&mut self, service: &str) {
         let Some(access) = &self.access else { return };
-        let ports: Vec<_> = access.endpoints.iter().map(|it| format!("{}:{}", it.name, it.port)).collect();
-        let known = [(SERVICE, service.to_owned()), (SERVICE_PORTS, ports.join(" "))];
-        self.properties.additional.extend(known.map(|(name, value)| (name.to_owned(), value)));
+        let ports: Vec<_> =
+            access.endpoints.iter().map(|endpoint| format!("{}:{}", endpoint.name, endpoint.port)).collect();
+        self.properties.additional.insert(SERVICE.to_owned(), service.to_owned());
+        self.properties.additional.insert(SERVICE_PORTS.to_owned(), ports.join(" "));
     }
+}
+
+/// Returns whether a text has the form `host:port`, and isn't too long.
+fn is_address(text: &str) -> bool {
+    let Some((host, port)) = text.rsplit_once(':') else { return false };
+    text.len() <= MAX_PATH && !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0)
+}
+
+fn is_path(text: &str) -> bool {
+    (1..=MAX_PATH).contains(&text.len()) && !text.contains('\0')
 }

@@ -67,7 +67,8 @@ enum KindName {
     Sensor,
 }
 
-/// The base, and the fields of all kinds. Fields of another kind are an error that names them.
+/// The offer's total capacity, and the fields of all kinds. A field that doesn't belong to the offer's kind is reported
+/// by name.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "camelCase")]
 struct Characteristics {
@@ -206,15 +207,14 @@ fn own_architecture() -> String {
 impl Characteristics {
     /// Takes the fields of one kind, with defaults for missing ones.
     fn take(&mut self, kind: KindName) -> Kind {
-        let architecture = |field: &mut Option<String>| field.take().unwrap_or_else(own_architecture);
         match kind {
             KindName::K8Slice => Kind::K8Slice(K8Slice {
-                architecture: architecture(&mut self.architecture),
+                architecture: self.architecture.take().unwrap_or_else(own_architecture),
                 gpu_model: self.gpu_model.take(),
                 runtimes: self.runtimes.take().unwrap_or_else(|| vec!["wasm".to_owned()]),
             }),
             KindName::Vm => Kind::Vm(Vm {
-                architecture: architecture(&mut self.architecture),
+                architecture: self.architecture.take().unwrap_or_else(own_architecture),
                 os: self.os.take().unwrap_or_else(|| "linux".to_owned()),
                 gpu_model: self.gpu_model.take(),
             }),
@@ -246,15 +246,17 @@ impl Characteristics {
             (gpu::COMPUTE, self.gpu_compute.as_ref().map(Version::to_string)),
             (gpu::SHARE, self.gpu_share.map(|share| share.name().to_owned())),
         ];
-        facts.into_iter().filter_map(|(name, fact)| Some((name.to_owned(), fact?)))
+        facts.into_iter().filter_map(|(name, fact)| fact.map(|fact| (name.to_owned(), fact)))
     }
 
     /// Takes the facts about GPUs out of the properties, as far as they are valid.
     fn fill_gpus(&mut self, properties: &mut BTreeMap<String, String>) {
         fn take<T: FromStr>(properties: &mut BTreeMap<String, String>, name: &str) -> Option<T> {
             let fact = properties.get(name)?.parse().ok()?;
-            properties.remove(name).and(Some(fact))
+            properties.remove(name);
+            Some(fact)
         }
+
         self.gpu_memory = take(properties, gpu::MEMORY);
         self.gpu_vendor = take(properties, gpu::VENDOR);
         self.gpu_driver = take(properties, gpu::DRIVER);
@@ -262,7 +264,7 @@ impl Characteristics {
         self.gpu_share = take(properties, gpu::SHARE);
     }
 
-    /// Returns the name of a field that was not taken.
+    /// Returns the name of a field that is still set after [`Self::take`], and so doesn't belong to the offer's kind.
     fn unused_field(&self) -> Option<&'static str> {
         let fields = [
             ("architecture", self.architecture.is_some()),
@@ -283,47 +285,63 @@ impl Characteristics {
             ("accuracy", self.accuracy.is_some()),
             ("access", self.access.is_some()),
         ];
-        fields.into_iter().find_map(|(name, filled)| filled.then_some(name))
+        fields.into_iter().find(|(_, is_set)| *is_set).map(|(name, _)| name)
     }
 
+    /// Sets the fields of one kind, and returns the kind's name. This is the reverse of [`Self::take`].
     fn fill(&mut self, kind: Kind) -> KindName {
         match kind {
-            Kind::K8Slice(K8Slice { architecture, gpu_model, runtimes }) => {
-                (self.architecture, self.gpu_model, self.runtimes) = (Some(architecture), gpu_model, Some(runtimes));
+            Kind::K8Slice(slice) => {
+                self.architecture = Some(slice.architecture);
+                self.gpu_model = slice.gpu_model;
+                self.runtimes = Some(slice.runtimes);
                 KindName::K8Slice
             }
-            Kind::Vm(Vm { architecture, os, gpu_model }) => {
-                (self.architecture, self.os, self.gpu_model) = (Some(architecture), Some(os), gpu_model);
+            Kind::Vm(vm) => {
+                self.architecture = Some(vm.architecture);
+                self.os = Some(vm.os);
+                self.gpu_model = vm.gpu_model;
                 KindName::Vm
             }
-            Kind::Service(Service { name, description, category, hosting, configuration_template }) => {
-                (self.name, self.description, self.category) = (Some(name), Some(description), Some(category));
-                (self.hosting, self.configuration_template) = (Some(hosting), configuration_template);
+            Kind::Service(service) => {
+                self.name = Some(service.name);
+                self.description = Some(service.description);
+                self.category = Some(service.category);
+                self.hosting = Some(service.hosting);
+                self.configuration_template = service.configuration_template;
                 KindName::Service
             }
             Kind::Sensor(sensor) => {
-                (self.sensor_type, self.model) = (Some(sensor.sensor_type), Some(sensor.model));
-                (self.manufacturer, self.market) = (Some(sensor.manufacturer), Some(sensor.market));
+                self.sensor_type = Some(sensor.sensor_type);
+                self.model = Some(sensor.model);
+                self.manufacturer = Some(sensor.manufacturer);
+                self.market = Some(sensor.market);
                 self.sampling_rate_millis = Some(sensor.sampling_rate_millis);
-                (self.accuracy, self.access) = (Some(sensor.accuracy), Some(sensor.access));
+                self.accuracy = Some(sensor.accuracy);
+                self.access = Some(sensor.access);
                 KindName::Sensor
             }
         }
     }
 }
 
-/// Returns the default resources for the price: cpu, memory and GPU, or all resources if the base has none of these.
+/// Returns the resources that a price covers by default: the offered CPU, memory and GPUs, or else all offered
+/// resources.
 fn default_priced(base: &Resources) -> Vec<Resource> {
-    let is_offered = |resource: &Resource| !base.of(*resource).is_zero();
-    let usual: Vec<_> = [Resource::Cpu, Resource::Memory, Resource::Gpu].into_iter().filter(is_offered).collect();
-    if usual.is_empty() { Resource::ALL.into_iter().filter(is_offered).collect() } else { usual }
+    let mut usual = vec![Resource::Cpu, Resource::Memory, Resource::Gpu];
+    usual.retain(|resource| !base.of(*resource).is_zero());
+    if !usual.is_empty() {
+        return usual;
+    }
+    Resource::ALL.into_iter().filter(|resource| !base.of(*resource).is_zero()).collect()
 }
 
 /// Returns the rule that each contract takes exactly one of several seats.
 fn one_seat(seats: Quantity) -> Partitionable {
-    let pods = |pods| Resources { pods, ..Resources::default() };
-    // The next valid partition would exceed the total.
-    Partitionable { min: pods(Quantity::units(1)), step: pods(seats) }
+    let min = Resources { pods: Quantity::units(1), ..Resources::default() };
+    // With a step this large, the next valid partition would exceed the total.
+    let step = Resources { pods: seats, ..Resources::default() };
+    Partitionable { min, step }
 }
 
 impl TryFrom<OfferText> for Offer {
@@ -342,41 +360,52 @@ impl TryFrom<OfferText> for Offer {
             endpoints,
             account,
         } = file;
+
         properties.additional.extend(characteristics.gpu_properties());
         let kind = characteristics.take(kind_name);
-        // A seat counts as a pod, so that other nodes need not know it.
-        let seats = characteristics.seats.take_if(|_| kind_name == KindName::Service);
+        // Only a service has seats. Each seat counts as a pod, so that other nodes don't need to know about seats.
+        let seats = if kind_name == KindName::Service { characteristics.seats.take() } else { None };
         let seats = seats.map(|seats| Quantity::units(seats.into()));
         if let Some(field) = characteristics.unused_field() {
             let why = format!("is of kind {}, which has no '{field}'", kind.name());
             return Err(BadOffer { name, why });
         }
-        let access = match (endpoints.is_empty(), account.map(AccountText::source).transpose()) {
-            (_, Err(why)) => return Err(BadOffer { name, why }),
-            (true, Ok(None)) => None,
-            (_, Ok(account)) => Some(Access { endpoints, account: account.unwrap_or_default() }),
+
+        let account = match account.map(AccountText::source).transpose() {
+            Ok(account) => account,
+            Err(why) => return Err(BadOffer { name, why }),
         };
+        let access = if endpoints.is_empty() && account.is_none() {
+            None
+        } else {
+            Some(Access { endpoints, account: account.unwrap_or_default() })
+        };
+
         let Characteristics { cpu, memory, pods, storage, gpu, .. } = characteristics;
         let pods = match seats {
             Some(seats) => seats,
-            // The first buyer gets the whole service.
+            // A service without seats goes to its first buyer as a whole.
             None if access.is_some() && pods.is_zero() => Quantity::units(1),
             None => pods,
         };
         let base = Resources { cpu, memory, pods, storage, gpu };
-        let service = if let Kind::Service(service) = &kind { service.name.clone() } else { String::new() };
+
+        // GPUs with a price of their own aren't covered by the price of the base.
         let PriceText { amount, currency, period, priced, per_gpu } = price;
-        let shared = Resources { gpu: if per_gpu.is_some() { Quantity::ZERO } else { gpu }, ..base };
-        let priced = priced.unwrap_or_else(|| default_priced(&shared));
+        let covered = if per_gpu.is_some() { Resources { gpu: Quantity::ZERO, ..base } } else { base };
+        let priced = priced.unwrap_or_else(|| default_priced(&covered));
+
+        let partitionable = match policies.partitionable {
+            Some(PartitionableText { min, step }) => Some(Partitionable { min, step }),
+            None => seats.map(one_seat),
+        };
+        let service = if let Kind::Service(service) = &kind { service.name.clone() } else { String::new() };
         let mut offer = Self {
             name,
             kind,
             base,
             policies: Policies {
-                partitionable: policies
-                    .partitionable
-                    .map(|PartitionableText { min, step }| Partitionable { min, step })
-                    .or_else(|| seats.map(one_seat)),
+                partitionable,
                 aggregatable: policies
                     .aggregatable
                     .map(|AggregatableText { min_count, max_count }| Aggregatable { min_count, max_count }),

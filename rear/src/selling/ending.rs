@@ -1,4 +1,9 @@
-//! Ends allocations from this side: for the operator, an eviction, a drain, or a cluster that needs the room.
+//! Ends allocations on the provider's initiative: for the operator, an eviction, a drain, or a cluster that needs the
+//! room.
+//!
+//! To *vacate* an allocation is to stop its workers in an orderly way. Contract then ends the sale (`Evict`).
+
+use std::collections::btree_map::Entry;
 
 use kernel::{AllocationId, ContractId, Key, Ticket};
 use manager_messages::{ToContract, ToVfabric};
@@ -13,44 +18,51 @@ use crate::{
 };
 
 impl Seller {
-    /// Begins or ends to drain this node, and responds with the number of allocations that still have capacity here. A
-    /// restart ends it, too.
+    /// Begins or stops draining this node, and responds with the number of allocations that still have capacity here. A
+    /// restart also stops the draining.
     pub(crate) fn drain(&mut self, cx: &mut Context<'_>, capacity: &mut Capacity, ticket: Ticket, on: bool) {
         capacity.drain(cx, on);
-        let here: Vec<_> = capacity.allocations().living().filter(|allocation| is_here(allocation)).collect();
-        let left = here.len();
-        let ending = |allocation: &&Allocation| on && allocation.status != Status::Released;
-        let ending: Vec<_> = here.into_iter().filter(ending).map(|allocation| allocation.id).collect();
-        for id in ending {
-            if !self.ending.contains_key(&id) {
-                self.vacate(cx, capacity, id);
+
+        let mut left = 0;
+        for allocation in capacity.allocations().living().filter(|allocation| is_here(allocation)) {
+            left += 1;
+            let is_ending = allocation.status == Status::Released || self.ending.contains_key(&allocation.id);
+            if on && !is_ending {
+                self.vacate(cx, capacity, allocation.id);
             }
         }
         cx.emit(Effect::Respond { ticket, result: Ok(CommandResponse::Draining { on, left }) });
     }
 
-    /// Ends an allocation in an orderly way. Its workers go first, because their results travel under its contract.
+    /// Ends an allocation in an orderly way. Its workers stop first, because they send their results under its
+    /// contract.
     pub(crate) fn vacate(&mut self, cx: &mut Context<'_>, capacity: &Capacity, id: AllocationId) {
         if !is_local(capacity, id) {
             self.ending.entry(id).or_default();
         }
+
+        let is_active = capacity.allocation(&id).is_some_and(|allocation| allocation.status == Status::Active);
         if is_in_use(capacity, id) {
             cx.emit(Effect::Vacate { allocation: id, notice: None });
-        } else if is_forwarding(capacity, &id)
-            && capacity.allocation(&id).is_some_and(|relayed| relayed.status == Status::Active)
-        {
+        } else if is_active && is_forwarding(capacity, &id) {
+            // The workers of a relayed contract run on another node, so Contract passes the request on to the seller.
             cx.emit(Effect::Contract(ToContract::Vacate { allocation: id }));
         } else {
+            // Nothing is running, so there is nothing to wait for.
             self.vacated(cx, capacity, id);
         }
     }
 
     /// Ends a contract that this node has sold or relayed, as an operator would.
     pub(crate) fn end_contract(&mut self, cx: &mut Context<'_>, capacity: &Capacity, contract: ContractId) {
-        let is_sold = |it: &&Allocation| matches!(it.role, Role::Node { .. } | Role::Forwarding { .. });
-        let sale = capacity.allocations().living().filter(is_sold).find(|it| it.contract == Some(contract));
-        if let Some(id) = sale.filter(|it| matches!(it.status, Status::Inactive | Status::Active)).map(|it| it.id) {
-            self.vacate(cx, capacity, id);
+        let sale = capacity.allocations().living().find(|allocation| {
+            matches!(allocation.role, Role::Node { .. } | Role::Forwarding { .. })
+                && allocation.contract == Some(contract)
+        });
+        if let Some(sale) = sale
+            && matches!(sale.status, Status::Inactive | Status::Active)
+        {
+            self.vacate(cx, capacity, sale.id);
         }
     }
 
@@ -58,30 +70,34 @@ impl Seller {
     pub(crate) fn vacated(&mut self, cx: &mut Context<'_>, capacity: &Capacity, id: AllocationId) {
         if !is_local(capacity, id) && self.ending.contains_key(&id) {
             cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
-        } else if capacity.allocation(&id).is_some_and(|it| it.notice().is_some() && it.status != Status::Released) {
+        } else if let Some(sale) = capacity.allocation(&id)
+            && sale.notice().is_some()
+            && sale.status != Status::Released
+        {
+            // The workloads have left before the deadline of their notice, so the sale can end early.
             self.end_sale(cx, id);
         }
     }
 
     /// Ends a sale at once, unless it is being ended already.
     pub(crate) fn end_sale(&mut self, cx: &mut Context<'_>, id: AllocationId) {
-        self.ending.entry(id).or_insert_with(|| {
+        if let Entry::Vacant(entry) = self.ending.entry(id) {
+            entry.insert(Vec::new());
             cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
-            Vec::new()
-        });
+        }
     }
 
     /// Returns an allocation of this node's capacity, unless it is ending already.
     pub(crate) fn staying<'a>(&self, capacity: &'a Capacity, id: AllocationId) -> Option<&'a Allocation> {
-        capacity.allocation(&id).filter(|it| {
-            matches!(it.status, Status::Inactive | Status::Active)
-                && it.role.flavour().is_some()
-                && it.notice().is_none()
-                && !self.ending.contains_key(&id)
-        })
+        let allocation = capacity.allocation(&id)?;
+        let is_of_this_node = allocation.role.flavour().is_some();
+        let has_ended = matches!(allocation.status, Status::Released | Status::Kept);
+        let is_ending = allocation.notice().is_some() || self.ending.contains_key(&id);
+        if is_of_this_node && !has_ended && !is_ending { Some(allocation) } else { None }
     }
 
-    /// Ends the sold or relayed allocation with this id or contract, or deletes its kept data. Responds once its capacity is free.
+    /// Ends the sold or relayed allocation that has this id or this contract, or deletes its kept data. The operator
+    /// gets the response once the capacity is free.
     pub(crate) fn release_for_operator(
         &mut self,
         cx: &mut Context<'_>,
@@ -119,6 +135,7 @@ impl Seller {
         Ok(())
     }
 
+    /// Adds or undoes an eviction. An accepted command gets its response once it has been carried out.
     pub(crate) fn change_evictions(
         &mut self,
         cx: &mut Context<'_>,
@@ -151,27 +168,33 @@ impl Seller {
 
     /// Ends the sales to evicted workloads.
     pub(crate) fn enforce_evictions(&mut self, cx: &mut Context<'_>, capacity: &Capacity) {
-        let staying = capacity.allocations().living().filter(|sale| !self.ending.contains_key(&sale.id));
-        let evicted = staying.filter_map(|sale| Some((sale.id, self.evictions.covering(capacity, sale)?)));
-        for (allocation, refusal) in evicted.collect::<Vec<_>>() {
-            cx.emit(Effect::Vfabric(ToVfabric::Evicted { allocation, refusal }));
-            self.vacate(cx, capacity, allocation);
+        for sale in capacity.allocations().living() {
+            if self.ending.contains_key(&sale.id) {
+                continue;
+            }
+            if let Some(refusal) = self.evictions.covering(capacity, sale) {
+                cx.emit(Effect::Vfabric(ToVfabric::Evicted { allocation: sale.id, refusal }));
+                self.vacate(cx, capacity, sale.id);
+            }
         }
     }
 }
 
 /// Tells the Virtual Fabric the notice of an allocation, if it has been given one.
-pub(crate) fn send_notice(cx: &mut Context<'_>, capacity: &Capacity, allocation: AllocationId) {
-    let notice = capacity.allocation(&allocation).filter(|it| it.contract.is_some()).and_then(Allocation::notice);
-    if notice.is_some() {
-        cx.emit(Effect::Vacate { allocation, notice });
+pub(crate) fn send_notice(cx: &mut Context<'_>, capacity: &Capacity, id: AllocationId) {
+    let Some(allocation) = capacity.allocation(&id) else { return };
+    let notice = allocation.notice();
+    // A hold, which has no contract, has no workloads that could be told.
+    if notice.is_some() && allocation.contract.is_some() {
+        cx.emit(Effect::Vacate { allocation: id, notice });
     }
 }
 
 /// Returns whether workloads may be running on an allocation of this node's capacity.
 pub(crate) fn is_in_use(capacity: &Capacity, id: AllocationId) -> bool {
-    let status = capacity.allocation(&id).filter(|it| is_here(it)).map(|it| it.status);
-    status.is_some_and(|status| status == Status::Active || is_local(capacity, id) && status != Status::Released)
+    let Some(allocation) = capacity.allocation(&id).filter(|allocation| is_here(allocation)) else { return false };
+    // Only a sale has to be activated by a peering before it can run workloads.
+    if allocation.is_local() { allocation.status != Status::Released } else { allocation.status == Status::Active }
 }
 
 fn is_local(capacity: &Capacity, id: AllocationId) -> bool {

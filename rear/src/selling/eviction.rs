@@ -15,11 +15,11 @@ use crate::{
 pub const EVICTION_PREFIX: &[u8] = b"eviction/";
 /// The most characters of a reason, which has to fit into the customer's messages.
 const MAX_REASON: usize = 160;
-/// How long orders that may be for an [`Unkeyed`] workload are refused. That is enough for it to find another provider, but less
-/// than the minute for which other workloads of the same size wait.
+/// How long this node refuses orders that may be for an evicted [`Unkeyed`] workload. This is long enough for that
+/// workload to find another provider, but shorter than the minute for which other workloads of the same size wait.
 const DIVERSION: Span = Span::secs(45);
 
-/// An evicted workload. Its names are only for display.
+/// An evicted workload. `owner` and `name` are only for display, and play no part in recognising the workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Eviction {
     pub owner: String,
@@ -37,7 +37,8 @@ enum Subject {
     Unkeyed(Box<Unkeyed>),
 }
 
-/// A workload whose orders don't identify it, such as one from version 0.3. Unless it returns to its data, only its Deploy does.
+/// A workload whose orders don't identify it, such as one from version 0.3. Unless the workload returns to its data,
+/// it can only be recognised when it is deployed, by its fingerprint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Unkeyed {
     buyer: Option<NodeId>,
@@ -61,6 +62,7 @@ impl Eviction {
             let text = format!("the reason must be one line of at most {MAX_REASON} characters");
             return Err(Refusal::new(Code::Malformed, text));
         }
+
         let unkeyed = Unkeyed {
             buyer: sale.role.buyer(),
             allocation,
@@ -68,11 +70,14 @@ impl Eviction {
             size: sale.resources,
             fingerprints,
         };
-        let subject = sale.workload.map_or_else(|| Subject::Unkeyed(Box::new(unkeyed)), Subject::Keyed);
+        let subject = match sale.workload {
+            Some(workload) => Subject::Keyed(workload),
+            None => Subject::Unkeyed(Box::new(unkeyed)),
+        };
         Ok(Self { owner, name, reason, since: now, partner: partner_of(sale.custody.customer.as_ref()), subject })
     }
 
-    /// Returns its id, which is the same for repeated evictions of a workload.
+    /// Returns the eviction's id, which is the same for repeated evictions of a workload.
     pub fn id(&self) -> Key {
         let subject = match &self.subject {
             Subject::Keyed(workload) => workload.0,
@@ -91,7 +96,7 @@ impl Eviction {
         Refusal::eviction(format!("stopped by the machine's owner ({domain}){reason}"))
     }
 
-    /// Returns whether an allocation has to end.
+    /// Returns whether a sale runs the evicted workload, and so has to end.
     pub(crate) fn covers(&self, sale: &Allocation) -> bool {
         let is_meant = match &self.subject {
             Subject::Keyed(workload) => sale.workload == Some(*workload),
@@ -114,6 +119,7 @@ impl Eviction {
         let is_meant = match (&self.subject, kept) {
             (Subject::Keyed(evicted), _) => workload == Some(*evicted),
             (Subject::Unkeyed(unkeyed), Some(kept)) => unkeyed.size == *size && unkeyed.allocation == kept,
+            // Any order of the same size may be for the evicted workload, so such orders are only refused briefly.
             (Subject::Unkeyed(unkeyed), None) => unkeyed.size == *size && now.since(self.since) < DIVERSION,
         };
         is_meant && self.is_of(Some(customer), Some(buyer))
@@ -129,9 +135,16 @@ impl Eviction {
         }
     }
 
+    /// Returns whether an order or a sale belongs to the same party as the evicted workload.
     fn is_of(&self, customer: Option<&Customer>, buyer: Option<NodeId>) -> bool {
-        let has_other_buyer = matches!(&self.subject, Subject::Unkeyed(unkeyed) if unkeyed.buyer != buyer);
-        self.partner == partner_of(customer) && (self.partner.is_some() || !has_other_buyer)
+        if self.partner != partner_of(customer) {
+            return false;
+        }
+        match &self.subject {
+            Subject::Keyed(_) => true,
+            // A partner is the same party through whichever supernode it orders. Any other party is known by its node.
+            Subject::Unkeyed(unkeyed) => self.partner.is_some() || unkeyed.buyer == buyer,
+        }
     }
 }
 

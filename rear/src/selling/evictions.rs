@@ -1,4 +1,7 @@
-//! Enforces evictions. Each is stored before its contracts end, so a restart finishes what is left.
+//! Enforces evictions. An eviction is stored before its contracts end, so a restart finishes what is left.
+//!
+//! If a workload can't be recognised by its orders, the Virtual Fabric gets a *bar*: the workload's fingerprint, with
+//! which it refuses to start the workload.
 
 use std::collections::BTreeMap;
 
@@ -13,20 +16,22 @@ use crate::{
     messages::{CommandResponse, Context, Effect, EvictionOrder},
 };
 
-/// Every order is compared with all evictions, which only a person adds.
+/// The most evictions. A limit is needed because every order is compared with all of them. Only a person adds any.
 const MAX_EVICTIONS: usize = 1024;
 
-/// The workloads that must stay off this machine, by the ids of their evictions.
+/// The workloads that must stay off this machine.
 #[derive(Debug, Default)]
-pub(crate) struct Evictions(BTreeMap<Key, Eviction>);
+pub(crate) struct Evictions {
+    by_id: BTreeMap<Key, Eviction>,
+}
 
 impl Evictions {
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Eviction> {
-        self.0.values()
+        self.by_id.values()
     }
 
     pub(crate) fn restore(&mut self, eviction: Eviction) {
-        self.0.insert(eviction.id(), eviction);
+        self.by_id.insert(eviction.id(), eviction);
     }
 
     pub(crate) fn add(
@@ -36,17 +41,21 @@ impl Evictions {
         order: EvictionOrder,
     ) -> Result<(), Refusal> {
         let id = order.allocation;
-        let sale = capacity.allocation(&id).filter(|it| it.role.buyer().is_some() && it.status != Status::Kept);
-        let sale = sale.ok_or_else(|| Refusal::new(Code::NotFound, "the workload has already left this machine"))?;
+        let sale = match capacity.allocation(&id) {
+            Some(sale) if sale.role.buyer().is_some() && sale.status != Status::Kept => sale,
+            Some(_) | None => return Err(Refusal::new(Code::NotFound, "the workload has already left this machine")),
+        };
+
         let eviction = Eviction::new(cx.now, sale, order)?;
-        if self.0.len() >= MAX_EVICTIONS && !self.0.contains_key(&eviction.id()) {
+        if self.by_id.len() >= MAX_EVICTIONS && !self.by_id.contains_key(&eviction.id()) {
             let text = format!(
                 "the limit of {MAX_EVICTIONS} evictions has been reached: remove one with `tombolo evict --undo`"
             );
             return Err(Refusal::new(Code::TooLarge, text));
         }
+
         store(cx, &eviction);
-        self.0.insert(eviction.id(), eviction.clone());
+        self.by_id.insert(eviction.id(), eviction.clone());
         self.update_bars(cx, capacity, &eviction);
         Ok(())
     }
@@ -58,8 +67,9 @@ impl Evictions {
         ticket: Ticket,
         id: Key,
     ) -> Result<(), Refusal> {
-        let eviction =
-            self.0.remove(&id).ok_or_else(|| Refusal::new(Code::NotFound, format!("there is no eviction {id}")))?;
+        let Some(eviction) = self.by_id.remove(&id) else {
+            return Err(Refusal::new(Code::NotFound, format!("there is no eviction {id}")));
+        };
         cx.emit(Effect::Keep(Row::drop(Table::Starts, eviction.row_key())));
         self.update_bars(cx, capacity, &eviction);
         cx.emit(Effect::Respond { ticket, result: Ok(CommandResponse::LendingChanged) });
@@ -68,7 +78,8 @@ impl Evictions {
 
     /// Returns what the customer of a sale is told, if an eviction ends it.
     pub(super) fn covering(&self, capacity: &Capacity, sale: &Allocation) -> Option<Refusal> {
-        Some(explain(capacity, self.iter().find(|eviction| eviction.covers(sale))?))
+        let eviction = self.iter().find(|eviction| eviction.covers(sale))?;
+        Some(explain(capacity, eviction))
     }
 
     /// Refuses an order for an evicted workload.
@@ -80,32 +91,39 @@ impl Evictions {
         size: &Resources,
         consumer: Consumer<'_>,
     ) -> Result<(), Refusal> {
-        let kept = capacity.allocation(&id).map(|it| it.id);
-        self.iter().find(|it| it.refuses(now, consumer, size, kept)).map_or(Ok(()), |it| Err(explain(capacity, it)))
+        let kept = capacity.allocation(&id).map(|allocation| allocation.id);
+        match self.iter().find(|eviction| eviction.refuses(now, consumer, size, kept)) {
+            Some(eviction) => Err(explain(capacity, eviction)),
+            None => Ok(()),
+        }
     }
 
     /// Tells the Virtual Fabric which workloads must not start in a new peering, if there are any.
     pub(super) fn send_bars(&self, cx: &mut Context<'_>, capacity: &Capacity, id: AllocationId) {
-        let sale = capacity.allocation(&id).filter(|sale| self.iter().any(|it| !it.barred_on(sale).is_empty()));
-        cx.emit_all(sale.map(|sale| self.bars(capacity, sale)));
+        let Some(sale) = capacity.allocation(&id) else { return };
+        if self.iter().any(|eviction| !eviction.barred_on(sale).is_empty()) {
+            cx.emit(self.bars(capacity, sale));
+        }
     }
 
     pub(crate) fn rebase_times(&mut self, cx: &mut Context<'_>, set: &ClockCorrection) {
-        for eviction in self.0.values_mut() {
+        for eviction in self.by_id.values_mut() {
             if set.rebase_changes(eviction) {
                 store(cx, eviction);
             }
         }
     }
 
+    /// Sends new bars for the active sales that an added or removed eviction concerns.
     fn update_bars(&self, cx: &mut Context<'_>, capacity: &Capacity, changed: &Eviction) {
-        let affected = capacity
-            .allocations()
-            .living()
-            .filter(|sale| sale.status == Status::Active && !changed.barred_on(sale).is_empty());
-        cx.emit_all(affected.map(|sale| self.bars(capacity, sale)));
+        for sale in capacity.allocations().living() {
+            if sale.status == Status::Active && !changed.barred_on(sale).is_empty() {
+                cx.emit(self.bars(capacity, sale));
+            }
+        }
     }
 
+    /// Returns the message that lists all workloads that must not start on a sale, each with the reason.
     fn bars(&self, capacity: &Capacity, sale: &Allocation) -> Effect {
         let mut workloads = Vec::new();
         for eviction in self.iter() {

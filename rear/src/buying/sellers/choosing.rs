@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::{FlavourId, Key, NodeId, RequestId};
 use manager_messages::{OfferQuery, Site, ToDiscovery};
-use rear_proto::{Code, Flavour, Refusal, Selector, flavour::Party, local::Candidate, price::Rate, selector::Match};
+use rear_proto::{Code, Refusal, Selector, flavour::Party, local::Candidate, price::Rate, selector::Match};
 
 use super::Sellers;
 use crate::{
@@ -19,6 +19,7 @@ use crate::{
     rank::{self, Ranked},
 };
 
+/// The further sellers through which an offer can be ordered, by the offer's owner and id.
 type Detours = BTreeMap<(NodeId, FlavourId), VecDeque<Party>>;
 
 impl Sellers {
@@ -32,20 +33,25 @@ impl Sellers {
         })
     }
 
-    /// Ranks candidates as a request would, best first; leaves out those that don't match the selector.
+    /// Ranks candidates as a request would, best first. Candidates that don't match the selector are left out.
     pub(crate) fn rank(&self, offers: &Offers, selector: &Selector, candidates: Vec<Candidate>) -> Vec<Ranked> {
-        let is_own = |flavour: &Flavour| offers.is_own(flavour);
-        rank::rank(&offers.me(), is_own, selector, candidates, &self.ratings, &self.config.ranking)
+        rank::rank(
+            &offers.me(),
+            |flavour| offers.is_own(flavour),
+            selector,
+            candidates,
+            &self.ratings,
+            &self.config.ranking,
+        )
     }
 
     /// Returns the candidates that suit a search, best first, each with the partition to order.
     fn ranked(&self, offers: &Offers, search: &Search, candidates: Vec<Candidate>) -> Vec<(Candidate, Match)> {
-        match search.data {
-            Some(_) => self.paths_to_data(offers, search, candidates),
-            None => {
-                self.rank(offers, &search.selector, candidates).into_iter().map(|it| (it.candidate, it.fit)).collect()
-            }
+        if search.data.is_some() {
+            return self.paths_to_data(offers, search, candidates);
         }
+        let ranked = self.rank(offers, &search.selector, candidates);
+        ranked.into_iter().map(|Ranked { candidate, fit, .. }| (candidate, fit)).collect()
     }
 
     pub(crate) fn check_price(&self, price: Rate) -> Result<(), Refusal> {
@@ -57,7 +63,7 @@ impl Sellers {
         self.config.max_price.limit(attempt.ceiling(most, self.config.tolerance_percent))
     }
 
-    /// Returns the attempts for the search of the replica with this origin.
+    /// Returns the attempts for a search, best first. `origin` identifies the replica that searches.
     pub(crate) fn attempts(
         &self,
         offers: &Offers,
@@ -67,81 +73,104 @@ impl Sellers {
         candidates: Vec<Candidate>,
     ) -> Vec<Attempt> {
         let (candidates, mut detours) = self.split_detours(offers, candidates);
-        let mut attempts: Vec<_> = self
-            .ranked(offers, search, candidates)
-            .into_iter()
-            .map(|(candidate, fit)| {
-                let is_of_domain = offers.is_of_domain(&candidate.flavour);
-                let detours = detours.remove(&(candidate.flavour.owner, candidate.flavour.id)).unwrap_or_default();
-                let packing = if is_of_domain { packing.cost(&candidate.flavour) } else { PackingCost::default() };
-                Attempt { detours, packing, ..Attempt::new(candidate, is_of_domain, fit.partition, fit.price) }
-            })
-            .filter(|attempt| !origin.is_some_and(|origin| self.avoids(&origin, attempt.seller.node, attempt.flavour)))
-            .filter(|attempt| !search.options.avoids(Site::Remote(attempt.capacity.1)))
-            .collect();
-        // A guest can lose its work, so free room in the own domain comes first, including any that isn't cached.
-        if search.data.is_none() && attempts.iter().any(|it| it.has_notice || it.packing.matters()) {
-            attempts.sort_by_key(|it| (!it.is_free_at_home(), it.packing));
-            if self.knows_own_offers && search.rounds == 0 && self.config.rounds > 0 {
-                attempts.retain(|it| it.is_free_at_home() && !it.packing.matters());
+        let mut attempts = Vec::new();
+        for (candidate, fit) in self.ranked(offers, search, candidates) {
+            let is_of_domain = offers.is_of_domain(&candidate.flavour);
+            let detours = detours.remove(&(candidate.flavour.owner, candidate.flavour.id)).unwrap_or_default();
+            let packing = if is_of_domain { packing.cost(&candidate.flavour) } else { PackingCost::default() };
+            let attempt =
+                Attempt { detours, packing, ..Attempt::new(candidate, is_of_domain, fit.partition, fit.price) };
+
+            let has_failed_before =
+                origin.is_some_and(|origin| self.avoids(&origin, attempt.seller.node, attempt.flavour));
+            let is_reserved = search.options.avoids(Site::Remote(attempt.origin()));
+            if !has_failed_before && !is_reserved {
+                attempts.push(attempt);
             }
         }
+
+        // A guest can lose its work, so room that is free of charge in this node's own domain comes first.
+        if search.data.is_none() && attempts.iter().any(|attempt| attempt.has_notice || attempt.packing.matters()) {
+            attempts.sort_by_key(|attempt| (!attempt.is_free_at_home(), attempt.packing));
+
+            // The index may not have all of the domain's offers, so anything less than ideal waits for the first
+            // discovery.
+            let will_discover = search.rounds == 0 && self.config.rounds > 0;
+            if self.knows_own_offers && will_discover {
+                attempts.retain(|attempt| attempt.is_free_at_home() && !attempt.packing.matters());
+            }
+        }
+
+        // The sort is stable, so the order above still decides between clusters of the same rank.
         if let Some(together) = search.options.together {
-            attempts.sort_by_key(|it| together.rank(it.cluster));
+            attempts.sort_by_key(|attempt| together.rank(attempt.cluster));
         }
         attempts
     }
 
-    /// Queues the affordable attempts. `preemption` rates the machine on which the search could preempt guests instead.
+    /// Queues the affordable attempts, and records a refusal for the others. `preemption` rates the machine on which
+    /// the search could preempt guests instead of taking free room.
     pub(crate) fn enqueue(&self, search: &mut Search, attempts: Vec<Attempt>, preemption: Option<PackingCost>) {
         search.standby.spared.clear();
-        for attempt in attempts.into_iter().filter(|attempt| !self.removed.contains(&attempt.seller.node)) {
-            let price = attempt.price;
-            if let Err(refusal) = self.config.max_price.check(price) {
-                if search.is_worth_trying(&attempt) {
-                    search.note_refusal(attempt.seller.node, refusal);
-                }
+        for attempt in attempts {
+            if self.removed.contains(&attempt.seller.node) || !search.is_worth_trying(&attempt) {
                 continue;
             }
-            match search.ceiling.map(|ceiling| (price.within(&ceiling), ceiling)) {
-                None | Some((Some(true), _))
-                    if preemption.is_some_and(|it| it.beats(attempt.packing)) && search.is_worth_trying(&attempt) =>
-                {
-                    search.standby.spared.push(attempt)
-                }
-                None | Some((Some(true), _)) => search.enqueue(attempt),
-                Some((within, ceiling)) if search.is_worth_trying(&attempt) => {
-                    let code = if within.is_some() { Code::PriceTooLow } else { Code::CurrencyMismatch };
-                    let text = format!(
-                        "offer {}: the price of {price} is not within the maximum price of {ceiling}",
-                        attempt.flavour
-                    );
-                    search.note_refusal(attempt.seller.node, Refusal::new(code, text));
-                }
-                Some(_) => {}
+
+            if let Err(refusal) = self.check_affordable(&attempt, search.ceiling) {
+                search.note_refusal(attempt.seller.node, refusal);
+            } else if preemption.is_some_and(|cost| cost.beats(attempt.packing)) {
+                search.standby.spared.push(attempt);
+            } else {
+                search.enqueue(attempt);
             }
         }
     }
 
-    /// Of the offers that also have a direct path, keeps the first path, since Discovery knows which is likely to work. Returns the
-    /// sellers on the others, by owner and flavour.
-    fn split_detours(&self, offers: &Offers, mut candidates: Vec<Candidate>) -> (Vec<Candidate>, Detours) {
-        let key = |flavour: &Flavour| (flavour.owner, flavour.id);
-        let direct = candidates.iter().map(|it| &it.flavour).filter(|flavour| offers.is_direct(flavour));
-        let direct: BTreeSet<_> = direct.map(key).collect();
+    /// Checks an attempt's price against this node's maximum price, and then against the `ceiling` of its search.
+    fn check_affordable(&self, attempt: &Attempt, ceiling: Option<Rate>) -> Result<(), Refusal> {
+        let price = attempt.price;
+        self.check_price(price)?;
+
+        let Some(ceiling) = ceiling else { return Ok(()) };
+        let code = match price.within(&ceiling) {
+            Some(true) => return Ok(()),
+            Some(false) => Code::PriceTooLow,
+            None => Code::CurrencyMismatch,
+        };
+        let text =
+            format!("offer {}: the price of {price} is not within the maximum price of {ceiling}", attempt.flavour);
+        Err(Refusal::new(code, text))
+    }
+
+    /// Reduces each offer that can be ordered directly from its owner to a single candidate. Returns the remaining
+    /// candidates, and the sellers on the other paths as detours.
+    fn split_detours(&self, offers: &Offers, candidates: Vec<Candidate>) -> (Vec<Candidate>, Detours) {
+        let with_direct_path: BTreeSet<_> = candidates
+            .iter()
+            .filter(|candidate| offers.is_direct(&candidate.flavour))
+            .map(|candidate| (candidate.flavour.owner, candidate.flavour.id))
+            .collect();
+
+        let mut remaining = Vec::new();
         let mut detours = Detours::new();
-        candidates.retain(|Candidate { flavour, .. }| {
-            if !offers.is_of_domain(flavour) || !direct.contains(&key(flavour)) {
-                return true;
+        for candidate in candidates {
+            let flavour = &candidate.flavour;
+            let key = (flavour.owner, flavour.id);
+            if !offers.is_of_domain(flavour) || !with_direct_path.contains(&key) {
+                remaining.push(candidate);
+            } else if let Some(sellers) = detours.get_mut(&key) {
+                if !self.removed.contains(&flavour.provider.node) {
+                    sellers.push_back(flavour.provider.clone());
+                }
+            } else {
+                // Keep the first path, whether or not it is the direct one, since Discovery knows which is likely to
+                // work.
+                detours.insert(key, VecDeque::new());
+                remaining.push(candidate);
             }
-            let is_first = !detours.contains_key(&key(flavour));
-            let others = detours.entry(key(flavour)).or_default();
-            if !is_first && !self.removed.contains(&flavour.provider.node) {
-                others.push_back(flavour.provider.clone());
-            }
-            is_first
-        });
-        (candidates, detours)
+        }
+        (remaining, detours)
     }
 
     /// Returns a standby order for each offer that suits a search, best first.
@@ -151,13 +180,14 @@ impl Sellers {
         search: &Search,
         mut candidates: Vec<Candidate>,
     ) -> impl Iterator<Item = Target> {
-        candidates.retain(|it| !self.removed.contains(&it.flavour.provider.node));
+        candidates.retain(|candidate| !self.removed.contains(&candidate.flavour.provider.node));
         self.ranked(offers, search, candidates).into_iter().filter_map(|(candidate, fit)| {
             let is_own = offers.is_of_domain(&candidate.flavour);
             let attempt = Attempt::new(candidate.clone(), is_own, fit.partition, fit.price);
-            let is_affordable = search.ceiling.is_none_or(|ceiling| fit.price.within(&ceiling) == Some(true))
-                && self.config.max_price.check(fit.price).is_ok();
-            is_affordable.then(|| Target::new(&candidate.flavour, is_own, Machine::Other(Box::new(attempt))))
+            if self.check_affordable(&attempt, search.ceiling).is_err() {
+                return None;
+            }
+            Some(Target::new(&candidate.flavour, is_own, Machine::Other(Box::new(attempt))))
         })
     }
 }

@@ -1,4 +1,7 @@
-//! The buyer's orders for the offer that has its data. The provider grants them more than that offer shows as available.
+//! Orders with which a buyer returns to the offer that has its data.
+//!
+//! The provider grants such an order more than the offer shows as available. If the offer has been withdrawn, the
+//! provider shows a *stub* in its place, through which the buyer can reach its data, but run nothing.
 
 use std::collections::BTreeMap;
 
@@ -29,81 +32,105 @@ impl Sellers {
         candidates: Vec<Candidate>,
     ) -> Vec<(Candidate, Match)> {
         let (stubs, mut paths): (Vec<_>, Vec<_>) =
-            candidates.into_iter().partition(|it| Stub::of(&it.flavour).is_some());
+            candidates.into_iter().partition(|candidate| Stub::of(&candidate.flavour).is_some());
+
+        // Choose each partition first. Then show the whole offer as available, or the ranking would drop a full offer.
         let mut fits = BTreeMap::new();
         for Candidate { flavour, .. } in &mut paths {
-            fits.extend(search.fit(flavour).map(|fit| ((flavour.provider.node, flavour.id), fit)));
+            if let Some(fit) = search.fit(flavour) {
+                fits.insert((flavour.provider.node, flavour.id), fit);
+            }
             flavour.available = flavour.base;
         }
-        let with_fit = |Ranked { candidate, .. }| {
-            let fit = fits.remove(&(candidate.flavour.provider.node, candidate.flavour.id))?;
-            Some((candidate, fit))
-        };
-        let for_nothing = |stub: Candidate| {
-            let shown = &stub.flavour.price;
-            let currency = search.ceiling.map_or(shown.currency, |ceiling| ceiling.currency);
-            let price = Rate { amount: Money(0), currency, period: shown.period };
-            (stub, Match { price, partition: Resources::default() })
-        };
-        let stubs = stubs.into_iter().filter(|_| search.is_idle()).map(for_nothing);
-        self.rank(offers, &search.selector, paths).into_iter().filter_map(with_fit).chain(stubs).collect()
+
+        let mut ranked = Vec::new();
+        for Ranked { candidate, .. } in self.rank(offers, &search.selector, paths) {
+            if let Some(fit) = fits.remove(&(candidate.flavour.provider.node, candidate.flavour.id)) {
+                ranked.push((candidate, fit));
+            }
+        }
+
+        // A stub only sells an empty partition, free of charge, which is of no use to a search that will run something.
+        if search.is_idle() {
+            for stub in stubs {
+                let shown = &stub.flavour.price;
+                let currency = search.ceiling.map_or(shown.currency, |ceiling| ceiling.currency);
+                let price = Rate { amount: Money(0), currency, period: shown.period };
+                ranked.push((stub, Match { price, partition: Resources::default() }));
+            }
+        }
+        ranked
     }
 }
 
 impl Search {
-    /// Notes the facts about the offer with the data that may explain a failure.
+    /// Notes facts about the offer with the data, which may later explain a failure or decide a probe.
     pub(crate) fn note_offers(&mut self, candidates: &[Candidate]) {
-        self.stub = candidates.iter().find_map(|it| Stub::of(&it.flavour));
-        let latest = candidates.iter().filter(|it| Stub::of(&it.flavour).is_none()).max_by_key(|it| it.seen);
-        if let Some((probe, Candidate { flavour, .. })) = self.probe.as_mut().zip(latest) {
-            probe.available = flavour.available;
-            probe.reclaimable = Probe::reclaimable(flavour);
-            if let Err(shortage) = flavour.base.holds(&self.need()) {
-                let text = format!("the provider's offer is too small, even when none of it is in use ({shortage})");
-                self.note_refusal(flavour.provider.node, Refusal::new(Code::TooLarge, text));
-            }
+        self.stub = candidates.iter().find_map(|candidate| Stub::of(&candidate.flavour));
+
+        let Some(probe) = &mut self.probe else { return };
+        let offers = candidates.iter().filter(|candidate| Stub::of(&candidate.flavour).is_none());
+        let Some(Candidate { flavour: latest, .. }) = offers.max_by_key(|candidate| candidate.seen) else { return };
+        probe.available = latest.available;
+        probe.reclaimable = Probe::reclaimable(latest);
+
+        if let Err(shortage) = latest.base.holds(&self.need()) {
+            let text = format!("the provider's offer is too small, even when none of it is in use ({shortage})");
+            self.note_refusal(latest.provider.node, Refusal::new(Code::TooLarge, text));
         }
     }
 
+    /// Returns all that the search needs, including the storage that a search with data leaves out of its selector.
     pub(crate) fn need(&self) -> Resources {
         Resources { storage: self.storage, ..self.selector.need() }
     }
 
-    /// Returns the order for an offer. A probe orders only the difference, but must be able to pay for the whole.
+    /// Returns the partition to order from the offer with the data, and its price; `None` if an order would be in vain.
     pub(crate) fn fit(&self, flavour: &Flavour) -> Option<Match> {
-        let whole = match self.probe {
-            Some(_) => partition::covering(flavour, &self.need()).ok()?,
-            None if self.options.only_collects
-                && !self.storage.is_zero()
-                && is_full_lender(flavour, &self.selector.need()) =>
-            {
-                Resources { storage: self.storage, ..Resources::default() }
-            }
-            None => partition_for(flavour, &self.need())?,
+        if let Some(probe) = self.probe {
+            // A probe orders only the difference, but must be able to pay for the whole.
+            let whole = partition::covering(flavour, &self.need()).ok()?;
+            return Some(Match { price: flavour.price_of(&whole)?, partition: whole.saturating_sub(&probe.present) });
+        }
+
+        let is_collector = self.options.only_collects && !self.storage.is_zero();
+        let partition = if is_collector && is_full_lender(flavour, &self.selector.need()) {
+            // A full lender runs a collector on top of its offer, if the order is for nothing but storage.
+            Resources { storage: self.storage, ..Resources::default() }
+        } else {
+            partition_for(flavour, &self.need())?
         };
-        let partition = self.probe.map_or(whole, |probe| whole.saturating_sub(&probe.present));
-        Some(Match { price: flavour.price_of(&whole)?, partition })
+        Some(Match { price: flavour.price_of(&partition)?, partition })
     }
 }
 
 /// Returns whether an offer has no room for a collector, but would run one anyway.
 fn is_full_lender(flavour: &Flavour, need: &Resources) -> bool {
-    let is_free = |part| flavour.available.holds(&Resources { storage: Quantity::ZERO, ..part }).is_ok();
     LendingTerms::read(&flavour.properties).notice.is_some()
         && !flavour.properties.is_from_cluster()
-        && !partition::covering(flavour, need).is_ok_and(is_free)
+        && !partition::covering(flavour, need).is_ok_and(|part| shows_room_for(flavour, &part))
 }
 
-/// Returns the partition to order; `None` if the provider would refuse it. An order without a need only reaches the data.
+/// Returns the partition to order; `None` if the provider would refuse it.
 fn partition_for(flavour: &Flavour, need: &Resources) -> Option<Resources> {
-    // An offer shows nothing while it is paused, for example for a full disk, and that may be over by now.
-    let may_be_free = |part: &Resources| {
-        flavour.available.is_zero() || flavour.available.holds(&Resources { storage: Quantity::ZERO, ..*part }).is_ok()
-    };
     if need.is_zero() {
-        // An empty partition can't write, and earlier versions refuse it, so that is the last resort.
-        let least = partition::covering(flavour, &Resources { pods: Quantity::units(1), ..*need });
-        return Some(least.ok().filter(may_be_free).unwrap_or_default());
+        // An order without a need only wants to reach the data. An empty partition is the last resort for that, since
+        // it can't write, and providers of earlier versions refuse it.
+        return match partition::covering(flavour, &Resources { pods: Quantity::units(1), ..*need }) {
+            Ok(smallest) if may_have_room_for(flavour, &smallest) => Some(smallest),
+            Ok(_) | Err(_) => Some(Resources::default()),
+        };
     }
-    partition::covering(flavour, need).ok().filter(may_be_free)
+    partition::covering(flavour, need).ok().filter(|part| may_have_room_for(flavour, part))
+}
+
+/// Returns whether a partition is worth ordering. An offer shows nothing as available while it is paused, for example
+/// because of a full disk, and the pause may be over by now.
+fn may_have_room_for(flavour: &Flavour, part: &Resources) -> bool {
+    flavour.available.is_zero() || shows_room_for(flavour, part)
+}
+
+/// Returns whether an offer shows room for a partition, apart from the storage that a returning buyer is assured of.
+fn shows_room_for(flavour: &Flavour, part: &Resources) -> bool {
+    flavour.available.holds(&Resources { storage: Quantity::ZERO, ..*part }).is_ok()
 }

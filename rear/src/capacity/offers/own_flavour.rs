@@ -50,6 +50,7 @@ impl rear_proto::Record for OwnFlavour {
     const VERSION: u16 = 3;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
+        // Later versions only append fields, so it is enough to append their defaults to the row.
         let lacking = match version {
             1 => codec::encode(&(None::<Access>, None::<Money>)),
             2 => codec::encode(&None::<Money>),
@@ -64,6 +65,12 @@ impl rear_proto::Record for OwnFlavour {
 /// # Errors
 /// When a row can't be read.
 pub fn configured_offers<'a>(rows: impl IntoIterator<Item = &'a [u8]>) -> Result<Vec<Offer>, RecordError> {
-    let own = rows.into_iter().map(|row| decode::<OwnFlavour>(Table::Flavours, row));
-    own.filter_map(|own| own.map(|own| (!own.by_hand).then_some(own.offer)).transpose()).collect()
+    let mut offers = Vec::new();
+    for row in rows {
+        let own: OwnFlavour = decode(Table::Flavours, row)?;
+        if !own.by_hand {
+            offers.push(own.offer);
+        }
+    }
+    Ok(offers)
 }

@@ -1,4 +1,7 @@
-//! Describes the guests of each offer to `preemption.rs`, and has slots yield as it plans.
+//! Describes the guests of each offer to the planner in `preemption.rs`, and makes slots yield as it has planned.
+//!
+//! A slot that *yields* finishes its current task and starts no other, so that it can be handed over without losing
+//! work.
 
 use std::collections::BTreeSet;
 
@@ -14,11 +17,13 @@ use crate::{
     preemption::{Activity, Borrower, Occupant, Party, Plan, Scene, TURN},
 };
 
-/// How long a collector may stay where other guests can't; enough for some gigabytes over a home connection.
+/// How long a collector may stay where other guests can't. This is enough to send some gigabytes over a home
+/// connection.
 const COLLECTOR_GRACE: Span = Span::secs(1800);
 
 impl Queue {
-    /// Describes an offer, optionally with a further standby order.
+    /// Describes an offer for the planner. `further` is a standby order that isn't queued, but should be planned for
+    /// too.
     pub(crate) fn scene(
         &self,
         offers: &Offers,
@@ -30,9 +35,10 @@ impl Queue {
     ) -> Scene {
         let guests = allocations
             .parts_of(&flavour)
-            .filter_map(|it| self.occupant(offers, allocations, terms, now, it))
+            .filter_map(|part| self.occupant(offers, allocations, terms, now, part))
             .collect();
         let mut scene = Scene { now, guests, ..Scene::default() };
+
         for &StandbyOrder { id, part, borrower, .. } in self.of(flavour).chain(further) {
             match borrower {
                 None => scene.owners.push((id, part)),
@@ -42,6 +48,7 @@ impl Queue {
                 Some(_) => {}
             }
         }
+
         if let Some(offered) = offers.unpaused(allocations, &flavour) {
             scene.base = offered.base;
             scene.room = allocations.without_guests(&offered);
@@ -49,12 +56,14 @@ impl Queue {
             scene.reclaimed = terms.reclaimed(offers, &flavour);
         }
         if Mutation::NoticePerRepeat.is_active() {
-            let leaving = allocations.parts_of(&flavour).filter(|it| it.notice().is_some());
-            scene.room = leaving.fold(scene.room, |room, it| room.saturating_sub(&it.resources));
+            for leaving in allocations.parts_of(&flavour).filter(|part| part.notice().is_some()) {
+                scene.room = scene.room.saturating_sub(&leaving.resources);
+            }
         }
         scene
     }
 
+    /// Describes an allocation for the planner; `None` if the allocation is no guest, or is leaving already.
     fn occupant(
         &self,
         offers: &Offers,
@@ -64,13 +73,21 @@ impl Queue {
         allocation: &Allocation,
     ) -> Option<Occupant> {
         let id = allocation.id;
-        let guest = allocation.guest.filter(|it| it.leaving.is_none() && allocation.status != Status::Released)?;
-        let activity = match self.yielding.get(&id) {
-            _ if guest.is_collector && now.since(guest.since) < COLLECTOR_GRACE => Activity::Collecting,
-            Some(true) => Activity::BetweenTasks,
-            _ if allocation.is_slot => Activity::Task,
-            _ => Activity::Continuous,
+        let guest = allocation.guest?;
+        if guest.leaving.is_some() || allocation.status == Status::Released {
+            return None;
+        }
+
+        let activity = if guest.is_collector && now.since(guest.since) < COLLECTOR_GRACE {
+            Activity::Collecting
+        } else if self.has_yielded(&id) {
+            Activity::BetweenTasks
+        } else if allocation.is_slot {
+            Activity::Task
+        } else {
+            Activity::Continuous
         };
+
         let must_leave = if activity == Activity::Collecting {
             None
         } else if terms.lending().pause.is_some() {
@@ -78,27 +95,40 @@ impl Queue {
         } else if terms.last_call(guest.notice).is_some_and(|at| at <= now) {
             Some(NoticeCause::Hours)
         } else if guest.is_collector && is_storage_only(&allocation.resources) {
+            // This collector runs on top of the offer, at the owner's expense, and its grace is over.
             Some(NoticeCause::Owner)
+        } else if allocation.devices.iter().any(|gpu| terms.is_used_outside(offers, gpu)) {
+            Some(NoticeCause::OutsideUse)
         } else {
-            allocation.devices.iter().any(|gpu| terms.is_used_outside(offers, gpu)).then_some(NoticeCause::OutsideUse)
+            None
         };
+
         let part = allocations.reclaimable(allocation);
         Some(Occupant { id, party: Party::Domain(guest.domain), part, since: guest.since, activity, must_leave })
     }
 
-    /// Notes whether capacity is idle for the sake of the borrower's order of a flavour.
+    /// Notes whether a flavour's plan keeps capacity idle for the sake of the borrower that is next in line.
     pub(crate) fn note_idle(&mut self, now: Time, flavour: FlavourId, plan: &Plan) {
         let is_idle = plan.is_turn_settled || self.has_idle_slot(plan);
-        for order in self.orders.iter_mut().filter(|it| it.flavour == flavour && it.borrower.is_some()) {
-            order.idle_since = is_idle.then_some(order.idle_since.unwrap_or(now));
+        for order in &mut self.orders {
+            if order.flavour == flavour && order.borrower.is_some() {
+                order.note_idle(now, is_idle);
+            }
         }
     }
 
+    /// Returns whether any of the slots that yield under a plan has finished its last task.
     pub(super) fn has_idle_slot(&self, plan: &Plan) -> bool {
-        plan.yielding.iter().any(|id| self.yielding.get(id) == Some(&true))
+        plan.yielding.iter().any(|id| self.has_yielded(id))
     }
 
-    /// Tells the slots that begin to yield, and those that may go on.
+    /// Returns whether a slot yields, and has finished its last task.
+    pub(super) fn has_yielded(&self, id: &AllocationId) -> bool {
+        self.yielding.get(id) == Some(&true)
+    }
+
+    /// Replaces the set of slots that yield. Tells the slots that begin to yield, and the slots that may start tasks
+    /// again.
     pub(crate) fn set_yielding(
         &mut self,
         cx: &mut Context<'_>,
@@ -106,20 +136,25 @@ impl Queue {
         yielding: &BTreeSet<AllocationId>,
     ) {
         let before = std::mem::take(&mut self.yielding);
-        let staying = allocations.present().filter(|it| it.notice().is_none());
-        for allocation in staying.map(|it| it.id).collect::<Vec<_>>() {
-            let on = yielding.contains(&allocation);
-            if on {
-                self.yielding.insert(allocation, before.get(&allocation) == Some(&true));
+        // A slot with a notice is leaving, and must not be told that it may go on.
+        for allocation in allocations.present().filter(|allocation| allocation.notice().is_none()) {
+            let id = allocation.id;
+            let yields = yielding.contains(&id);
+            if yields {
+                let is_idle = before.get(&id) == Some(&true);
+                self.yielding.insert(id, is_idle);
             }
-            if on != before.contains_key(&allocation) {
-                cx.emit(Effect::Vfabric(ToVfabric::Yield { allocation, on }));
+            if yields != before.contains_key(&id) {
+                cx.emit(Effect::Vfabric(ToVfabric::Yield { allocation: id, on: yields }));
             }
         }
     }
 
+    /// Notes that a yielding slot has finished its last task.
     pub(crate) fn note_yielded(&mut self, id: AllocationId) {
-        self.yielding.entry(id).and_modify(|is_idle| *is_idle = true);
+        if let Some(is_idle) = self.yielding.get_mut(&id) {
+            *is_idle = true;
+        }
     }
 
     /// Tells a new worker that its slot yields, if it does.
@@ -130,24 +165,27 @@ impl Queue {
         }
     }
 
+    /// Returns the next time at which the clock alone may change a plan.
     pub(crate) fn next_review(&self, allocations: &Allocations, terms: &Terms, now: Time) -> Option<Time> {
-        let has_borrower = self.orders().any(|it| it.borrower.is_some());
-        let of_guests = allocations.present_guests().flat_map(|(_, guest)| {
-            [
-                terms.last_call(guest.notice),
-                has_borrower.then_some(guest.since + TURN),
-                guest.is_collector.then_some(guest.since + COLLECTOR_GRACE),
-            ]
-        });
-        let notices = allocations.present().filter_map(|it| Some(it.notice()?.deadline));
-        of_guests
-            .chain(terms.deadlines())
-            .flatten()
-            .chain(self.orders().filter_map(StandbyOrder::lapses))
-            .chain(self.taken.values().map(|taken| taken.until))
-            .chain(self.turns.iter().map(Turn::lapses))
-            .chain(notices)
-            .filter(|at| *at > now)
-            .min()
+        let mut times: Vec<Time> = terms.deadlines().into_iter().flatten().collect();
+
+        let has_borrower = self.orders().any(|order| order.borrower.is_some());
+        for (_, guest) in allocations.present_guests() {
+            if let Some(last_call) = terms.last_call(guest.notice) {
+                times.push(last_call);
+            }
+            if has_borrower {
+                times.push(guest.since + TURN);
+            }
+            if guest.is_collector {
+                times.push(guest.since + COLLECTOR_GRACE);
+            }
+        }
+
+        times.extend(self.orders().filter_map(StandbyOrder::lapses));
+        times.extend(self.taken.values().map(|taken| taken.until));
+        times.extend(self.turns.iter().map(Turn::lapses));
+        times.extend(allocations.present().filter_map(Allocation::notice).map(|notice| notice.deadline));
+        times.into_iter().filter(|at| *at > now).min()
     }
 }

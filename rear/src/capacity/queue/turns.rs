@@ -1,7 +1,8 @@
-//! Turns between *colleagues*: the users of one domain, whether it owns this machine or borrows it.
+//! Turns between *colleagues*: the users of one domain, whether that domain owns this machine or borrows it.
 //!
-//! A standby order for which no other domain makes room can get the slots of a colleague who holds more. At each offer, one such
-//! order per domain is next in line. It never gets slots of its own node, whose queue settles those turns.
+//! If no other domain makes room for a standby order, the order can get the slots of a colleague who holds more. At
+//! each offer, one such order per domain is next in line. An order never gets slots that its own node holds, because
+//! that node's own queue settles the turns between its workloads.
 
 use kernel::{DomainKey, FlavourId, Key, Resource, Resources, Span, Time};
 use manager_messages::Holder;
@@ -19,9 +20,9 @@ use crate::{
 pub(crate) struct Turn {
     order: StandbyOrder,
     holder: Holder,
-    /// The most that its domain can hold here, if the quota is what the order waits for.
+    /// The most that the buyer's domain can hold here. Only set if the order waits for quota.
     limit: Option<Resources>,
-    /// Whether it has its room once the slots with a notice have left.
+    /// Whether the order will have its room once the slots with a notice have left.
     is_settled: bool,
 }
 
@@ -47,40 +48,62 @@ impl Turn {
         Party::User(self.holder.user)
     }
 
-    /// Returns whether a domain's other orders would take the quota that this one waits for.
+    /// Returns whether other orders of a domain would take the quota that this turn waits for.
     fn needs_quota_of(&self, borrower: Option<DomainKey>) -> bool {
         self.limit.is_some() && self.order.borrower == borrower
     }
 
-    /// Returns whether its room is kept from a borrower, or else from owners.
+    /// Returns whether this turn's room is kept from a borrower, or from owners if `borrower` is `None`.
     fn is_ahead_of(&self, borrower: Option<DomainKey>) -> bool {
-        self.order.borrower.is_none() || self.order.borrower == borrower || self.is_settled && borrower.is_some()
+        // An owner's turn goes before everybody. A borrower's turn goes before the rest of its domain and, once it is
+        // settled, before other borrowers too.
+        let is_of_owner = self.order.borrower.is_none();
+        let is_of_same_domain = self.order.borrower == borrower;
+        is_of_owner || is_of_same_domain || (self.is_settled && borrower.is_some())
+    }
+
+    /// Returns whether two turns compete for the single place in line that an offer has for each domain.
+    fn is_rival_of(&self, other: &Self) -> bool {
+        self.order.flavour == other.order.flavour && self.order.borrower == other.order.borrower
     }
 }
 
 impl Queue {
     /// Returns the standby orders that wait for colleagues.
     pub(crate) fn turns(&self) -> impl Iterator<Item = &StandbyOrder> {
-        self.turns.iter().map(|it| &it.order)
+        self.turns.iter().map(|turn| &turn.order)
     }
 
-    /// Returns the room that a buyer, whose own standby order may be `id`, must leave to others who wait for colleagues.
+    /// Returns the room that a buyer must leave to orders that wait for colleagues. `id` is the buyer's own standby
+    /// order.
     pub(super) fn kept_for_turns(&self, offered: &Flavour, borrower: Option<DomainKey>, id: Option<Key>) -> Resources {
-        if self.of(offered.id).any(|it| Some(it.id) == id) {
+        // A buyer for which guests are making room doesn't wait behind any turn.
+        if self.of(offered.id).any(|order| Some(order.id) == id) {
             return Resources::default();
         }
-        let others = self.turns.iter().filter(|it| it.order.flavour == offered.id && Some(it.order.id) != id);
-        let kept = |it: &Turn| if it.needs_quota_of(borrower) { offered.base } else { it.order.part };
-        sum(others.filter(|it| it.is_ahead_of(borrower)).map(kept))
+
+        let mut kept = Resources::default();
+        for turn in &self.turns {
+            let is_other_order = turn.order.flavour == offered.id && Some(turn.order.id) != id;
+            if is_other_order && turn.is_ahead_of(borrower) {
+                // Any sale to the same domain would use up the quota that the turn waits for, so the whole offer is
+                // kept.
+                let part = if turn.needs_quota_of(borrower) { offered.base } else { turn.order.part };
+                kept = kept.saturating_add(&part);
+            }
+        }
+        kept
     }
 
-    /// Returns whether a new standby order would claim what colleagues have freed for another one.
+    /// Returns whether a new standby order would claim room or quota that colleagues free for another order.
     pub(super) fn would_spoil_turn(&self, order: &StandbyOrder) -> bool {
-        let mut others = self.turns.iter().filter(|it| it.order.flavour == order.flavour && it.order.id != order.id);
-        others.any(|it| it.needs_quota_of(order.borrower) || it.is_settled && it.is_ahead_of(order.borrower))
+        self.turns
+            .iter()
+            .filter(|turn| turn.order.flavour == order.flavour && turn.order.id != order.id)
+            .any(|turn| turn.needs_quota_of(order.borrower) || (turn.is_settled && turn.is_ahead_of(order.borrower)))
     }
 
-    /// Renews a turn if it is known, and returns when to repeat it.
+    /// Renews a turn, and returns the pause until the buyer should repeat it; `None` if the turn isn't known.
     pub(crate) fn repeat_turn(&mut self, now: Time, turn: &Turn) -> Option<Span> {
         let StandbyOrder { id, flavour, borrower, part, .. } = turn.order;
         let known = self.turns.iter_mut().find(|Turn { order, .. }| {
@@ -90,7 +113,7 @@ impl Queue {
         Some(known.order.repeat(now))
     }
 
-    /// Puts a new turn next in line, if it deserves that; returns whether it does.
+    /// Puts a new turn next in line, in place of its rival. Returns `false` if the turn doesn't get that place.
     pub(crate) fn add_turn(
         &mut self,
         offers: &Offers,
@@ -99,26 +122,32 @@ impl Queue {
         now: Time,
         turn: Turn,
     ) -> bool {
-        let is_rival =
-            |other: &StandbyOrder| other.flavour == turn.order.flavour && other.borrower == turn.order.borrower;
         let scene = self.turn_scene(offers, allocations, terms, now, &turn);
-        let served = |it: &Turn| self.served.get(&it.party()).copied();
-        let rank = |it: &Turn| (scene.share_of(it.party()), served(it));
-        let is_behind = self.turns.iter().any(|it| is_rival(&it.order) && (it.is_settled || rank(it) <= rank(&turn)));
-        let is_barred = served(&turn) > Some(now) || self.turns.len() >= MAX_ENTRIES;
-        let has_donor = scene
-            .guests
-            .iter()
-            .any(|it| it.activity != Activity::Continuous && scene.share_of(it.party) > scene.share_of(turn.party()));
-        if is_behind || is_barred || !has_donor || !scene.plan().refused.is_empty() {
+        let party = turn.party();
+
+        // The rival keeps its place if slots are already leaving for it, or if it ranks no worse.
+        let mut rivals = self.turns.iter().filter(|other| other.is_rival_of(&turn));
+        let is_behind =
+            rivals.any(|rival| rival.is_settled || self.rank(&scene, rival.party()) <= self.rank(&scene, party));
+        if is_behind || self.is_barred(party, now) || self.turns.len() >= MAX_ENTRIES {
             return false;
         }
-        self.turns.retain(|it| !is_rival(&it.order));
+
+        // Only a colleague who holds more than the waiting user gives up a slot.
+        let has_donor = scene.guests.iter().any(|occupant| {
+            occupant.activity != Activity::Continuous && scene.share_of(occupant.party) > scene.share_of(party)
+        });
+        if !has_donor || !scene.plan().refused.is_empty() {
+            return false;
+        }
+
+        self.turns.retain(|other| !other.is_rival_of(&turn));
         self.turns.push(turn);
         true
     }
 
-    /// Returns the plan for an order that waits for colleagues; `None` if it has lapsed or become hopeless.
+    /// Returns the plan for an order that waits for colleagues; `None` if the order has lapsed, or if no room can be
+    /// made for it any more.
     pub(crate) fn review_turn(
         &mut self,
         offers: &Offers,
@@ -131,21 +160,25 @@ impl Queue {
         let turn = self.turns[index];
         let lapses = turn.lapses();
         if lapses <= now {
-            self.note_turn(turn.party(), lapses + lapses.since(order.idle_since.unwrap_or(lapses)));
+            self.note_turn(turn.party(), order.barred_until(lapses));
             return None;
         }
+
         let plan = self.turn_scene(offers, allocations, terms, now, &turn).plan();
         if !plan.refused.is_empty() {
             return None;
         }
+
+        // A slot of this node's own job gets no deadline and first finishes its task, so its room isn't certain yet.
         let awaits_task = plan.notices.iter().any(|(id, _)| allocations.get(id).is_some_and(Allocation::is_local));
         let is_settled = plan.is_turn_settled && !awaits_task;
         let is_idle = is_settled || self.has_idle_slot(&plan);
         self.turns[index].is_settled = is_settled;
-        self.turns[index].order.idle_since = is_idle.then_some(order.idle_since.unwrap_or(now));
+        self.turns[index].order.note_idle(now, is_idle);
         Some(plan)
     }
 
+    /// Removes the turns for whose orders `is_over` holds, and returns their flavours.
     pub(crate) fn remove_turns(&mut self, is_over: impl Fn(&StandbyOrder) -> bool) -> Vec<FlavourId> {
         self.turns.extract_if(.., |turn| is_over(&turn.order)).map(|turn| turn.order.flavour).collect()
     }
@@ -154,32 +187,40 @@ impl Queue {
     fn turn_scene(&self, offers: &Offers, allocations: &Allocations, terms: &Terms, now: Time, turn: &Turn) -> Scene {
         let StandbyOrder { id, flavour, part, borrower, .. } = turn.order;
         let guests = colleagues(allocations, &turn.order)
-            .filter_map(|it| self.colleague(allocations, it, turn.holder))
+            .filter_map(|allocation| self.colleague(allocations, allocation, turn.holder))
             .collect();
         let mut scene =
             Scene { now, guests, borrower: Some(Borrower { id, party: turn.party(), part }), ..Scene::default() };
         let Some(mut offered) = offers.unpaused(allocations, &flavour) else { return scene };
-        // An owner preempts guests for whatever its colleagues don't free.
-        let preemptible = allocations.parts_of(&flavour).filter(|it| borrower.is_none() && it.guest.is_some());
-        let held = sum(colleagues(allocations, &turn.order).chain(preemptible).map(|it| allocations.reclaimable(it)));
+
+        // The scene's room is what would be free without the colleagues. An owner can count the guests' capacity too,
+        // because it preempts guests for whatever its colleagues don't free.
+        let preemptible =
+            allocations.parts_of(&flavour).filter(|allocation| borrower.is_none() && allocation.guest.is_some());
+        let could_leave = colleagues(allocations, &turn.order).chain(preemptible);
+        let held = sum(could_leave.map(|allocation| allocations.reclaimable(allocation)));
         offered.available = offered.available.saturating_add(&held).min(&offered.base);
-        // A new order would take the place of its rival, along with the room that is kept for it.
-        let next = self.turns().find(|it| it.flavour == flavour && it.borrower == borrower).map(|it| it.id);
+
+        // A new order would take the place of its rival, along with the room that is kept for the rival.
+        let next_in_line = self.turns.iter().find(|other| other.is_rival_of(turn)).map(|rival| rival.order.id);
+        let room = self.room_for(offers, allocations, terms, &offered, borrower, next_in_line);
         scene.base = offered.base;
-        scene.room = self
-            .room_for(offers, allocations, terms, &offered, borrower, next)
-            .min(&turn.limit.unwrap_or(offered.base));
+        scene.room = room.min(&turn.limit.unwrap_or(offered.base));
         scene
     }
 
+    /// Describes a colleague's allocation for the planner; `None` if the allocation is leaving already.
     fn colleague(&self, allocations: &Allocations, allocation: &Allocation, waiting: Holder) -> Option<Occupant> {
         let id = allocation.id;
-        let Tenure { holder, since, .. } =
-            allocation.tenure.filter(|_| allocation.notice().is_none() && allocation.status != Status::Released)?;
-        let is_collector = allocation.guest.is_some_and(|it| it.is_collector);
+        let Tenure { holder, since, .. } = allocation.tenure?;
+        if allocation.notice().is_some() || allocation.status == Status::Released {
+            return None;
+        }
+
+        let is_collector = allocation.guest.is_some_and(|guest| guest.is_collector);
         let activity = if !allocation.is_slot || is_collector || holder.node == waiting.node {
             Activity::Continuous
-        } else if allocation.is_local() || self.yielding.get(&id) == Some(&true) {
+        } else if allocation.is_local() || self.has_yielded(&id) {
             // A local slot gets no deadline, because this node's orchestrator closes it after its task.
             Activity::BetweenTasks
         } else {
@@ -200,16 +241,18 @@ impl Queue {
 fn colleagues<'a>(allocations: &'a Allocations, order: &'a StandbyOrder) -> impl Iterator<Item = &'a Allocation> {
     allocations
         .parts_of(&order.flavour)
-        .filter(|it| it.tenure.is_some() && it.guest.map(|guest| guest.domain) == order.borrower)
+        .filter(|part| part.tenure.is_some() && part.guest.map(|guest| guest.domain) == order.borrower)
 }
 
-/// Turns an order's excess into a limit, which stays true while slots leave.
+/// Returns the most that an order's domain can hold here, given the `excess` by which the order exceeds the quota.
+/// Unlike the excess, this limit stays true while slots leave.
 fn limit_for(allocations: &Allocations, order: &StandbyOrder, excess: &Resources) -> Resources {
-    let mut limit = sum(colleagues(allocations, order).map(|slot| allocations.reclaimable(slot)))
-        .saturating_add(&order.part)
-        .saturating_sub(excess);
-    for resource in Resource::ALL.into_iter().filter(|it| excess.of(*it).is_zero()) {
-        *limit.of_mut(resource) = Quota::UNLIMITED;
+    let held = sum(colleagues(allocations, order).map(|slot| allocations.reclaimable(slot)));
+    let mut limit = held.saturating_add(&order.part).saturating_sub(excess);
+    for resource in Resource::ALL {
+        if excess.of(resource).is_zero() {
+            *limit.of_mut(resource) = Quota::UNLIMITED;
+        }
     }
     limit
 }
