@@ -1,6 +1,6 @@
 //! Orders the copies of volumes that a move or a restore needs, one attempt at a time, and decides when to give up.
 //!
-//! Nothing of this is stored. After a restart, the move finds its copies again, and each has the full time to succeed.
+//! None of this is stored. After a restart, the move asks for its copies again, and each has the full time to succeed.
 
 use kernel::{Span, Time};
 use rear_proto::Code;
@@ -12,11 +12,12 @@ use crate::{
     volumes::{CopyAttempt, CopyFailure, CopyOrder, CopySource, DataCopy, VolumeUse, VolumeView},
 };
 
-/// It is short, because the workload may be down meanwhile.
+/// Delay before a failed copy is tried again. It is short, because the workload may be down meanwhile.
 const RETRY_PAUSE: Span = Span::secs(1);
 /// How long a copy may keep failing without progress: enough for a provider to reboot.
 const STALL_TIMEOUT: Span = Span::secs(300);
-/// A move looks at its copies every few seconds. A longer gap means that this node has slept, which doesn't count as a stall.
+/// The most time between two looks at a copy that counts as a stall. A move looks at its copies every few seconds, so a
+/// longer gap means that this node has slept.
 const LONGEST_GAP: Span = Span::secs(10);
 
 /// The copies of an intent that are due.
@@ -33,21 +34,24 @@ struct DueCopy {
     /// The number of the attempt that is running.
     attempt: Option<u64>,
     next_attempt: Time,
-    /// For how long it has been failing without progress, and until when that has been counted.
+    /// For how long the copy has been failing without progress; `None` if it isn't failing.
     stalled_for: Option<Span>,
+    /// The time up to which `stalled_for` has been counted.
     counted_until: Time,
 }
 
 kernel::rebase!(DueCopy: next_attempt, counted_until);
 
 impl Copies {
-    /// Cancels the copies that are no longer `needed`, and orders an attempt for each of the others unless it has one or pauses.
+    /// Cancels the copies that are no longer `needed`. Starts an attempt for each needed copy, unless an attempt is
+    /// running or the copy is pausing after a failure.
     pub(crate) fn follow(&mut self, cx: &mut Context<'_>, set: &ReplicaSet, needed: Vec<DataCopy>) {
         for needless in self.due.extract_if(.., |due| !needed.contains(&due.copy)) {
             if let Some(number) = needless.attempt {
                 cx.emit(Effect::Copy(CopyOrder::Cancel(number)));
             }
         }
+
         for copy in needed {
             if self.due.iter().all(|due| due.copy != copy) {
                 self.due.push(DueCopy {
@@ -59,19 +63,21 @@ impl Copies {
                 });
             }
         }
+
         for due in &mut self.due {
             due.count_stall(cx.now);
             if due.attempt.is_none() && due.next_attempt <= cx.now {
                 due.start(cx, set);
             }
         }
+
         match self.due.iter().filter(|due| due.attempt.is_none()).map(|due| due.next_attempt).min() {
             Some(next) => cx.set_timer(TimerKind::Copies, next),
             None => cx.cancel_timer(TimerKind::Copies),
         }
     }
 
-    /// Returns the copy of an attempt, unless that has ended or was cancelled.
+    /// Returns the copy of an attempt; `None` if the attempt has ended or was cancelled.
     pub(crate) fn copy_of(&self, attempt: u64) -> Option<&DataCopy> {
         self.due.iter().find(|due| due.attempt == Some(attempt)).map(|due| &due.copy)
     }
@@ -95,6 +101,7 @@ impl Copies {
         due.attempt = None;
         due.next_attempt = now + RETRY_PAUSE;
         due.count_stall(now);
+
         let reason = match failure {
             CopyFailure::Permanent(text) => return Err(text),
             CopyFailure::Missing(key) => {
@@ -103,16 +110,18 @@ impl Copies {
                 return Err(format!("the provider no longer has the volume '{name}'"));
             }
             CopyFailure::Refused(refusal) if refusal.code() == Code::UnsupportedVersion => return Err(refusal.text()),
-            // A provider that has just restarted may not know the contract yet.
+            // Retry after other refusals: a provider that has just restarted may not know the contract yet.
             CopyFailure::Refused(refusal) => refusal.text(),
             CopyFailure::Disconnected { text, has_sent: true } => {
-                // The next attempt only sends what is still missing.
+                // This is progress, because the next attempt only sends what is still missing.
                 due.stalled_for = None;
                 text
             }
             CopyFailure::Disconnected { text, has_sent: false } | CopyFailure::Disturbed(text) => text,
         };
-        if *due.stalled_for.get_or_insert(Span::ZERO) >= STALL_TIMEOUT { Err(reason) } else { Ok(()) }
+
+        let stalled_for = *due.stalled_for.get_or_insert(Span::ZERO);
+        if stalled_for >= STALL_TIMEOUT { Err(reason) } else { Ok(()) }
     }
 }
 
@@ -126,12 +135,14 @@ impl DueCopy {
 
     fn start(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
         let volumes = source_volumes(set, &self.copy);
+        // The source must still have the volumes that are mounted and hold data, or the target would start without it.
         let with_data = volumes.iter().filter(|volume| volume.state != VolumeUse::Unused && volume.used > Some(0));
         let required = with_data.map(|volume| volume.key.clone()).collect();
         let keys = match &self.copy.keys {
             Some(keys) => keys.values().cloned().collect(),
             None => volumes.into_iter().map(|volume| volume.key).collect(),
         };
+
         let number = cx.requests.next_copy();
         self.attempt = Some(number);
         let attempt = CopyAttempt { number, copy: self.copy.clone(), sizes: self.copy.sizes.of(keys), required };

@@ -1,4 +1,8 @@
-//! Applies a new submission to an intent that is already running.
+//! Applies a new submission, or a command such as `scale` or `stop`, to an intent that is already running.
+//!
+//! The change first becomes a `Revision` (`revision.rs`). `Rollout::plan` (`plan.rs`) then checks it, and decides what
+//! becomes of each replica and its data. If providers have to confirm that they have room, the change waits as a
+//! `Proposal` (`proposal.rs`).
 
 pub(crate) mod heirs;
 mod parting;

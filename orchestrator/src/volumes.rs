@@ -23,6 +23,7 @@ impl From<DataPlace> for PlaceId {
     }
 }
 
+/// A volume as users see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VolumeView {
     pub intent: IntentId,
@@ -30,28 +31,29 @@ pub struct VolumeView {
     pub application: String,
     /// Whether the application was deleted.
     pub is_deleted: bool,
-    /// Its name for users, which is unique within the intent.
+    /// The volume's name for users, which is unique within the intent.
     pub name: String,
     pub place: PlaceId,
-    /// Tells it apart from an earlier volume with the same key and place, which was lost or deleted.
+    /// Tells the volume apart from an earlier volume with the same key and place, which was lost or deleted.
     pub created: Time,
-    /// The provider's name for it.
+    /// The provider's name for the volume.
     pub key: String,
-    /// The provider's name for its replica.
+    /// The provider's name for the volume's replica.
     pub workload: String,
-    /// The name of its workload in the intent.
+    /// The name of the volume's workload in the intent.
     pub component: String,
     pub mounts: Vec<VolumeMount>,
     pub node: NodeId,
-    /// `None` if the workload doesn't declare it, as with the volume of an image.
+    /// The declared size; `None` if the workload doesn't declare the volume, as with the volume of an image.
     pub size: Option<u64>,
-    /// The space that a cluster has set aside for it.
+    /// The space that a cluster has set aside for the volume.
     pub capacity: Option<u64>,
-    /// The bytes in it, as last reported.
+    /// The bytes in the volume, as last reported.
     pub used: Option<u64>,
     pub state: VolumeUse,
-    /// When it expires or becomes overdue, if it has no contract.
+    /// When the volume expires or becomes overdue; `None` while it has a contract.
     pub until: Option<Time>,
+    /// Whether the provider keeps the volume after `until`, although it may then delete it.
     pub becomes_overdue: bool,
     pub origin: VolumeOrigin,
 }
@@ -62,7 +64,7 @@ pub struct VolumeOrigin {
     pub(crate) component: String,
     pub(crate) replica: u16,
     pub(crate) key: String,
-    /// What the whole application calls it.
+    /// The volume's name in the whole application.
     pub(crate) name: Option<String>,
     pub(crate) size: Option<u64>,
     pub(crate) resized_from: Option<u64>,
@@ -79,7 +81,7 @@ impl VolumeOrigin {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupContents {
     pub number: u64,
-    /// By their names for users.
+    /// The volumes in the backup, by their names for users.
     pub volumes: BTreeMap<String, VolumeOrigin>,
 }
 
@@ -92,13 +94,13 @@ pub struct VolumeMount {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VolumeUse {
-    /// Its workload may be running.
+    /// The volume's workload may be running.
     InUse,
-    /// Its workload is stopped, has ended, or waits.
+    /// The volume's workload is stopped, has ended, or waits.
     Idle,
-    /// No service mounts it.
+    /// No service mounts the volume.
     Unused,
-    /// Its provider no longer has it.
+    /// The provider no longer has the volume.
     Missing,
 }
 
@@ -114,9 +116,8 @@ pub enum DataAccess {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DataCopy {
     pub intent: IntentId,
-
     pub from: CopySource,
-    /// A placement, and the provider's name of the replica.
+    /// The placement that leads to the target, and the provider's name of the replica there.
     pub to: (Placement, String),
     /// The keys of the volumes at the source and at the target; `None` for all volumes, under the same keys.
     pub keys: Option<BTreeMap<String, String>>,
@@ -136,12 +137,13 @@ pub enum CopyOrder {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CopyAttempt {
-    /// It is unique until this node restarts, which ends all attempts.
+    /// Identifies the attempt. The number is unique until this node restarts, which ends all attempts.
     pub number: u64,
     pub copy: DataCopy,
     /// The size of each volume at the target, by its key; 0 if the workload asks for none.
     pub sizes: Vec<(String, u64)>,
-    /// The keys of the volumes that the source must have. The target would create a lost one again, empty.
+    /// The keys of the volumes that the source must have. Without this check, the target would replace a lost volume
+    /// with an empty one.
     pub required: Vec<String>,
 }
 
@@ -163,33 +165,46 @@ pub enum CopyFailure {
 /// The room that a workload asks for, which a cluster must know to create its volumes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct VolumeSizes {
-    /// By the keys of the volumes.
+    /// The sizes of the declared volumes, by key.
     declared: BTreeMap<String, u64>,
-    /// What the volumes of its images share.
+    /// The space that the volumes of the workload's images share.
     disk: u64,
 }
 
 impl VolumeSizes {
     pub(crate) fn new(component: &Component) -> Self {
-        let declared = component.declared_volumes().into_iter().map(|(key, it)| (key, it.size)).collect();
+        let declared = component.declared_volumes().into_iter().map(|(key, volume)| (key, volume.size)).collect();
         Self { declared, disk: component.workload.data.disk.to_units() }
     }
 
     /// Returns the size for each of these keys; 0 if the workload asks for none.
     pub(crate) fn of(&self, keys: BTreeSet<String>) -> Vec<(String, u64)> {
-        let is_of_image = |key: &String| key.split('/').next().is_some_and(|name| name.contains(':'));
-        let share = self.disk / (keys.iter().filter(|key| is_of_image(key)).count() as u64).max(1);
-        let size = |key: &String| self.declared.get(key).copied().or_else(|| is_of_image(key).then_some(share));
-        keys.iter().map(|key| (key.clone(), size(key).unwrap_or_default())).collect()
+        let image_volumes = keys.iter().filter(|key| is_of_image(key)).count() as u64;
+        let share = self.disk / image_volumes.max(1);
+
+        let mut sizes = Vec::new();
+        for key in keys {
+            let size = match self.declared.get(&key) {
+                Some(&size) => size,
+                None if is_of_image(&key) => share,
+                None => 0,
+            };
+            sizes.push((key, size));
+        }
+        sizes
     }
 }
 
+/// Where a copy takes its volumes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CopySource {
+    /// The volumes that this placement leads to, with the provider's name of their replica.
     Replica(Placement, String),
-    /// Its keys are the names of its volumes.
-    Backup {
-        application: String,
-        number: u64,
-    },
+    /// A backup, in which the volumes' names for users serve as their keys.
+    Backup { application: String, number: u64 },
+}
+
+/// Returns whether a key has the form `CONTAINER:PATH`, which the volumes of images have.
+fn is_of_image(key: &str) -> bool {
+    key.split('/').next().is_some_and(|name| name.contains(':'))
 }

@@ -1,4 +1,4 @@
-//! The idle data of an intent.
+//! The idle data of an intent: what providers keep for it while no replica uses it.
 
 pub(crate) mod orders;
 
@@ -34,27 +34,41 @@ pub(super) enum DataKind {
     Files,
 }
 
+/// Notes that data which had no volumes has some now, because its mounted files were saved.
+fn turn_files_into_volumes(data: &mut ReplicaData) {
+    if data.volumes == Volumes::None {
+        data.volumes = Volumes::Certain;
+        data.is_written = true;
+    }
+}
+
 impl Custody {
     pub(crate) const fn has_idle_data(&self) -> bool {
         !self.idle.is_empty()
     }
 
     fn idle_at(&mut self, place: DataPlace) -> Option<&mut IdleData> {
-        self.idle.iter_mut().find(|it| it.data.place == place)
+        self.idle.iter_mut().find(|idle| idle.data.place == place)
     }
 
     /// Lets another workload claim the idle data in a place.
     pub(crate) fn reassign(&mut self, place: DataPlace, component: &str) {
-        self.idle_at(place).into_iter().for_each(|idle| component.clone_into(&mut idle.component));
-    }
-
-    /// Keeps replicas from returning to their containers' files, except in the places that are known to suit a new `where`.
-    pub(crate) fn leave_container_files(&mut self, settled: &[DataPlace]) {
-        for idle in &mut self.idle {
-            idle.is_stale |= idle.is_of_containers() && !settled.contains(&idle.data.place);
+        if let Some(idle) = self.idle_at(place) {
+            component.clone_into(&mut idle.component);
         }
     }
 
+    /// Keeps replicas from returning to their containers' files, except in the `settled` places, which are known to
+    /// suit a new `where`.
+    pub(crate) fn leave_container_files(&mut self, settled: &[DataPlace]) {
+        for idle in &mut self.idle {
+            if idle.is_of_containers() && !settled.contains(&idle.data.place) {
+                idle.is_stale = true;
+            }
+        }
+    }
+
+    /// Removes the idle data at a position in the list, and ends any order for it.
     pub(super) fn take_idle(&mut self, cx: &mut Context<'_>, at: usize) -> IdleData {
         cx.mark_changed();
         let mut idle = self.idle.remove(at);
@@ -62,30 +76,30 @@ impl Custody {
         idle
     }
 
-    /// Returns whether only this intent leads to data at providers, or has yet to delete some.
+    /// Returns whether providers have data that only this intent can reach, or that it has yet to delete.
     pub(crate) fn has_data_elsewhere(&self) -> bool {
-        self.idle.iter().any(|it| it.is_kept() || it.keep.deletion().is_some())
+        self.idle.iter().any(|idle| idle.is_kept() || idle.keep.deletion().is_some())
     }
 
     /// Returns the data that stays at providers, with the names of its replicas.
     pub(crate) fn kept_data(&self) -> Vec<KeptData> {
-        let view = |it: &IdleData| {
-            let workload = it.name.clone();
-            let node = it.data.node;
-            let until = it.data.until?;
-            let becomes_overdue = it.becomes_overdue() && (it.keep == Keep::Wanted || it.is_late);
-            Some(KeptData { workload, node, until, becomes_overdue })
-        };
-        self.idle.iter().filter(|it| it.is_kept()).filter_map(view).collect()
+        let mut kept = Vec::new();
+        for idle in self.idle.iter().filter(|idle| idle.is_kept()) {
+            let Some(until) = idle.data.until else { continue };
+            let becomes_overdue = idle.becomes_overdue() && (idle.keep == Keep::Wanted || idle.is_late);
+            kept.push(KeptData { workload: idle.name.clone(), node: idle.data.node, until, becomes_overdue });
+        }
+        kept
     }
 
-    /// Returns a replica whose provider has not confirmed that it has stopped. A lender stops a preempted one by itself.
+    /// Returns the name of a workload whose provider has not confirmed that it has stopped.
     pub(crate) fn unconfirmed_stop(&self) -> Option<&str> {
         self.idle
             .iter()
-            .filter(|it| !it.data.is_preempted)
-            .find(|it| it.keep == Keep::Wanted && it.notice == Notice::Due && !it.data.is_claimed)
-            .map(|it| &*it.component)
+            // A preempted replica needs no confirmation, because its lender stops it anyway.
+            .filter(|idle| !idle.data.is_preempted)
+            .find(|idle| idle.keep == Keep::Wanted && idle.notice == Notice::Due && !idle.data.is_claimed)
+            .map(|idle| &*idle.component)
     }
 
     pub(crate) fn has_data_to_delete(&self) -> bool {
@@ -108,7 +122,7 @@ impl Custody {
         self.idle.push(idle);
     }
 
-    /// Lets less stay of the data that `is_meant` selects, and returns how many places that concerns.
+    /// Lets at most `keep` stay of the data that `is_meant` selects. Returns the number of selected places.
     pub(super) fn lower(&mut self, keep: Keep, is_meant: impl Fn(&IdleData) -> bool) -> usize {
         let mut count = 0;
         for idle in self.idle.iter_mut().filter(|idle| is_meant(idle)) {
@@ -118,13 +132,14 @@ impl Custody {
         count
     }
 
+    /// Lets at most `keep` stay of the data in a place.
     pub(crate) fn lower_at(&mut self, place: DataPlace, keep: Keep) {
         if let Some(idle) = self.idle_at(place) {
             idle.lower(keep);
         }
     }
 
-    /// Notes that a move has copied the data in a place, so that no replica may start on it.
+    /// Notes that a move has copied the data in a place, so that no replica may start on the original.
     pub(super) fn mark_stale(&mut self, place: DataPlace, keep: Keep) {
         if let Some(idle) = self.idle_at(place) {
             idle.is_stale = true;
@@ -144,21 +159,28 @@ impl Custody {
         }
     }
 
-    /// Notes that the mounted files in a place have become volumes, whether they are idle or a replica has them.
+    /// Notes that the mounted files in a place have become volumes, whether they are idle or a replica uses them.
     pub(super) fn note_saved_files(&mut self, place: DataPlace, replicas: &mut Replicas, is_live: bool) {
-        let idle = self.idle_at(place).map(|idle| {
-            // Its replacement has started without them.
-            idle.is_stale |= is_live && idle.keep < Keep::Wanted && replicas.iter().any(|replica| idle.is_of(replica));
-            &mut idle.data
-        });
-        let in_use = replicas.iter_mut().filter_map(|replica| replica.data.as_mut());
-        for data in in_use.chain(idle).filter(|data| data.place == place && data.volumes == Volumes::None) {
-            data.volumes = Volumes::Certain;
-            data.is_written = true;
+        if let Some(idle) = self.idle_at(place) {
+            // If a replacement has already started without the files, it must not return to them later.
+            let is_replaced = is_live && idle.keep < Keep::Wanted && replicas.iter().any(|replica| idle.is_of(replica));
+            if is_replaced {
+                idle.is_stale = true;
+            }
+            turn_files_into_volumes(&mut idle.data);
+        }
+
+        for replica in replicas.iter_mut() {
+            if let Some(data) = &mut replica.data
+                && data.place == place
+            {
+                turn_files_into_volumes(data);
+            }
         }
     }
 
-    /// Gives a replica that has yet to look for a place the latest data of this kind that it has left.
+    /// Gives a replica the latest idle data of this kind that it has left, unless it already has data of its own. Call
+    /// this before the replica looks for a place.
     pub(super) fn claim(
         &mut self,
         cx: &mut Context<'_>,
@@ -170,11 +192,17 @@ impl Custody {
         let replica = &mut replicas[index];
         let wants_files = kind == DataKind::Files;
         let latest = self.idle.iter().rposition(|idle| idle.suits(replica) && idle.is_of_containers() == wants_files);
-        let Some(at) = latest.filter(|_| replica.own_data().is_none()) else { return };
+        let Some(at) = latest else { return };
+        if replica.own_data().is_some() {
+            return;
+        }
+
         let IdleData { name, data, notice, .. } = self.take_idle(cx, at);
+        // If the earlier copy is still stopping, the replica has to wait for it.
         if let Notice::Stopping(on, _) = notice {
             releases.hand_over(on, index);
         }
+        // The provider finds the data by the name under which it was written.
         replica.workload.name = name;
         replica.data = Some(ReplicaData { is_claimed: true, ..data });
         replica.result_retries = RESULT_RETRIES;
@@ -190,11 +218,15 @@ impl Custody {
 
     /// Returns why data of the intent may be lost without its owner's command.
     pub(crate) fn data_risk(&self, replicas: &Replicas, now: Time) -> Option<DataRisk> {
-        let waiting = replicas.iter().filter(|it| it.on().is_none()).filter_map(Replica::own_data);
-        let idle = self.idle.iter().filter(|it| it.keep == Keep::Wanted).map(|it| &it.data);
-        if waiting.chain(idle).any(|data| data.is_overdue(now)) {
-            return Some(DataRisk::Overdue);
+        let awaited = replicas.iter().filter(|replica| replica.on().is_none()).filter_map(Replica::own_data);
+        let wanted = self.idle.iter().filter(|idle| idle.keep == Keep::Wanted).map(|idle| &idle.data);
+
+        if awaited.chain(wanted).any(|data| data.is_overdue(now)) {
+            Some(DataRisk::Overdue)
+        } else if replicas.iter().any(Replica::is_unprotected) {
+            Some(DataRisk::NotKept)
+        } else {
+            None
         }
-        replicas.iter().any(Replica::is_unprotected).then_some(DataRisk::NotKept)
     }
 }

@@ -14,7 +14,7 @@ use crate::{
     view::{Change, Event},
 };
 
-/// The most events of an intent: about a screen.
+/// Maximum number of events of an intent: about a screenful.
 const MAX_EVENTS: usize = 32;
 
 /// The events of an intent, oldest first.
@@ -28,22 +28,31 @@ kernel::rebase!(Events: latest);
 impl Events {
     /// Removes the last event of a replica, if that is a wait.
     pub(super) fn drop_wait(&mut self, replica: &str) {
-        let last = self.latest.iter().rposition(|it| it.replica.as_deref() == Some(replica));
-        if let Some(last) = last.filter(|last| matches!(self.latest[*last].change, Change::Waiting(_))) {
+        if let Some(last) = self.latest.iter().rposition(|event| event.replica.as_deref() == Some(replica))
+            && matches!(self.latest[last].change, Change::Waiting(_))
+        {
             self.latest.remove(last);
         }
     }
 
-    /// Adds an event. One that repeats the last one of its replica takes the place of that.
+    /// Adds an event of a replica or, if `replica` is `None`, of the whole intent.
+    ///
+    /// If the event repeats the last event that concerned the replica, it replaces that event and continues its count.
     pub(super) fn add(&mut self, at: Time, replica: Option<&str>, change: Change) {
-        let last = self.latest.iter().rposition(|it| it.replica.is_none() || it.replica.as_deref() == replica);
-        let is_same = |last: &usize| self.latest[*last].change == change;
-        let before = last.filter(is_same).and_then(|last| self.latest.remove(last)).map_or(0, |it| it.count);
+        let last = self.latest.iter().rposition(|event| event.replica.is_none() || event.replica.as_deref() == replica);
+        let mut count = 1;
+        if let Some(last) = last
+            && self.latest[last].change == change
+        {
+            count = self.latest[last].count.saturating_add(1);
+            self.latest.remove(last);
+        }
+
         if self.latest.len() >= MAX_EVENTS {
             self.latest.pop_front();
         }
         let replica = replica.map(str::to_owned);
-        self.latest.push_back(Event { at, replica, change, count: before.saturating_add(1) });
+        self.latest.push_back(Event { at, replica, change, count });
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Event> {
@@ -74,24 +83,28 @@ impl Events {
                 Change::Ended(replica.ending(reason, None))
             }
             Status::BackingOff { reason, delay } => {
-                let has_run = !replica.is_slot() && !never_started(reason);
-                replica.course.restarts = replica.course.restarts.saturating_add(has_run.into());
+                if !replica.is_slot() && !never_started(reason) {
+                    replica.course.restarts = replica.course.restarts.saturating_add(1);
+                }
                 replica.course.trouble = Some(Trouble::Ended(reason.clone()));
                 Change::Ended(replica.ending(reason, Some(*delay)))
             }
         };
-        // The tasks of a job would displace all other events.
+
+        // Slots get no such events, because the tasks of a job would displace all other events.
         if !replica.is_slot() {
             self.note(now, replica, change);
         }
     }
 
+    /// Notes that a replica starts without its earlier files. `which` completes the phrase "the files that".
     pub(crate) fn note_fresh_start(&mut self, cx: &mut Context<'_>, replica: &Replica, which: &str) {
         let text = format!("{} restarts in a new container, without the files that {which}", replica.workload.name);
         self.note(cx.now, replica, Change::Lost(text));
         cx.mark_changed();
     }
 
+    /// Notes that a replica is being evicted from its present place, unless that is already known.
     pub(crate) fn note_eviction(&mut self, cx: &mut Context<'_>, replica: &mut Replica, refusal: &Refusal) {
         if replica.eviction().is_none() {
             replica.course.eviction = replica.request().map(|request| (request, refusal.text()));
@@ -101,19 +114,27 @@ impl Events {
         }
     }
 
-    /// Shows whether the provider of a replica responds. Unlike its `silence`, this affects no decision.
+    /// Notes whether the provider of a replica responds. This is only shown to users: unlike the replica's `silence`,
+    /// it affects no decision.
     pub(super) fn note_reachable(&mut self, cx: &mut Context<'_>, replica: &mut Replica, is_reachable: bool) {
-        let Some(node) = replica.place().map(|place| place.node).filter(|_| replica.is_unreachable() == is_reachable)
-        else {
+        let Some(node) = replica.place().map(|place| place.node) else { return };
+        let was_reachable = !replica.is_unreachable();
+        if was_reachable == is_reachable {
             return;
-        };
-        replica.course.unreachable = replica.request().filter(|_| !is_reachable);
-        self.note(cx.now, replica, if is_reachable { Change::Heard } else { Change::Silent(node) });
+        }
+
+        if is_reachable {
+            replica.course.unreachable = None;
+            self.note(cx.now, replica, Change::Heard);
+        } else {
+            replica.course.unreachable = replica.request();
+            self.note(cx.now, replica, Change::Silent(node));
+        }
         cx.changed = true;
     }
 }
 
-/// Returns whether nothing of a replica has run.
+/// Returns whether a replica that has ended for this reason never ran.
 const fn never_started(reason: &Reason) -> bool {
     matches!(reason.cause, Some(Cause::NotStarted | Cause::TooLarge))
 }

@@ -16,7 +16,7 @@ use crate::view::Phase;
 pub(crate) struct ReplicaExit {
     /// Succeeded, or failed with a reason.
     pub(crate) status: Status,
-    /// Node on which it ran, if known.
+    /// The node on which the replica ran, if known.
     pub(crate) node: Option<NodeId>,
     /// The last lines of its log.
     pub(crate) lines: Vec<LogLine>,
@@ -52,8 +52,10 @@ impl Record for ExitRecord {
         if version != 1 {
             return Err(format!("unknown version {version}"));
         }
-        let lacking = codec::encode(&None::<Cause>);
-        codec::decode(&[bytes, &lacking].concat()).map_err(|error| error.to_string())
+
+        // Version 1 only lacks the last field.
+        let no_cause = codec::encode(&None::<Cause>);
+        codec::decode(&[bytes, &no_cause].concat()).map_err(|error| error.to_string())
     }
 }
 

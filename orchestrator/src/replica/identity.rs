@@ -5,15 +5,23 @@ use manager_messages::DataLabel;
 
 use crate::intent::Intent;
 
-/// Returns the id by which providers recognise a workload, also in a resubmitted application or the next run of a schedule.
+/// Returns the id by which providers recognise a workload. The id stays the same when the application is submitted
+/// again, and for all runs of a schedule.
 pub(super) fn workload_key(intent: &Intent, component: &str) -> Key {
-    let application =
-        intent.run.as_ref().map_or_else(|| intent.full_name(), |run| format!("{}/{}", run.of, run.schedule));
+    let application = match &intent.run {
+        Some(run) => format!("{}/{}", run.of, run.schedule),
+        None => intent.full_name(),
+    };
     Key::derive("workload", &[application.as_bytes(), component.as_bytes()])
 }
 
-/// Returns the label of a replica's data. A lender could guess a user's name from a label, so users' workloads have none.
+/// Returns the label of a replica's data; `None` for a user's workload, and for a run of a schedule.
+///
+/// Users' workloads have no label because a lender could guess the user's name from it.
 pub(super) fn data_label(intent: &Intent, replica: &str, inherits: bool) -> Option<DataLabel> {
+    if intent.user.is_some() || intent.run.is_some() {
+        return None;
+    }
     let key = Key::derive("data label 1", &[intent.name.as_bytes(), replica.as_bytes()]);
-    (intent.user.is_none() && intent.run.is_none()).then_some(DataLabel { key, inherits })
+    Some(DataLabel { key, inherits })
 }

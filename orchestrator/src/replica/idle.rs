@@ -1,14 +1,13 @@
 //! The data that one replica has left at its provider.
 
 use kernel::{RequestId, Time};
-use manager_messages::Keep;
-use manager_messages::Program;
+use manager_messages::{Keep, Program};
 use rear_proto::local::Placement;
 
 use super::state::{Replica, ReplicaData, Volumes};
 use crate::context::Context;
 
-/// Number of orders for overdue data that follow each other quickly: an hour of them.
+/// Number of failed orders for overdue data that are retried after the usual short pauses. They take about an hour.
 pub(super) const PROMPT_ORDERS: u32 = 120;
 
 /// The data that a replica has left at its provider.
@@ -21,17 +20,17 @@ pub(crate) struct IdleData {
     /// The offered service, if the data is an account.
     pub(super) service: Option<String>,
     pub(super) data: ReplicaData,
-    /// What should stay of it.
+    /// What should stay of the data.
     pub(super) keep: Keep,
-    /// How far the provider knows that.
+    /// How far this node has got with telling the provider about `keep`.
     pub(super) notice: Notice,
-    /// The earliest time of the next order for it.
+    /// The earliest time of the next order for the data.
     pub(super) next_order: Time,
     /// Number of orders in a row that have failed.
     pub(super) failures: u32,
-    /// Whether the time that its provider has stated is over.
+    /// Whether the time for which the provider has promised to keep the data is over.
     pub(super) is_late: bool,
-    /// Whether a move has left it behind, so that no replica may start on it.
+    /// Whether a move has left the data behind, so that no replica may start on it.
     pub(super) is_stale: bool,
 }
 
@@ -44,7 +43,7 @@ pub(crate) enum Notice {
     Stopping(Placement, Keep),
     /// The provider hasn't been told.
     Due,
-    /// REAR orders a contract only to tell it.
+    /// REAR is ordering a contract whose only purpose is to tell the provider.
     Ordering(RequestId),
     /// This instruction is on its way under that contract.
     Sending(RequestId, Keep),
@@ -53,18 +52,24 @@ pub(crate) enum Notice {
 }
 
 impl IdleData {
-    /// Returns whether its provider would keep it for too long without an order.
+    /// Returns whether the provider would keep the data for too long unless an order tells it what should stay.
     fn needs_order(&self) -> bool {
-        self.notice == Notice::Due
-            && (self.keep.deletion().is_some() || self.keep == Keep::Data && self.data.becomes_overdue)
+        let would_become_overdue = self.keep == Keep::Data && self.data.becomes_overdue;
+        self.notice == Notice::Due && (self.keep.deletion().is_some() || would_become_overdue)
     }
 
-    /// Returns whether its key is of no further use. A provider that was off has wanted data for longer than it has said.
+    /// Returns whether the key to the data is of no further use, so that the intent can forget the data.
     pub(crate) fn is_over(&self) -> bool {
-        let is_settled = self.notice == Notice::Confirmed || self.notice == Notice::Due && !self.needs_order();
-        let is_too_late =
-            self.is_late && (!self.becomes_overdue() || self.is_of_containers() && self.failures > PROMPT_ORDERS);
-        self.keep != Keep::Wanted && (self.is_given_up() && is_settled || self.data.is_gone || is_too_late)
+        // Never forget wanted data. A provider that was switched off keeps it for longer than it has promised.
+        if self.keep == Keep::Wanted {
+            return false;
+        }
+
+        let has_nothing_to_tell =
+            self.notice == Notice::Confirmed || (self.notice == Notice::Due && !self.needs_order());
+        let is_out_of_reach = self.is_of_containers() && self.failures > PROMPT_ORDERS;
+        let has_expired = self.is_late && (!self.becomes_overdue() || is_out_of_reach);
+        (self.is_given_up() && has_nothing_to_tell) || self.data.is_gone || has_expired
     }
 
     pub(crate) const fn request(&self) -> Option<RequestId> {
@@ -74,7 +79,7 @@ impl IdleData {
         }
     }
 
-    /// Gives back whatever an order for it has got.
+    /// Gives back whatever an order for the data has got.
     pub(super) fn end_order(&mut self, cx: &mut Context<'_>) {
         if let Some(request) = self.request() {
             cx.release(request);
@@ -82,34 +87,35 @@ impl IdleData {
         }
     }
 
-    /// Returns whether to tell the provider about idle data. That would remove the old files of a container that has moved, which
-    /// nobody has asked for, so it waits for the stated time.
+    /// Returns whether to order a contract, in order to tell the provider what should stay.
     pub(super) fn is_to_order(&self, is_deleting: bool) -> bool {
+        // Telling the provider would remove the old files of a container that has moved. Nobody has asked for that, so
+        // wait until the promised time is over.
         let is_left_behind = self.is_of_containers() && self.keep == Keep::Data && !is_deleting;
         self.needs_order() && (self.is_late || !is_left_behind)
     }
 
-    /// Returns whether its provider keeps it beyond the stated time.
+    /// Returns whether the provider keeps the data beyond the promised time.
     pub(super) fn becomes_overdue(&self) -> bool {
         self.data.becomes_overdue && (self.keep == Keep::Wanted || self.notice != Notice::Confirmed)
     }
 
-    /// Returns whether it is only the files of containers, or the results of a slot.
+    /// Returns whether the data is only the files of containers, or the results of a slot.
     pub(super) fn is_of_containers(&self) -> bool {
         self.data.volumes == Volumes::None && self.service.is_none()
     }
 
-    /// Returns whether its provider removes it on learning what should stay.
+    /// Returns whether the provider removes the data as soon as it learns what should stay.
     pub(super) fn is_given_up(&self) -> bool {
-        self.keep.deletion().is_some() || self.is_of_containers() && self.keep < Keep::Wanted
+        self.keep.deletion().is_some() || (self.is_of_containers() && self.keep < Keep::Wanted)
     }
 
-    /// Returns whether its owner can count on it.
+    /// Returns whether the owner can count on the data.
     pub(super) fn is_kept(&self) -> bool {
         !self.is_given_up() && !self.data.is_gone && (!self.is_late || self.becomes_overdue())
     }
 
-    /// Lets less of it stay.
+    /// Lets at most `keep` stay of the data. If that is less than before, the provider has to be told again.
     pub(super) fn lower(&mut self, keep: Keep) {
         if keep < self.keep {
             self.keep = keep;
@@ -121,25 +127,27 @@ impl IdleData {
         }
     }
 
+    /// Returns whether the data was left by this replica, or by an earlier replica of the same workload and number.
     pub(super) fn is_of(&self, replica: &Replica) -> bool {
-        (&self.component, self.number) == (&replica.component, replica.number)
+        self.component == replica.component && self.number == replica.number
     }
 
-    /// Returns whether it is kept for the return of this replica.
+    /// Returns whether the data is kept for the return of this replica.
     pub(super) fn awaits(&self, replica: &Replica) -> bool {
         self.keep == Keep::Wanted && self.suits(replica)
     }
 
-    /// Returns whether a replica that has yet to start would use it.
+    /// Returns whether a replica that has yet to start would use the data.
     pub(super) fn suits(&self, replica: &Replica) -> bool {
         let can_use = replica.has_volumes()
             || replica.policy.data.keeps_files()
             || replica.is_service()
-            || replica.is_slot() && self.is_of_containers();
+            || (replica.is_slot() && self.is_of_containers());
         self.is_of(replica) && !self.is_stale && !self.is_given_up() && self.service == service_of(replica) && can_use
     }
 }
 
+/// Returns the name of the offered service, if the replica is an account at one.
 pub(super) fn service_of(replica: &Replica) -> Option<String> {
     if let Program::Account { service } = replica.workload.program() { Some(service.clone()) } else { None }
 }

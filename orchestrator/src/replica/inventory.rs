@@ -1,4 +1,5 @@
-//! The stored list of the volumes in each place. It also has those of images, and those that no service mounts any more.
+//! The stored list of the volumes in each place. It includes the volumes of images, and the volumes that no service
+//! mounts any more.
 
 use std::collections::BTreeMap;
 
@@ -16,52 +17,55 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct Inventory(Vec<(DataPlace, Contents)>);
 
+/// What is known about the volumes in one place.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Contents {
-    /// By their keys.
+    /// The volumes, by the keys under which the provider knows them.
     pub(crate) volumes: BTreeMap<String, Volume>,
-    /// Whether the provider has listed them, which it does if it can copy them.
+    /// Whether the provider has listed the volumes. Only a provider that can copy volumes lists them.
     pub(crate) is_reported: bool,
-    /// The `where` that applied when a workload last had them.
+    /// The `where` that applied when a workload last used the volumes.
     pub(crate) constraints: Option<Constraints>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Volume {
-    /// What the whole application calls it, if that is known.
+    /// The volume's name in the whole application, if that is known.
     pub(crate) name: Option<String>,
-    /// Its size and its position when it was last declared.
+    /// The size with which the volume was last declared; `None` if it never was, like the volume of an image.
     pub(crate) size: Option<u64>,
+    /// The position among the pod's volumes at which the volume was last declared.
     pub(crate) position: usize,
+    /// The submitted size, if a command has resized the volume.
     pub(crate) resized_from: Option<u64>,
     pub(crate) used: Option<u64>,
-    /// The space that a cluster has set aside for it.
+    /// The space that a cluster has set aside for the volume.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) capacity: Option<u64>,
-    /// Whether its owner has deleted it, and no start has created it again.
+    /// Whether the owner has deleted the volume, and no start has created it again.
     pub(crate) is_deleted: bool,
-    /// Whether its provider has reported missing data, and hasn't listed it since.
+    /// Whether the provider has reported missing data, and hasn't listed the volume since.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_missing: bool,
-    /// When it last became empty, by being created or deleted. Zero in rows of version 0.4 and earlier.
+    /// When the volume last became empty, by being created or deleted. Zero in rows of version 0.4 and earlier.
     #[serde(skip_serializing_if = "is_unknown")]
     pub(crate) created: Time,
 }
 
-/// The volumes in one place.
+/// The volumes in one place, with the replica that they belong to.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Holding<'a> {
     pub(crate) component: &'a str,
     pub(crate) number: u16,
-    /// The name by which the provider knows their replica.
+    /// The name by which the provider knows the replica.
     pub(crate) name: &'a str,
     pub(crate) data: &'a ReplicaData,
     pub(crate) contents: &'a Contents,
-    /// The index of the replica, unless they are idle.
+    /// The index of the replica, unless the volumes are idle.
     pub(crate) replica: Option<usize>,
-    /// Whether their workload has no newer data elsewhere.
+    /// Whether the replica has no newer data elsewhere.
     pub(crate) is_latest: bool,
 }
 
@@ -78,17 +82,22 @@ fn is_unknown(time: &Time) -> bool {
 }
 
 impl Inventory {
+    /// Returns the contents of a place, which are empty if the place is unknown.
     pub(crate) fn at(&self, place: DataPlace) -> &Contents {
         static NOTHING: Contents = Contents { volumes: BTreeMap::new(), is_reported: false, constraints: None };
         self.0.iter().find(|(at, _)| *at == place).map_or(&NOTHING, |(_, contents)| contents)
     }
 
-    /// Marks all volumes in a place as missing or not, and returns whether that changes any.
+    /// Marks all volumes in a place as missing or not, and returns whether that has changed any of them.
     pub(super) fn mark_missing(&mut self, place: DataPlace, is_missing: bool) -> bool {
-        let volumes = self.0.iter_mut().filter(|(at, _)| *at == place).flat_map(|(_, it)| it.volumes.values_mut());
-        volumes.fold(false, |has_changed, it| {
-            has_changed | (std::mem::replace(&mut it.is_missing, is_missing) != is_missing)
-        })
+        let mut has_changed = false;
+        for (_, contents) in self.0.iter_mut().filter(|(at, _)| *at == place) {
+            for volume in contents.volumes.values_mut() {
+                has_changed |= volume.is_missing != is_missing;
+                volume.is_missing = is_missing;
+            }
+        }
+        has_changed
     }
 
     /// Notes that all volumes in a place start empty again.
@@ -125,6 +134,7 @@ impl Inventory {
 }
 
 impl Contents {
+    /// Returns the volumes that haven't been deleted, with their keys.
     pub(crate) fn existing(&self) -> impl Iterator<Item = (&String, &Volume)> {
         self.volumes.iter().filter(|(_, volume)| !volume.is_deleted)
     }
@@ -134,17 +144,21 @@ impl Contents {
         self.volumes.entry(key).or_insert_with(|| Volume { created: now, ..Volume::default() })
     }
 
+    /// Adds or updates the volumes that a workload declares.
     pub(super) fn declare(&mut self, component: &Component, now: Time) {
         for (key, declared) in component.declared_volumes() {
             let volume = self.entry(key, now);
             volume.name = component.volume_names.get(declared.name).cloned();
-            // A cluster grows a volume before its next use, but never shrinks it.
-            if volume.size.replace(declared.size).is_some_and(|old| old != declared.size) {
+            let is_resized = volume.size.is_some_and(|old| old != declared.size);
+            volume.size = Some(declared.size);
+            // A cluster grows a volume before its next use, but never shrinks it, so a larger capacity stays valid.
+            if is_resized {
                 volume.capacity.take_if(|capacity| *capacity < declared.size);
             }
             volume.position = declared.position;
             volume.resized_from = component.resized_from.get(declared.name).copied();
         }
+
         // A single file has a volume only if its provider reports one.
         for (key, name) in &component.volume_names {
             if let Some(volume) = self.volumes.get_mut(&format!("{key}.file")) {
@@ -163,18 +177,28 @@ impl Contents {
         self.existing().count() > known
     }
 
-    /// Takes the provider's list. Only declared volumes and a few missing ones outlast it, so a provider can't make the row grow.
+    /// Updates the volumes from the provider's list. `used` has the bytes in each volume, by key.
     pub(super) fn report(&mut self, mut used: BTreeMap<String, u64>, now: Time) {
+        // Until a copied volume is mounted, its provider only knows its `VolumeId`, so translate these ids to keys.
         for key in self.volumes.keys() {
-            // Until a copied volume is mounted, its provider only knows its `VolumeId`.
             let id = format!("{:.12}", Digest::of(key.as_bytes()).to_string());
-            let bytes = used.remove(&id).or_else(|| used.remove(&format!("{id}-file")));
-            used.extend(bytes.map(|bytes| (key.clone(), bytes)));
+            if let Some(bytes) = used.remove(&id).or_else(|| used.remove(&format!("{id}-file"))) {
+                used.insert(key.clone(), bytes);
+            }
         }
         self.is_reported = true;
+
+        // Of the volumes that the list lacks, only keep the declared ones and a limited number of missing ones.
+        // Otherwise a provider could make the row grow by listing different volumes each time.
         let has_room = self.volumes.len() <= MAX_VOLUMES;
-        self.volumes.retain(|key, it| it.size.is_some() || it.is_missing && has_room || used.contains_key(key));
-        self.volumes.values_mut().filter(|it| !it.is_missing).for_each(|volume| volume.used = None);
+        self.volumes
+            .retain(|key, volume| volume.size.is_some() || (volume.is_missing && has_room) || used.contains_key(key));
+        for volume in self.volumes.values_mut() {
+            if !volume.is_missing {
+                volume.used = None;
+            }
+        }
+
         for (key, bytes) in used {
             let volume = self.entry(key, now);
             volume.used = Some(bytes);

@@ -1,4 +1,4 @@
-//! The list of an intent's replicas, and the rows of those that have ended.
+//! The list of an intent's replicas, and the stored rows of the replicas that have ended.
 
 use std::ops::{Index, IndexMut};
 
@@ -14,16 +14,17 @@ use super::{
 };
 use crate::{context::Context, messages::Effect};
 
-/// Maximum number of bytes for the logs of all ended replicas together. Beyond that, the oldest intents keep only the last lines,
-/// and then none.
+/// Maximum number of bytes for the logs of all ended replicas together. Beyond that, the logs of the oldest intents are
+/// shortened to their last lines, and then dropped.
 pub(crate) const MAX_LOG_BYTES: usize = 16 << 20;
 
-/// The lines that they keep, and the most bytes of these: a thousand of such logs are within the maximum.
+/// Number of lines in a shortened log.
 pub(crate) const SHORT_LOG: usize = 100;
 
+/// Maximum number of bytes in a shortened log. A thousand such logs fit in `MAX_LOG_BYTES`.
 const SHORT_LOG_BYTES: usize = 16 << 10;
 
-/// Memory of a line besides its text, since many workloads print short lines.
+/// The memory that a line uses besides its text. This matters because many workloads print short lines.
 const LINE_BYTES: usize = 64;
 
 /// The replicas of an intent. Their indexes only change when an update replaces the whole list.
@@ -74,12 +75,20 @@ impl Replicas {
         self.unsaved_exits = (0..self.len()).filter(|index| self[*index].exit.is_some()).collect();
     }
 
-    /// Returns the replicas that views show: of the slots of a job, those that have a place, or else one.
+    /// Returns the replicas that views show, with their indexes.
+    ///
+    /// Of a job's slots, only those with a place are shown. If no slot has a place, a single slot stands for the job.
     pub(crate) fn shown(&self) -> impl Iterator<Item = (usize, &Replica)> {
-        let open = self.slots().find(|index| !self.list[*index].is_closed_slot());
-        let single = open.or_else(|| self.slots().next()).filter(|_| self.placed_slots() == 0);
-        let replicas = self.list.iter().enumerate();
-        replicas.filter(move |(index, it)| !it.is_slot() || it.on().is_some() || single == Some(*index))
+        let representative_slot = if self.placed_slots() == 0 {
+            let first_open = self.slots().find(|index| !self.list[*index].is_closed_slot());
+            first_open.or_else(|| self.slots().next())
+        } else {
+            None
+        };
+
+        self.list.iter().enumerate().filter(move |(index, replica)| {
+            !replica.is_slot() || replica.on().is_some() || representative_slot == Some(*index)
+        })
     }
 
     /// Returns whether a replica waits for or depends on this request.
@@ -94,20 +103,19 @@ impl Replicas {
         self.unsaved_exits.push(index);
     }
 
-    /// Returns the memory that the logs of its ended replicas use.
+    /// Returns the memory that the logs of the ended replicas use.
     pub(crate) fn log_bytes(&self) -> usize {
         let exits = self.list.iter().filter_map(|replica| replica.exit.as_ref());
         exits.flat_map(|exit| &exit.lines).map(|line| line.text.len() + LINE_BYTES).sum()
     }
 
-    /// Keeps only the last lines of its replicas' logs, to make space for other intents.
+    /// Keeps only the last `lines` of each ended replica's log, to make space for other intents.
     pub(crate) fn shorten_logs(&mut self, cx: &mut Context<'_>, lines: usize) {
         for (index, replica) in self.list.iter_mut().enumerate() {
             let Some(exit) = replica.exit.as_mut() else { continue };
-            let size = |lines: &[LogLine]| (lines.len(), lines.first().map_or(0, |line| line.text.len()));
-            let before = size(&exit.lines);
+            let size_before = log_size(&exit.lines);
             LogLine::keep_last(&mut exit.lines, lines, SHORT_LOG_BYTES);
-            if size(&exit.lines) != before {
+            if log_size(&exit.lines) != size_before {
                 self.unsaved_exits.push(index);
                 cx.mark_changed();
             }
@@ -117,21 +125,23 @@ impl Replicas {
     /// Writes the exit statuses that are new or changed.
     pub(crate) fn save_exits(&mut self, cx: &mut Context<'_>) {
         for index in std::mem::take(&mut self.unsaved_exits) {
-            // The row of a job has the end of its slots.
-            if let (Some(exit), None) = (&self.list[index].exit, &self.list[index].slot) {
-                cx.emit(Effect::Keep(Row::put(
-                    Table::Ended,
-                    exit_key(&cx.intent, index),
-                    &ExitRecord::from(exit.clone()),
-                )));
+            let replica = &self.list[index];
+            // A slot needs no row of its own, because the job's row says how its slots have ended.
+            if let Some(exit) = &replica.exit
+                && replica.slot.is_none()
+            {
+                let record = ExitRecord::from(exit.clone());
+                cx.emit(Effect::Keep(Row::put(Table::Ended, exit_key(&cx.intent, index), &record)));
             }
         }
     }
 
     /// Deletes the rows of the replicas that have ended.
     pub(crate) fn drop_exits(&self, cx: &mut Context<'_>) {
-        for (index, _) in self.list.iter().enumerate().filter(|(_, it)| it.exit.is_some() && !it.is_slot()) {
-            cx.emit(Effect::Keep(Row::drop(Table::Ended, exit_key(&cx.intent, index))));
+        for (index, replica) in self.list.iter().enumerate() {
+            if replica.exit.is_some() && !replica.is_slot() {
+                cx.emit(Effect::Keep(Row::drop(Table::Ended, exit_key(&cx.intent, index))));
+            }
         }
     }
 
@@ -168,15 +178,22 @@ pub(super) fn exit_key(intent: &IntentId, replica: usize) -> Vec<u8> {
     [intent.as_bytes(), &number.to_le_bytes()].concat()
 }
 
-/// Parses the key of such a row.
+/// Parses the key of a row with an exit status into the intent and the replica's index.
 ///
 /// # Errors
-/// If it names no replica.
+/// If the key names no replica.
 pub(crate) fn replica_of(key: &[u8]) -> Result<(IntentId, usize), RecordError> {
-    let names = key.split_first_chunk().and_then(|(id, number)| {
-        let number = <[u8; 2]>::try_from(number).ok()?;
-        Some((IntentId(*id), usize::from(u16::from_le_bytes(number))))
-    });
-    let why = || format!("a database key of {} bytes is not valid for a replica", key.len());
-    names.ok_or_else(|| RecordError { table: Table::Ended.name(), why: why() })
+    if let Some((id, index)) = key.split_first_chunk()
+        && let Ok(index) = <[u8; 2]>::try_from(index)
+    {
+        return Ok((IntentId(*id), usize::from(u16::from_le_bytes(index))));
+    }
+
+    let why = format!("a database key of {} bytes is not valid for a replica", key.len());
+    Err(RecordError { table: Table::Ended.name(), why })
+}
+
+/// Returns the number of lines and the length of the first line, which together show whether a log was shortened.
+fn log_size(lines: &[LogLine]) -> (usize, usize) {
+    (lines.len(), lines.first().map_or(0, |line| line.text.len()))
 }

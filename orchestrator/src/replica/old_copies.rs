@@ -1,4 +1,7 @@
 //! The old copies of replicas, which run until their replacements do.
+//!
+//! A replica leaves an old copy when an update replaces or removes it, when its provider gives notice, and when it
+//! gives up waiting for a silent provider.
 
 use std::collections::BTreeMap;
 
@@ -22,25 +25,25 @@ use crate::{
 pub(crate) struct OldCopy {
     pub(crate) request: RequestId,
     pub(crate) on: Placement,
-    /// Its name.
+    /// The name by which the provider knows the copy.
     pub(crate) workload: String,
     pub(crate) origin: Key,
     /// Index of the replacement; `usize::MAX` if it has none.
     pub(crate) by: usize,
     pub(crate) is_slot: bool,
-    /// Whether its provider is taking the capacity back, so that stopping it makes no room.
+    /// Whether the provider is taking the capacity back, so that stopping the copy makes no room.
     pub(crate) has_notice: bool,
     pub(crate) resources: Resources,
-    /// The open question whether its larger replacement would fit in its place.
+    /// The open request that asks whether a larger replacement would fit in the copy's place.
     pub(crate) probe: Option<RequestId>,
-    /// Its provider has one of these architectures; empty if unknown.
+    /// The provider has one of these architectures; empty if unknown.
     pub(crate) architectures: Vec<String>,
-    /// Its ports, by service and port of the service.
+    /// The copy's port behind each port of a service, by the service's name and the port's protocol and number.
     pub(crate) targets: BTreeMap<(String, (Protocol, u16)), u16>,
-    /// The ports at which it gets connections to the addresses of its workload.
+    /// The ports at which the copy gets connections to the addresses of its workload.
     pub(crate) ports: Vec<Port>,
     pub(crate) endpoints: Vec<Endpoint>,
-    /// Set if its provider is silent.
+    /// Set if the copy was left at a silent provider.
     pub(crate) left: Option<SilentPlace>,
 }
 
@@ -53,7 +56,7 @@ pub(crate) struct SilentPlace {
 }
 
 impl OldCopy {
-    /// Makes an entry for a replica whose provider is silent.
+    /// Creates the old copy that a replica leaves at a silent provider.
     pub(crate) fn silent(request: RequestId, place: Assignment, run: Run, replica: &Replica, index: usize) -> Self {
         Self {
             request,
@@ -109,11 +112,11 @@ impl OldCopies {
         self.iter().find(|copy| copy.by == index && copy.left.is_some())
     }
 
-    /// Follows the new indexes of the replicas after an update.
+    /// Follows the new indexes of the replicas after an update. `successors` maps old indexes to new ones.
     pub(super) fn renumber(&mut self, cx: &mut Context<'_>, successors: &BTreeMap<usize, usize>) {
         for copy in &mut self.0 {
             copy.by = successors.get(&copy.by).copied().unwrap_or(usize::MAX);
-            // A provider that was silent may come back to a workload that has changed.
+            // The update may have changed the workload, so the replica must not return to a copy at a silent provider.
             copy.left = None;
             if let Some(probe) = copy.probe.take() {
                 cx.release(probe);
@@ -134,32 +137,34 @@ impl OldCopies {
         }
     }
 
-    /// Returns the addresses of the old replica that serves until the one with this index does.
+    /// Returns the addresses of the old copy that serves until the replica with this index does.
     pub(crate) fn endpoints(&self, index: usize) -> Option<&[Endpoint]> {
         self.iter().find(|copy| copy.by == index).map(|copy| &*copy.endpoints)
     }
 
-    /// Returns whether an old replica runs until the one with this index does.
+    /// Returns whether an old copy at a responding provider runs until the replica with this index does.
     pub(crate) fn serves_for(&self, index: usize) -> bool {
         self.iter().any(|copy| copy.by == index && copy.left.is_none())
     }
 
-    /// Returns whether a replica asks for its ports while the one that it replaces must still serve them.
+    /// Returns whether a replica asks for its ports before it is ready, while its old copy must still serve them.
     pub(crate) fn is_open_early(&self, replicas: &Replicas, index: usize) -> bool {
-        let runs = |state: &State| matches!(state, State::Deployed { run, .. } if run.status == Status::Running);
-        self.serves_for(index)
-            && replicas.get(index).is_some_and(|it| !runs(&it.state) && it.workload.is_open_unready())
+        let Some(replica) = replicas.get(index) else { return false };
+        let is_ready = replica.run().is_some_and(|run| run.status == Status::Running);
+        self.serves_for(index) && !is_ready && replica.workload.is_open_unready()
     }
 
-    /// Asks again for the ports that such a replica lacks, now that it is ready: they pass to it before the old one closes them.
+    /// Asks again for the ports that a replica didn't get while it was [open early](Self::is_open_early), now that it
+    /// is ready. The ports thus pass to the replica before its old copy closes them.
     pub(super) fn take_ports_late(&self, cx: &mut Context<'_>, replicas: &Replicas, index: usize) {
         let replica = &replicas[index];
         let State::Deployed { request, run, .. } = &replica.state else { return };
         if !self.serves_for(index) || !replica.workload.is_open_unready() {
             return;
         }
+
         let names = replica.workload.ports.iter().map(|port| port.name.clone());
-        let ports = names.filter(|name| run.endpoints.iter().all(|endpoint| endpoint.name != *name)).collect();
-        cx.emit(Effect::Vfabric(ToVfabric::Expose { request: *request, ports }));
+        let missing = names.filter(|name| run.endpoints.iter().all(|endpoint| endpoint.name != *name)).collect();
+        cx.emit(Effect::Vfabric(ToVfabric::Expose { request: *request, ports: missing }));
     }
 }

@@ -1,4 +1,6 @@
-//! The state of the search for capacity. Its methods are beside those of the replicas that they act on.
+//! The state of the search for capacity.
+//!
+//! Most methods of `Placer` are in the other files of this module, beside the replicas' methods on the same subject.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +15,7 @@ use crate::queue::entry::QueueEntry;
 #[derive(Debug, Default)]
 pub(crate) struct Placer {
     pub(crate) queue: QueueEntry,
-    /// Their orders and those of the replicas must take turns.
+    /// The executors' accesses to volumes. These order contracts too, and must take turns with the replicas' orders.
     pub(crate) visits: Visits,
     /// The cluster that had no room for all replicas in the latest search.
     pub(super) tried_cluster: Option<ClusterId>,
@@ -26,7 +28,7 @@ pub(crate) struct Placer {
 }
 
 impl Placer {
-    /// Returns how many of its replicas have lost their provider since the start of this node.
+    /// Returns how many of the intent's replicas have lost their provider since the start of this node.
     pub(crate) const fn lost_replicas(&self) -> u32 {
         self.lost_replicas
     }

@@ -3,12 +3,13 @@
 use super::{list::Replicas, state::Replica};
 use crate::{context::Context, view::Obstacle};
 
-/// Follows the name of a replica whose data is missing.
+/// Continues a sentence that begins with the name of a replica whose data is missing.
 pub(super) const DATA_GONE: &str = "can't start, because its provider no longer has the workload's data. To use a backup, run \
     `tombolo stop` and then `tombolo volume restore`";
 
 /// Tells how to give up the data of a replica that waits.
 pub(super) const EMPTY_START: &str = "To start with empty volumes, submit it again with --delete-data";
+/// Tells how to let a replica that has lost a free loan move to a paid offer.
 pub(super) const PAYING_REMEDY: &str = "to allow paid offers, submit it again with a maximum price";
 
 /// The reason for the phase of an intent: a text for people, and its cause for programs.
@@ -35,6 +36,7 @@ pub(crate) struct Reasons {
 }
 
 impl Reasons {
+    /// Sets the main reason.
     pub(crate) fn explain(&mut self, why: impl Into<Why>) {
         self.main = Some(why.into());
     }
@@ -76,6 +78,7 @@ impl Reasons {
         self.restart = None;
     }
 
+    /// Returns whether a reason says that a replica waits for other workloads.
     pub(super) const fn awaits_order(&self) -> bool {
         self.order.is_some()
     }

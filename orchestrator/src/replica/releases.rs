@@ -13,12 +13,14 @@ use crate::{context::Context, messages::Effect};
 #[derive(Debug)]
 pub(crate) struct PendingRelease {
     pub(super) request: RequestId,
+    /// The index of the replica that had the place, or of its successor.
     pub(super) replica: usize,
     pub(super) origin: Key,
+    /// The place; `None` if the request hadn't got one yet.
     pub(super) on: Option<Placement>,
     /// Whether the Virtual Fabric must still confirm that the workload has stopped.
     pub(super) stopping: bool,
-    /// Whether the provider has confirmed that it has stopped.
+    /// Whether the provider has confirmed that the workload has stopped.
     pub(super) is_confirmed: bool,
 }
 
@@ -37,7 +39,8 @@ impl Releases {
         self.0.push(PendingRelease { request, replica, origin, on, stopping, is_confirmed: false });
     }
 
-    /// Takes the request and the place from a replica.
+    /// Takes the request and the place from a replica, which is left with nothing. `stopping` says whether its workload
+    /// has to stop before the place is released.
     pub(super) fn take_from(&mut self, cx: &mut Context<'_>, index: usize, replica: &mut Replica, stopping: bool) {
         let Some(request) = replica.request() else { return };
         self.add(request, index, replica.origin, replica.on(), stopping);
@@ -53,7 +56,7 @@ impl Releases {
         self.0.iter()
     }
 
-    /// Returns whether the data that a replica has claimed is still in use by its earlier copy.
+    /// Returns whether the data that a replica has claimed is still in use by an earlier copy of the replica.
     pub(super) fn awaits_stop(&self, index: usize, replica: &Replica) -> bool {
         let mut earlier = self.iter().filter(|release| release.origin == replica.origin || release.replica == index);
         replica.data.is_some_and(|data| data.is_claimed && !data.is_gone)
@@ -62,7 +65,7 @@ impl Releases {
             && earlier.any(|release| release.on.is_some())
     }
 
-    /// Releases an allocation whose workload has stopped, and returns whether it was waiting for that.
+    /// Releases an allocation whose workload has stopped. Returns `false` if no release was waiting for this stop.
     pub(super) fn stopped(&mut self, cx: &mut Context<'_>, request: RequestId, is_confirmed: bool) -> bool {
         let Some(release) = self.0.iter_mut().find(|release| release.request == request && release.stopping) else {
             return false;

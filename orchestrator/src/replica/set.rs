@@ -6,6 +6,7 @@ use std::{
 };
 
 use kernel::{ClockCorrection, ContractId, IntentId, Key, Rebase, RequestId, Time};
+use manager_messages::Deployment;
 use rear_proto::{Action, Step, story::StepNode};
 use serde::{Deserialize, Serialize};
 
@@ -46,19 +47,21 @@ pub(crate) enum TargetState {
 /// What the user has stopped. The intent that runs meanwhile lacks these parts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Stopped {
-    /// The services and schedules.
+    /// The names of the stopped services and schedules.
     pub(crate) names: BTreeSet<String>,
     pub(crate) full_intent: Intent,
 }
 
-/// The replicas of an intent, with the capacity and the data that they hold. It connects parts that each own their state.
+/// The replicas of an intent, with the capacity and the data that they hold.
+///
+/// The set connects several parts, each of which owns its state.
 #[derive(Debug)]
 pub(crate) struct ReplicaSet {
     pub(super) id: IntentId,
     pub(super) intent: Intent,
     pub(super) stopped: Option<Box<Stopped>>,
 
-    /// The number of its submission.
+    /// The position of the intent among the submissions to this node.
     pub(super) number: u64,
     /// Contract made by hand that the intent must run on.
     pub(super) contract: Option<ContractId>,
@@ -79,15 +82,20 @@ pub(crate) struct ReplicaSet {
     pub(super) deletes_data: bool,
 }
 
-impl ReplicaSet {
-    pub(crate) fn new(id: IntentId, intent: Intent, arrived: Time, contract: Option<ContractId>) -> Self {
-        let replica = |(workload, component, number): (_, String, u16)| Replica {
+impl Replica {
+    /// Creates a replica of `component` that has yet to look for a place.
+    fn new(id: IntentId, intent: &Intent, workload: Deployment, component: String, number: u16) -> Self {
+        // Used services and bought capacity have no definition among the intent's workloads.
+        let definition = intent.component(&component);
+        let runs_tasks = definition.is_some_and(|definition| definition.tasks.is_some());
+
+        Self {
             workload,
             origin: Key::derive("origin", &[id.as_bytes(), component.as_bytes(), &number.to_le_bytes()]),
-            is_pod: intent.component(&component).is_some_and(|it| matches!(it.workload.image, Image::Pod(_))),
-            slot: intent.component(&component).and_then(|it| it.tasks.as_ref()).map(|_| Slot::new(number)),
-            awaits_others: intent.component(&component).is_some_and(|it| !it.after.is_empty()),
-            has_siblings: intent.component(&component).is_some_and(|it| it.replicas > 1),
+            is_pod: definition.is_some_and(|definition| matches!(definition.workload.image, Image::Pod(_))),
+            slot: if runs_tasks { Some(Slot::new(number)) } else { None },
+            awaits_others: definition.is_some_and(|definition| !definition.after.is_empty()),
+            has_siblings: definition.is_some_and(|definition| definition.replicas > 1),
             policy: intent.policy(&component),
             component,
             number,
@@ -109,8 +117,17 @@ impl ReplicaSet {
             unprepared: 0,
             failures: Default::default(),
             course: Course::default(),
-        };
-        let replicas = Replicas::new(intent.replicas(id).map(replica).collect());
+        }
+    }
+}
+
+impl ReplicaSet {
+    pub(crate) fn new(id: IntentId, intent: Intent, arrived: Time, contract: Option<ContractId>) -> Self {
+        let replicas = intent
+            .replicas(id)
+            .map(|(workload, component, number)| Replica::new(id, &intent, workload, component, number))
+            .collect();
+
         Self {
             id,
             intent,
@@ -119,7 +136,7 @@ impl ReplicaSet {
             contract,
             target: TargetState::Live,
             was_placed: false,
-            replicas,
+            replicas: Replicas::new(replicas),
             old_copies: OldCopies::default(),
             releases: Releases::default(),
             custody: Custody::default(),
@@ -132,21 +149,26 @@ impl ReplicaSet {
         }
     }
 
-    /// Creates the replicas of another version of the intent, except for the services with these names.
+    /// Creates the replicas of another version of the intent, except for the stopped services in `names`.
     pub(crate) fn next_version(&self, intent: Intent, names: &BTreeSet<String>) -> Self {
-        let stopped =
-            (!names.is_empty()).then(|| Box::new(Stopped { names: names.clone(), full_intent: intent.clone() }));
+        let stopped = if names.is_empty() {
+            None
+        } else {
+            Some(Box::new(Stopped { names: names.clone(), full_intent: intent.clone() }))
+        };
         Self { stopped, ..Self::new(self.id, intent.without_services(names), self.timeline.arrived(), None) }
     }
 
     /// Adjusts all times to a change of the clock.
-    pub(crate) fn rebase_times(&mut self, cx: &mut Context<'_>, set: &ClockCorrection) {
-        cx.is_dirty |= self.timeline.follow_clock(set);
-        self.events.rebase(set);
+    pub(crate) fn rebase_times(&mut self, cx: &mut Context<'_>, correction: &ClockCorrection) {
+        cx.is_dirty |= self.timeline.follow_clock(correction);
+        self.events.rebase(correction);
+
+        // The row also has the times at which data expires.
         cx.is_dirty |= self.replicas.iter().any(|replica| replica.data.is_some_and(|data| data.until.is_some()));
         cx.is_dirty |= self.custody.has_idle_data();
-        self.custody.rebase(set);
-        self.replicas.rebase(set);
+        self.custody.rebase(correction);
+        self.replicas.rebase(correction);
     }
 
     /// Returns whether the intent was deleted, everything is released, and no provider keeps data of it.
@@ -154,18 +176,22 @@ impl ReplicaSet {
         matches!(self.target, TargetState::Deleting { .. }) && !self.is_releasing() && !self.custody.has_idle_data()
     }
 
-    /// Adds a step that a manager did for one of the intent's requests.
+    /// Adds a step that a manager did for one of the intent's requests, whose story started at `began`.
     pub(crate) fn recorded(&mut self, cx: &mut Context<'_>, owner: Owner, request: RequestId, began: Time, step: Step) {
         let at = (began + step.at).since(self.timeline.arrived());
         let replica = u16::try_from(owner.replica).unwrap_or(u16::MAX);
         let Owner { attempt, is_remote, .. } = owner;
-        // Only steps of this node's own managers show how far REAR has come.
-        let own = step.node == StepNode::Node(cx.me);
-        // Last step of a story: write the story to disk, so that it survives a restart.
-        cx.is_dirty |= own && step.action == Action::WorkloadDeployed;
+        let is_own_step = step.node == StepNode::Node(cx.me);
+
+        // This is the last step of a story. Write the story to disk, so that it survives a restart.
+        if is_own_step && step.action == Action::WorkloadDeployed {
+            cx.is_dirty = true;
+        }
         self.steps
             .add_step(&cx.me, RecordedStep { replica, attempt, is_remote, action: step.action, node: step.node, at });
-        if own
+
+        // Only the steps of this node's own managers show how far REAR has come.
+        if is_own_step
             && let Some(replica) = self.replicas.get_mut(owner.replica)
             && replica.request() == Some(request)
         {
@@ -174,16 +200,19 @@ impl ReplicaSet {
         cx.changed = true;
     }
 
-    /// Returns how long the intent has waited to run, at first or again; `None` if it runs, has ended, or has nothing to run, such
-    /// as one with schedules only.
+    /// Returns how long the intent has waited to run, for the first time or after an interruption.
+    ///
+    /// Returns `None` if the intent runs, has ended, or has nothing to run, for example because it only has schedules.
     pub(crate) fn waited(&self, now: Time) -> Option<kernel::Span> {
-        let may_run = self.is_live() && !self.replicas.is_empty();
-        self.timeline.waiting_since().filter(|_| may_run).map(|since| now.since(since))
+        if !self.is_live() || self.replicas.is_empty() {
+            return None;
+        }
+        self.timeline.waiting_since().map(|since| now.since(since))
     }
 
     /// Returns whether a replica looks for a place.
     pub(crate) fn lacks_place(&self) -> bool {
-        self.is_live() && self.replicas.shown().any(|(_, it)| it.on().is_none() && it.exit.is_none())
+        self.is_live() && self.replicas.shown().any(|(_, replica)| replica.on().is_none() && replica.exit.is_none())
     }
 
     pub(crate) fn is_live(&self) -> bool {
@@ -227,11 +256,12 @@ impl ReplicaSet {
 
     /// Returns the intent including its stopped parts.
     pub(crate) fn full_intent(&self) -> &Intent {
-        self.stopped.as_ref().map_or(&self.intent, |it| &it.full_intent)
+        self.stopped.as_ref().map_or(&self.intent, |stopped| &stopped.full_intent)
     }
 
+    /// Returns the names of the stopped services and schedules.
     pub(crate) fn stopped(&self) -> BTreeSet<String> {
-        self.stopped.as_ref().map(|it| it.names.clone()).unwrap_or_default()
+        self.stopped.as_ref().map(|stopped| stopped.names.clone()).unwrap_or_default()
     }
 
     pub(crate) const fn has_stopped_parts(&self) -> bool {

@@ -22,33 +22,36 @@ use crate::{
     view::{Endpoint, Phase, Silence, Standing, WorkloadView},
 };
 
-/// Stands for the place of data that an earlier version has not stored, until REAR names it.
+/// Placeholder for the place of data that an earlier version didn't store. It is replaced once REAR names the place.
 pub(super) const NOWHERE: DataPlace =
     DataPlace::Remote(RemoteData { origin: FlavourId([0; 16]), channel: Key([0; 16]) });
 
-/// Number of further searches for the result of a job: their pauses take a minute, in which a woken machine finds its network.
+/// Number of times that a replica asks its previous provider again for the result of a job. The pauses add up to a
+/// minute, in which a machine that has just woken up finds its network.
 pub(crate) const RESULT_RETRIES: u8 = 8;
 
-/// The same for a slot whose provider has ended the contract: the later ones ask for less.
+/// Number of times that a slot asks again for its results after its provider has ended the contract. The retries ask
+/// for less capacity than the first search.
 pub(crate) const SLOT_RETRIES: u8 = 3;
 
+/// One instance of a workload, of a used service or of bought capacity.
 #[derive(Debug)]
 pub(crate) struct Replica {
     /// The workload, under the replica's own name.
     pub(super) workload: Deployment,
     /// Name of the workload in the intent.
     pub(super) component: String,
-    /// Its number among the replicas of that workload, from 1.
+    /// The replica's number among the replicas of that workload, from 1.
     pub(super) number: u16,
     /// Whether that workload has further replicas.
     pub(super) has_siblings: bool,
     pub(super) policy: Policy,
     pub(super) provider: Provider,
-    /// Whether its next start looks for newer images.
+    /// Whether the provider should look for newer images at the replica's next start.
     pub(super) renews_images: bool,
-    /// Number of searches in a row that have not found its data.
+    /// Number of searches in a row that have not found the replica's data.
     pub(super) searches: u32,
-    /// Whether the intent has it as a pod, which ends independently of the others.
+    /// Whether the intent defines the workload as a pod. A pod ends independently of the other replicas.
     pub(super) is_pod: bool,
     /// Identifies the replica across restarts.
     pub(super) origin: Key,
@@ -57,32 +60,32 @@ pub(crate) struct Replica {
     /// Number of consecutive times that the replica lost its place or found none.
     pub(super) losses: u32,
     pub(super) state: State,
-    /// Whether a provider refused it because this node had too many orders there at once. It then waits until the
-    /// intent's other replicas have their places.
+    /// Whether a provider refused the replica because this node had too many orders there at once. The replica then
+    /// waits until the intent's other replicas have their places.
     pub(super) is_queued: bool,
-    /// Whether it is new in an intent that ran before, and has not run yet.
+    /// Whether an update has added the replica to an intent that had already run, and the replica has not run yet.
     pub(super) is_trial: bool,
-    /// Whether it has got a new version in its place, which has not run steadily yet.
+    /// Whether the replica has got a new version under its existing contract, and that version has yet to run steadily.
     pub(super) is_changing: bool,
-    /// Whether it starts after other workloads, and was never deployed.
+    /// Whether the replica must start after other workloads, and has never been deployed.
     pub(super) awaits_others: bool,
-    /// Local ports on which its ports were last reachable, by name.
+    /// The local ports on which the replica's ports were last reachable, by name.
     pub(super) last_ports: BTreeMap<String, u16>,
     /// When each phase of the latest attempt ended, counted from the intent's arrival.
     pub(super) phase_times: PhaseTimes,
-    /// How it ended, once it has; it never runs again then.
+    /// How the replica ended. A replica that has ended doesn't run again by itself.
     pub(super) exit: Option<ReplicaExit>,
-    /// Set while its provider does not respond.
+    /// Set while the replica's provider does not respond.
     pub(super) silence: Option<Silence>,
-    /// Its data, once it has a place.
+    /// The replica's data at its provider. Set when the replica gets a place.
     pub(super) data: Option<ReplicaData>,
-    /// How often it still asks its provider in vain for the result of a job, before it runs again elsewhere.
+    /// How many more times the replica may ask its provider in vain for a job's result, before it runs again elsewhere.
     pub(super) result_retries: u8,
-    /// Number of providers in a row that could not prepare it.
+    /// Number of providers in a row that could not prepare the replica.
     pub(super) unprepared: u32,
     pub(super) failures: Failures,
     pub(super) course: Course,
-    /// Set if it runs the tasks of a job.
+    /// Set if the replica runs the tasks of a job.
     pub(super) slot: Option<Slot>,
 }
 
@@ -93,7 +96,8 @@ kernel::rebase!(Course: evicted_at);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct Failures {
     pub(super) count: u32,
-    /// The pause after the latest one, while it lasts. It identifies a report that the provider repeats.
+    /// The pause after the latest failure, while that pause lasts. A report with the same pause is a repetition, and
+    /// isn't counted again.
     pub(super) pause: Option<Span>,
 }
 
@@ -101,7 +105,7 @@ pub(crate) struct Failures {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Provider {
     Unknown,
-    /// It ignores the rules for data, and reports no volumes.
+    /// The provider runs an earlier version, which ignores the rules for data and reports no volumes.
     Outdated,
     Current {
         longest_grace: Span,
@@ -111,48 +115,49 @@ pub(crate) enum Provider {
 /// Whether a replica has persistent volumes in its place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Volumes {
-    /// None are known.
+    /// No volumes are known.
     None,
-    /// It declares some, and may have started.
+    /// The replica declares volumes, and may have started.
     Likely,
-    /// It has run with them, or its provider has reported them.
+    /// The replica has run with volumes, or its provider has reported some.
     Certain,
 }
 
-/// The data of a replica. It is stored under these names, so a new field needs `#[serde(default)]`.
+/// The data of a replica. The fields are stored under their names, so a new field needs `#[serde(default)]`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReplicaData {
-    /// Where its provider keeps it.
+    /// Where the provider keeps the data.
     pub(crate) place: DataPlace,
-    /// The provider, for people.
+    /// The provider, as it is shown to users.
     pub(crate) node: NodeId,
-    /// How long the provider keeps it after the contract; zero if it is an earlier version.
+    /// How long the provider keeps the data after the contract ends; zero if the provider runs an earlier version.
     pub(crate) kept_for: Span,
     /// Whether the replica has run there, so that there is data.
     pub(crate) is_written: bool,
-    /// When the provider removes it, once the replica has lost its place.
+    /// When the provider removes the data. Set once the replica has lost its place.
     pub(crate) until: Option<Time>,
-    /// Whether the provider no longer has it.
+    /// Whether the provider no longer has the data.
     pub(crate) is_gone: bool,
     pub(crate) volumes: Volumes,
-    /// Whether the provider keeps wanted data beyond its time.
+    /// Whether the provider keeps the data beyond `until` if its owner still wants it.
     pub(crate) becomes_overdue: bool,
-    /// Whether the replica has taken it over from an earlier one, and has not been deployed since.
+    /// Whether the replica has taken the data over from an earlier replica, and has not been deployed since.
     pub(crate) is_claimed: bool,
-    /// Whether its provider offers the runtime `compose`, and so knows volumes by their names: an engine, or a cluster after 0.3.
+    /// Whether the provider offers the runtime `compose`, and so knows volumes by their names. This is true of a
+    /// container engine, and of a cluster after version 0.3.
     pub(crate) is_in_engine: bool,
     /// Whether the replica had its image's volumes here before it declared any.
     pub(crate) began_in_image: bool,
     /// Whether the replica was stopped before its provider had reported creating any volume.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) may_be_absent: bool,
-    /// Whether its provider has reported mounted files that may become volumes.
+    /// Whether the provider has reported mounted files that may become volumes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_writable_files: bool,
-    /// Whether its lender has taken the machine back, or has given notice of that.
+    /// Whether the lender has taken the machine back, or has given notice of that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_preempted: bool,
-    /// The cluster in which it is; `None` for a machine, and for a cluster of an earlier version.
+    /// The cluster that has the data; `None` for a machine, and for a cluster that runs an earlier version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cluster: Option<ClusterId>,
 }
@@ -184,7 +189,8 @@ pub(crate) enum State {
     Buying { request: RequestId, stage: Stage },
     /// After a restart: waits for REAR to confirm that the place still exists.
     Reclaiming { request: RequestId, on: Placement },
-    /// Has a place.
+    /// Has a place, but isn't deployed yet. `fresh` is `false` if the replica has had this place before, as after a
+    /// restart of this node.
     Placed { request: RequestId, place: Assignment, fresh: bool },
     /// The workload was deployed there.
     Deployed { request: RequestId, place: Assignment, run: Run },
@@ -207,7 +213,7 @@ pub(crate) struct Assignment {
     pub(crate) node: NodeId,
     /// Price, if the place belongs to another node.
     pub(crate) price: Option<Rate>,
-    /// The notice with which its owner may take it back; `None` if it is firm.
+    /// The notice period after which the provider may take the place back; `None` if the provider can't.
     pub(crate) notice: Option<Span>,
 }
 
@@ -215,64 +221,66 @@ pub(crate) struct Assignment {
 #[derive(Debug)]
 pub(crate) struct Run {
     pub(crate) status: Status,
-    /// Why it last ended; cleared once it has run long enough again.
+    /// Why the workload last ended. Cleared once it has run long enough again.
     pub(crate) restart_reason: Option<String>,
-    /// How often it has failed in this deployment.
+    /// How often the workload has failed in this deployment.
     pub(crate) failures: u32,
-    /// How often its provider has failed to prepare it; `None` once it has run.
+    /// How often the provider has failed to prepare the workload; `None` once the workload has run.
     pub(crate) preparations: Option<u32>,
-    /// How many checks have found it unstarted; `None` once it has run.
+    /// How many checks have found the workload unstarted; `None` once it has run.
     pub(crate) start_checks: Option<u64>,
-    /// Whether its provider doesn't start it because a volume is missing.
+    /// Whether the provider doesn't start the workload because a volume is missing.
     pub(crate) lacks_data: bool,
-    /// Whether nothing of it had run in this place before, and all its volumes are new.
+    /// Whether nothing of the workload had run in this place before, so that all its volumes are new.
     pub(crate) is_first: bool,
-    /// Since when it has run without a restart.
+    /// Since when the workload has run without a restart.
     pub(crate) since: Option<Time>,
     pub(crate) endpoints: Vec<Endpoint>,
-    /// What its provider warns about.
+    /// The provider's warnings.
     pub(crate) warnings: Vec<String>,
-    /// The ports of a used service, once this node has its account.
+    /// The ports of a used service, once this node has an account there.
     pub(crate) ports: Option<Vec<u16>>,
 }
 
-/// The past of a replica, as far as people ask for it. It is in memory only.
+/// The recent history of a replica, which mostly serves to explain its state to users. It isn't stored.
+///
+/// A field that includes a request describes that request, and is outdated once the replica has another.
 #[derive(Debug, Default)]
 pub(crate) struct Course {
-    /// The user's limit, if that has prevented its latest search.
+    /// The user's limit that has prevented the latest search, if any.
     pub(super) exceeded_limit: Option<String>,
     pub(super) restarts: u32,
-    /// The latest cause that has kept it from running.
+    /// The latest cause that has kept the replica from running.
     pub(super) trouble: Option<Trouble>,
-    /// The node of its latest place.
+    /// The node of the replica's latest place.
     pub(super) node: Option<NodeId>,
-    /// Whether it has given up the last place that it has found, to ask for the data that it has left.
+    /// Whether the replica has given up the last place that it found, to ask for the data that it had left behind.
     pub(super) has_gone_back: bool,
     /// The request whose provider has stopped responding.
     pub(super) unreachable: Option<RequestId>,
     /// The request whose provider has given notice.
     pub(super) notice: Option<(RequestId, NoticeCause)>,
-    /// The request whose provider has evicted it, with the explanation.
+    /// The request whose provider has evicted the replica, with the provider's explanation.
     pub(super) eviction: Option<(RequestId, String)>,
-    /// When its latest eviction took its place, until it has another one.
+    /// When the replica lost its place to an eviction. Cleared when it finds capacity again.
     pub(super) evicted_at: Option<Time>,
-    /// Whether its latest search was refused because of an eviction, so that free capacity wouldn't help.
+    /// Whether the latest search was refused because of an eviction, so that free capacity wouldn't help.
     pub(super) is_barred: bool,
-    /// Whether it has yet to run again after a preemption.
+    /// Whether the replica has yet to run again after a preemption.
     pub(super) is_preempted: bool,
-    /// The price of the free loan that it has lost, until it has another place.
+    /// The price of the free loan that the replica has lost. Cleared when it has another place.
     pub(super) loan_price: Option<Rate>,
-    /// Its latest search, if that has found something to wait for.
+    /// The latest search, if it has found something to wait for.
     pub(super) outlook: Option<(RequestId, Outlook)>,
-    /// Its latest search that has found a place in a cluster.
+    /// The latest search that has found a place in a cluster.
     pub(super) cluster: Option<(RequestId, ClusterId)>,
-    /// Whether an update has ended its contract, and it has yet to get the next one.
+    /// Whether an update has ended the replica's contract, and the replica has yet to get the next contract.
     pub(super) is_returning: bool,
-    /// The bytes in the volumes that it no longer mounts. They count towards its limit at the provider.
+    /// The bytes in the volumes that the replica no longer mounts. They count towards its limit at the provider.
     pub(super) unmounted_bytes: u64,
-    /// The position that its provider was last told.
+    /// The position in the stop order that was last sent to the provider.
     pub(super) stop_order: Option<StopOrder>,
-    /// The burstable containers that its provider was last told.
+    /// The set of burstable containers that was last sent to the provider.
     pub(super) burstable: ContainerSet,
     pub(super) postponed: Option<Box<Postponed>>,
 }
@@ -281,7 +289,7 @@ pub(crate) struct Course {
 #[derive(Debug)]
 pub(super) struct Postponed {
     pub(super) workload: Deployment,
-    /// The name whose address the replica has until then.
+    /// The name whose address the replica keeps until it restarts.
     pub(super) address_name: Option<String>,
     /// Whether a sibling had been deployed at the last check.
     pub(super) has_seen_sibling: bool,
@@ -290,20 +298,20 @@ pub(super) struct Postponed {
 /// A cause that keeps a replica from running.
 #[derive(Debug)]
 pub(crate) enum Trouble {
-    /// Its program has ended, or its provider could not start it.
+    /// The replica's program has ended, or its provider could not start it.
     Ended(Reason),
-    /// It has found no place.
+    /// The replica has found no place.
     Refused(Refusal),
-    /// It has lost its place, for this reason.
+    /// The replica has lost its place, for this reason.
     Lost(String),
-    /// Its data is out of reach; the text follows its name.
+    /// The replica's data is out of reach. The text continues a sentence that begins with the replica's name.
     Data(String),
-    /// This machine can't open its port with this name, as the text says.
+    /// This machine can't open one of the replica's ports. The fields are the port's name and an explanation.
     Port(String, String),
 }
 
 impl ReplicaData {
-    /// Makes the entry of a replica that gets a place.
+    /// Describes the data of a replica that has just got a place, and has written nothing there yet.
     pub(crate) const fn new(place: DataPlace, node: NodeId, kept_for: Span) -> Self {
         Self {
             place,
@@ -324,16 +332,20 @@ impl ReplicaData {
         }
     }
 
+    /// Returns whether the promised time is over, and the provider may still have the data.
     pub(super) fn is_overdue(&self, now: Time) -> bool {
         self.becomes_overdue && !self.is_gone && self.until.is_some_and(|until| until <= now)
     }
 }
 
 impl Run {
-    /// Returns the reason and the pause, if it waits for a restart because its own program has failed.
+    /// Returns the reason and the pause, if the workload is waiting for a restart because its own program has failed.
     pub(super) fn own_failure(&self) -> Option<(&Reason, Span)> {
         let Status::BackingOff { reason, delay } = &self.status else { return None };
-        (!matches!(reason.cause, Some(Cause::NotStarted | Cause::Lost | Cause::Exited(0)))).then_some((reason, *delay))
+        if matches!(reason.cause, Some(Cause::NotStarted | Cause::Lost | Cause::Exited(0))) {
+            return None;
+        }
+        Some((reason, *delay))
     }
 
     pub(super) const fn starting() -> Self {
@@ -389,22 +401,22 @@ impl Replica {
         }
     }
 
-    /// Returns where it has capacity.
+    /// Returns the replica's allocation or contract, even if REAR has yet to confirm it after a restart.
     pub(crate) fn on(&self) -> Option<Placement> {
         if let State::Reclaiming { on, .. } = self.state { Some(on) } else { self.place().map(|place| place.on) }
     }
 
-    /// Returns the state of its workload, once that is deployed.
+    /// Returns the state of the workload; `None` unless it is deployed.
     pub(crate) const fn run(&self) -> Option<&Run> {
         if let State::Deployed { run, .. } = &self.state { Some(run) } else { None }
     }
 
-    /// Returns whether it has capacity, a reservation, or an open request that may yield some.
+    /// Returns whether the replica has capacity, a reservation, or an open request that may yield capacity.
     pub(crate) const fn may_get_capacity(&self) -> bool {
         self.request().is_some()
     }
 
-    /// Returns whether it runs with all ports reachable, or has succeeded.
+    /// Returns whether the replica runs with all its ports reachable, or has succeeded.
     pub(crate) const fn is_running(&self) -> bool {
         if let Some(exit) = &self.exit {
             return matches!(exit.status, Status::Succeeded);
@@ -418,7 +430,7 @@ impl Replica {
         }
     }
 
-    /// Returns its place, once REAR has named it.
+    /// Returns the replica's place, once REAR has named it.
     pub(crate) const fn place(&self) -> Option<&Assignment> {
         match &self.state {
             State::Placed { place, .. } | State::Deployed { place, .. } | State::Restarting { place, .. } => {
@@ -434,7 +446,7 @@ impl Replica {
         }
     }
 
-    /// Returns its phase; `again` if it has run before.
+    /// Returns the replica's phase. `again` says whether it has run before.
     pub(crate) const fn phase(&self, again: bool) -> Phase {
         if let Some(exit) = &self.exit {
             return exit.phase();
@@ -471,27 +483,37 @@ impl Replica {
         }
     }
 
-    /// Records that it has a place. Phases without a recorded end are over now too.
+    /// Records when the replica got its place. This also ends the phases whose end wasn't recorded.
     pub(super) fn mark_placed(&mut self, at: Span) {
         self.phase_times.discovered.get_or_insert(at);
         self.phase_times.reserved.get_or_insert(at);
         self.phase_times.peered.get_or_insert(at);
     }
 
+    /// Returns how the replica has ended or, if it hasn't, the status of its deployed workload.
+    pub(super) fn latest_status(&self) -> Option<&Status> {
+        match &self.exit {
+            Some(exit) => Some(&exit.status),
+            None => self.run().map(|run| &run.status),
+        }
+    }
+
     pub(crate) fn view(&self, standing: Standing, notes: Vec<String>) -> WorkloadView {
         let place = self.place();
         let run = self.run();
-        let status = self.exit.as_ref().map(|exit| &exit.status).or_else(|| run.map(|run| &run.status));
+        let status = self.latest_status();
+        let reason = match status {
+            Some(Status::Failed { reason } | Status::BackingOff { reason, .. }) => Some(reason.to_string()),
+            Some(Status::Starting | Status::Running | Status::Succeeded | Status::Stopped) | None => None,
+        };
+
         WorkloadView {
             name: self.workload.name.clone(),
             component: self.component.clone(),
             standing,
             node: self.exit.as_ref().and_then(|exit| exit.node).or_else(|| place.map(|place| place.node)),
             status: self.status().to_owned(),
-            reason: status.and_then(|status| match status {
-                Status::Failed { reason } | Status::BackingOff { reason, .. } => Some(reason.to_string()),
-                Status::Starting | Status::Running | Status::Succeeded | Status::Stopped => None,
-            }),
+            reason,
             cause: status.and_then(Status::cause),
             contract: self.on().and_then(contract),
             price: place.and_then(|place| place.price),
@@ -502,7 +524,7 @@ impl Replica {
         }
     }
 
-    /// Returns its status as one word.
+    /// Returns the replica's status as one word.
     pub(crate) const fn status(&self) -> &'static str {
         if let Some(exit) = &self.exit {
             return word(&exit.status);
@@ -526,7 +548,7 @@ impl Replica {
         matches!(self.policy.kind, Kind::Tasks)
     }
 
-    /// Returns how its program has ended, while it still holds its capacity.
+    /// Returns how the program has ended, if the replica still holds its capacity.
     pub(crate) fn final_status(&self) -> Option<&Status> {
         self.run().map(|run| &run.status).filter(|status| status.is_final())
     }
@@ -537,14 +559,16 @@ impl Replica {
         }
     }
 
-    /// Returns whether a user means it by this name. One of several answers to its number, whichever name it has kept.
+    /// Returns whether a user means this replica by `name`.
+    ///
+    /// A replica with siblings also answers to its numbered name, such as `web-1`, even if it has kept an earlier name.
     pub(crate) fn is_named(&self, name: &str) -> bool {
         self.workload.name == name
             || self.component == name
-            || self.has_siblings && name == format!("{}-{}", self.component, self.number)
+            || (self.has_siblings && name == format!("{}-{}", self.component, self.number))
     }
 
-    /// Chooses the workload for its next deployment.
+    /// Chooses the workload for the replica's next deployment.
     pub(crate) fn assign(&mut self, workload: Deployment) {
         self.workload = workload;
     }

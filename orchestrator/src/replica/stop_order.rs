@@ -7,56 +7,78 @@ use rear_proto::data::StopOrder;
 
 use crate::intent::{Component, Intent};
 
-/// Returns the position of a workload; `None` if its intent has no dependencies at all.
+/// Returns a workload's position in the stop order; `None` if its intent has no dependencies at all.
 ///
-/// One without declared relations is among the first to stop, because it may still be using the others.
+/// A workload without declared relations is among the first to stop, because it may still be using the others.
 pub(super) fn stop_order(id: IntentId, intent: &Intent, name: &str) -> Option<StopOrder> {
-    let all = &intent.workloads[..];
-    let own = all.iter().position(|it| it.workload.name == name)?;
-    if all.iter().all(|it| it.after.is_empty() && it.depends_on.is_empty()) {
+    let workloads = &intent.workloads[..];
+    let own = workloads.iter().position(|component| component.workload.name == name)?;
+    if workloads.iter().all(|component| component.after.is_empty() && component.depends_on.is_empty()) {
         return None;
     }
-    let mut order = StopOrder::new(Key::derive("stop order", &[id.as_bytes()]), rank(all, own, &needs));
-    let services = all[own].service_names();
-    let uses = |dependent: &&str, other: &&str| {
-        all[own].depends_on.get(*dependent).is_some_and(|needed| needed.iter().any(|it| it == other))
-    };
-    for (container, service) in order.containers.iter_mut().zip(0..services.len()) {
-        *container = rank(&services, service, &uses);
+    let mut order = StopOrder::new(Key::derive("stop order", &[id.as_bytes()]), rank(workloads, own, &needs));
+
+    // The services that share the workload's pod also stop in order.
+    let component = &workloads[own];
+    let services = component.service_names();
+    for (service, container) in order.containers.iter_mut().take(services.len()).enumerate() {
+        *container = rank(&services, service, &|dependent, other| service_needs(component, dependent, other));
     }
     Some(order)
 }
 
-/// Returns whether a workload depends on another one, directly or not.
+/// Returns whether a workload depends on another workload, directly or not.
 pub(super) fn depends_on(intent: &Intent, dependent: &str, other: &str) -> bool {
-    let all = &intent.workloads[..];
-    let other = all.iter().position(|it| it.workload.name == other && other != dependent);
-    other.is_some_and(|other| with_dependents(all, other, &needs).iter().any(|it| all[*it].workload.name == dependent))
+    if dependent == other {
+        return false;
+    }
+    let workloads = &intent.workloads[..];
+    let Some(other) = workloads.iter().position(|component| component.workload.name == other) else { return false };
+    with_dependents(workloads, other, &needs).iter().any(|index| workloads[*index].workload.name == dependent)
 }
 
+/// Returns whether a workload directly depends on another workload, or on one of its services.
 fn needs(dependent: &Component, other: &Component) -> bool {
-    let has_service = |service: &String| other.service_names().contains(&service.as_str());
-    dependent.workload.name != other.workload.name
-        && (dependent.after.contains_key(&other.workload.name)
-            || dependent.depends_on.values().flatten().any(has_service))
+    if dependent.workload.name == other.workload.name {
+        return false;
+    }
+    let mut needed_services = dependent.depends_on.values().flatten();
+    dependent.after.contains_key(&other.workload.name)
+        || needed_services.any(|service| other.service_names().contains(&service.as_str()))
 }
 
-/// Returns the length of the longest chain of dependents. Workloads with several services can form a cycle, which has one rank.
+/// Returns whether a service of `component` directly depends on another service.
+fn service_needs(component: &Component, dependent: &str, other: &str) -> bool {
+    component.depends_on.get(dependent).is_some_and(|needed| needed.iter().any(|service| service == other))
+}
+
+/// Returns the length of the longest chain of workloads or services that depend on `all[own]`.
+///
+/// Workloads with several services can form a cycle, whose members share a rank.
 fn rank<T>(all: &[T], own: usize, needs: &impl Fn(&T, &T) -> bool) -> u8 {
-    let mut involved =
-        Vec::from_iter(with_dependents(all, own, needs).into_iter().map(|it| (it, with_dependents(all, it, needs))));
+    let mut involved = Vec::new();
+    for workload in with_dependents(all, own, needs) {
+        involved.push((workload, with_dependents(all, workload, needs)));
+    }
+    // Outside a cycle, a dependent has fewer dependents than the workload that it needs, so it is ranked first.
     involved.sort_by_key(|(_, dependents)| dependents.len());
+
     let mut ranks = BTreeMap::<usize, u8>::new();
     for (workload, dependents) in &involved {
-        let earlier =
-            involved.iter().filter(|(other, theirs)| dependents.contains(other) && !theirs.contains(workload));
-        let rank = earlier.filter_map(|(other, _)| Some(ranks.get(other)?.saturating_add(1))).max();
-        ranks.insert(*workload, rank.unwrap_or_default());
+        let mut rank = 0;
+        for (other, its_dependents) in &involved {
+            // Two workloads that depend on each other are in a cycle, and neither stops earlier.
+            let stops_earlier = dependents.contains(other) && !its_dependents.contains(workload);
+            if stops_earlier && let Some(its_rank) = ranks.get(other) {
+                rank = rank.max(its_rank.saturating_add(1));
+            }
+        }
+        ranks.insert(*workload, rank);
     }
     ranks.remove(&own).unwrap_or_default()
 }
 
-/// Returns a workload or service, and all that depend on it, directly or not.
+/// Returns the indexes of a workload or service, and of all others that depend on it, directly or not.
 fn with_dependents<T>(all: &[T], workload: usize, needs: &impl Fn(&T, &T) -> bool) -> BTreeSet<usize> {
     let mut found = BTreeSet::new();
     let mut open = vec![workload];

@@ -9,9 +9,10 @@ use crate::{context::Context, intent::Intent, view::Times};
 #[derive(Debug)]
 pub(crate) struct Timeline {
     arrived: Time,
-    /// Whether all replicas have run at the same time, except those that waited for their turn in the order.
+    /// Whether all replicas have run at the same time, except those that waited for their turn in the start order.
     has_run: bool,
-    /// Since when a part of an intent that has run lacks a place; after a restart, since then.
+    /// Since when a replica has lacked a place, if the intent has run before. This isn't stored, so a restart of this
+    /// node starts the time again.
     interrupted: Option<Time>,
     /// When each phase ended; set once the intent has run.
     times: Times,
@@ -46,21 +47,25 @@ impl Timeline {
         self.has_run
     }
 
-    /// Returns since when the intent has waited to run, at first or again.
+    /// Returns since when the intent has waited to run, for the first time or after an interruption.
     pub(super) const fn waiting_since(&self) -> Option<Time> {
         if self.has_run { self.interrupted } else { Some(self.arrived) }
     }
 
-    /// Notes that a part of the intent needs another place.
+    /// Notes that a part of the intent needs another place. This has no effect before the intent's first run.
     pub(super) fn note_interruption(&mut self, now: Time) {
-        self.interrupted = self.interrupted.or(self.has_run.then_some(now));
+        if self.has_run && self.interrupted.is_none() {
+            self.interrupted = Some(now);
+        }
     }
 
-    /// Notes that all replicas run, have ended or wait for their turn in the order.
+    /// Notes that all replicas run, have ended or wait for their turn in the start order.
     pub(super) fn note_running(&mut self, cx: &mut Context<'_>, intent: &Intent, replicas: &Replicas) {
         cx.is_dirty |= !self.has_run;
         self.interrupted = None;
         self.has_run = true;
+
+        // The first run is only complete once no replica waits for its turn.
         if self.times.running.is_none() && !replicas.iter().any(|replica| replicas.awaits_turn(intent, replica)) {
             cx.is_dirty = true;
             self.times = Times { running: Some(cx.now.since(self.arrived)), ..self.times(replicas) };
@@ -86,6 +91,7 @@ impl Timeline {
     }
 }
 
+/// Returns when the last replica finished a phase; `None` if some replica hasn't finished it.
 fn latest(replicas: &Replicas, end: fn(&PhaseTimes) -> Option<Span>) -> Option<Span> {
     let ends: Option<Vec<_>> = replicas.iter().map(|replica| end(&replica.phase_times)).collect();
     ends?.into_iter().max()

@@ -1,5 +1,9 @@
-//! Decides what an update does with data. The rule is the same for all volumes: they stay in their place, and a replica that
-//! needs another contract returns to them. An update is refused if a replica would have to start without them.
+//! Decides what an update does with data.
+//!
+//! The rule is the same for all volumes: they stay in their place, and a replica that needs another contract returns to
+//! them. An update is refused if a replica would have to start without its volumes.
+//!
+//! Throughout, `next` is the replica of the new version that gets the data.
 
 use kernel::{Quantity, Span};
 use manager_messages::DataPlace;
@@ -14,10 +18,10 @@ use crate::{
     replica::{inventory::Holding, set::ReplicaSet, state::Replica},
 };
 
-/// The way to a change that can't keep the data.
+/// The remedy for a change that can't keep the data.
 const ANEW: &str = "save the files with `tombolo cp`, delete the workload with `tombolo delete`, and submit it \
      again with empty volumes";
-/// The providers that don't list their volumes, and can't copy them.
+/// Describes the providers that don't list their volumes, and can't copy them.
 pub(super) const NO_COPIES: &str =
     "its provider runs an earlier version of Tombolo or is a cluster without runtime.kube-image";
 const IMMOVABLE: &str = "its data can't be moved to another provider. Leave the `where` setting as it is";
@@ -25,11 +29,11 @@ const IMMOVABLE: &str = "its data can't be moved to another provider. Leave the 
 /// How a change of its intent parts a replica from its contract.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Parting {
-    /// Its data waits for it to return under a new contract, at once or later.
+    /// The data waits for the replica to return under a new contract, at once or later.
     Returns,
-    /// It leaves its data, which stays for the stated time.
+    /// The replica leaves its data, which stays for the time that the provider has stated.
     Leaves,
-    /// Its owner deletes its data.
+    /// The owner deletes the data.
     Deletes,
 }
 
@@ -43,10 +47,11 @@ pub(super) struct Versions<'a> {
 }
 
 impl Versions<'_> {
-    /// Decides whether a replica keeps its contract when its data passes to `next`.
+    /// Decides how the old replica at `index` parts from its contract when its data, which is in `holding`, passes to
+    /// `next`. Returns `None` if its data needs no new contract.
     ///
     /// # Errors
-    /// If that would start without the data of its volumes, or of its account.
+    /// If `next` would start without the data of the replica's volumes or account.
     pub(super) fn parting(
         &self,
         index: usize,
@@ -57,73 +62,102 @@ impl Versions<'_> {
         if self.deletes_data() && replica.is_cut_off() {
             return Ok(Some(Parting::Deletes));
         }
+
         let is_stopped = self.kind == UpdateKind::Stop && next.is_none();
         let has_files = holding.is_some() && next.is_some_and(|next| self.awaits_files(index, next));
         if !self.old.may_have_volumes(index) && !has_files {
-            let has_account =
-                replica.has_data_to_find() || replica.failure().is_some() && self.old.custody.has_left_account(replica);
+            let has_left_account = replica.failure().is_some() && self.old.custody.has_left_account(replica);
+            let has_account = replica.has_data_to_find() || has_left_account;
             if has_account && self.moves(replica) {
                 return Err(self.refusal(replica.component(), IMMOVABLE));
             }
-            return Ok(is_stopped.then_some(Parting::Returns));
+            // Even without volumes, a stopped replica returns to its containers' files.
+            return Ok(if is_stopped { Some(Parting::Returns) } else { None });
         }
+
         let is_of_image = replica.has_only_image_volumes() && holding.is_none_or(is_of_image);
+        // One of several replicas can do without its copy of an image's volume.
         let is_replaceable = is_of_image && !replica.has_data_to_find();
-        let needs_contract = next.is_none_or(|next| {
-            next.component() != replica.component()
-                || next.workload().resources != replica.workload().resources
-                || !can_use_volumes(next)
-                || self.needs_more(replica, next)
-        });
+        let needs_contract = next.is_none_or(|next| self.needs_new_contract(replica, next));
+
         let misfit = next.and_then(|next| self.misfit(holding, is_of_image, next));
-        match misfit.or_else(|| self.obstacle_to_stop(index, next, needs_contract)) {
-            Some(_) if is_replaceable && !self.deletes_data() => Ok(Some(Parting::Leaves)),
-            Some(why) => self.give_up(replica.component(), is_of_image, &why).map(Some),
-            None if is_replaceable && next.is_none() && !is_stopped => Ok(Some(Parting::Leaves)),
-            None => Ok(needs_contract.then_some(Parting::Returns)),
+        if let Some(why) = misfit.or_else(|| self.obstacle_to_stop(index, next, needs_contract)) {
+            if is_replaceable && !self.deletes_data() {
+                return Ok(Some(Parting::Leaves));
+            }
+            return self.give_up(replica.component(), is_of_image, &why).map(Some);
         }
+
+        let is_removed = next.is_none() && !is_stopped;
+        if is_replaceable && is_removed {
+            Ok(Some(Parting::Leaves))
+        } else if needs_contract {
+            Ok(Some(Parting::Returns))
+        } else {
+            Ok(None)
+        }
+    }
+
+    /// Returns whether `next` can't run under the contract of `replica`.
+    fn needs_new_contract(&self, replica: &Replica, next: &Replica) -> bool {
+        next.component() != replica.component()
+            || next.workload().resources != replica.workload().resources
+            || !can_use_volumes(next)
+            || self.needs_more(replica, next)
     }
 
     /// Decides whether idle volumes are deleted when they pass to `next`.
     ///
     /// # Errors
-    /// If that would start without them.
+    /// If `next` would start without the volumes.
     pub(super) fn deletes_idle(&self, holding: &Holding<'_>, next: &Replica) -> Result<bool, Refusal> {
         let is_of_image = is_of_image(holding);
-        let is_replaceable =
-            is_of_image && self.new.intent().component(next.component()).is_some_and(|it| it.replicas > 1);
-        // Its replica already does without them.
-        let is_ignored = self.old.replicas.iter().any(|it| it.origin() == next.origin() && !can_use_volumes(it))
+        let is_replaceable = is_of_image && has_siblings(self.new.intent(), next);
+        // Nothing changes for a replica that already does without the volumes.
+        let is_ignored = self.old.replicas.iter().any(|old| old.origin() == next.origin() && !can_use_volumes(old))
             && !can_use_volumes(next);
-        match self.misfit(Some(holding), is_of_image, next).filter(|_| !is_replaceable && !is_ignored) {
-            Some(why) => self.give_up(holding.component, is_of_image || holding.data.is_gone, &why).map(|_| true),
-            None => Ok(false),
+        if is_replaceable || is_ignored {
+            return Ok(false);
         }
+
+        let Some(why) = self.misfit(Some(holding), is_of_image, next) else { return Ok(false) };
+        self.give_up(holding.component, is_of_image || holding.data.is_gone, &why)?;
+        Ok(true)
     }
 
     /// Returns whether `next` asks anything of its provider that `replica` doesn't.
     pub(super) fn needs_more(&self, replica: &Replica, next: &Replica) -> bool {
-        let [old, new] = [replica, next].map(|it| selector(it.workload(), &self.old.intent().place, &[]));
+        // Use the same `where` for both, so that only the needs of the workloads differ.
+        let constraints = &self.old.intent().place;
+        let old = selector(replica.workload(), constraints, &[]);
+        let new = selector(next.workload(), constraints, &[]);
+        if old.need().holds(&new.need()).is_err() {
+            return true;
+        }
+
         let is_in_cluster = replica.data().is_some_and(|data| data.cluster.is_some());
-        let mut words = new.filters.iter().filter(|it| match it {
-            // Only clusters list what they lack.
+        let mut word_filters = new.filters.iter().filter(|filter| match filter {
+            // Only clusters list what they lack, so a machine always passes such a filter.
             Filter::Word(Field::Runtime, WordTest::NotIn(_)) => is_in_cluster,
             other => matches!(other, Filter::Word(..)),
         });
-        old.need().holds(&new.need()).is_err() || words.any(|word| !old.filters.contains(word))
+        word_filters.any(|filter| !old.filters.contains(filter))
     }
 
     /// Returns whether volumes can and should be copied to the provider that `next` needs.
     pub(super) fn takes_along(&self, holding: &Holding<'_>, next: &Replica) -> bool {
-        let has_siblings = self.new.full_intent().component(next.component()).is_some_and(|it| it.replicas > 1);
+        // Don't copy volumes that the replica can do without, or that the owner is deleting.
         let is_cut_off = holding.replica.is_some_and(|index| self.old[index].is_cut_off());
-        let is_dropped =
-            is_of_image(holding) && (has_siblings || self.deletes_data()) || is_cut_off && self.deletes_data();
+        let is_replaceable = is_of_image(holding) && has_siblings(self.new.full_intent(), next);
+        let is_deleted = self.deletes_data() && (is_of_image(holding) || is_cut_off);
+        if is_replaceable || is_deleted {
+            return false;
+        }
+
         let has_gpus = !next.workload().resources.gpu.is_zero();
         self.constraints_of(holding).moves(&self.new.intent().place, has_gpus)
             && can_use_volumes(next)
             && holding.can_be_copied()
-            && !is_dropped
     }
 
     /// Returns the `where` that a place is known to suit.
@@ -133,10 +167,11 @@ impl Versions<'_> {
 
     /// Returns whether `next` starts on the files that a replica may save when it stops.
     fn awaits_files(&self, index: usize, next: &Replica) -> bool {
-        let is_settled = self.old[index].data().is_some_and(|it| self.settled.contains(&it.place));
+        let is_settled = self.old[index].data().is_some_and(|data| self.settled.contains(&data.place));
         self.old.may_save_files(index, self.new.intent()) && (is_settled || !self.moves(next))
     }
 
+    /// Returns whether the new `where` forces a replica to look for another place.
     fn moves(&self, replica: &Replica) -> bool {
         self.old.intent().place.moves(&self.new.intent().place, !replica.workload().resources.gpu.is_zero())
     }
@@ -145,20 +180,24 @@ impl Versions<'_> {
         self.kind == UpdateKind::Submission { deletes_data: true }
     }
 
-    /// Returns why `next` can't use the volumes where they are, with the remedy.
+    /// Returns why `next` can't use the volumes where they are, with the remedy; `None` if nothing prevents the update.
     fn misfit(&self, holding: Option<&Holding<'_>>, is_of_image: bool, next: &Replica) -> Option<String> {
         if !can_use_volumes(next) {
             let why = "making the workload ephemeral would delete the data in its image's volume. To keep the data, \
                  don't set `ephemeral`";
-            return is_of_image.then(|| why.to_owned());
+            return if is_of_image { Some(why.to_owned()) } else { None };
         }
-        if self.moves(next) && !holding.is_some_and(|it| self.settled.contains(&it.data.place)) {
+
+        let is_settled = holding.is_some_and(|holding| self.settled.contains(&holding.data.place));
+        if self.moves(next) && !is_settled {
             return Some(format!("it hasn't started yet, or {NO_COPIES}, so {IMMOVABLE}"));
         }
+
         let after = self.new.intent().component(next.component())?;
-        let before = self.old.full_intent().component(next.component()).map_or(0, |it| it.replicas);
-        // The replicas of a compose service don't expect to share a volume.
-        if (1..after.replicas).contains(&before) && !is_of_image && !after.workload.data.resumes {
+        let before = self.old.full_intent().component(next.component()).map_or(0, |component| component.replicas);
+        let gains_replicas = before > 0 && before < after.replicas;
+        // A compose service may gain replicas, because they don't expect to share a volume.
+        if gains_replicas && !is_of_image && !after.workload.data.resumes {
             return Some(format!(
                 "each replica has its own volumes, so a new replica would start without the existing \
                  data. Keep the number of replicas at {before}"
@@ -167,18 +206,27 @@ impl Versions<'_> {
         misfit_of_volumes(holding?, after)
     }
 
-    /// Returns why a replica must not stop for a change, with the remedy.
+    /// Returns why a replica must not stop for a change, with the remedy; `None` if it may stop, or doesn't have to.
     fn obstacle_to_stop(&self, index: usize, next: Option<&Replica>, needs_contract: bool) -> Option<String> {
         let replica = &self.old[index];
-        let declares = replica.workload().keeps_data();
         let is_same = next.is_some_and(|next| next.workload() == replica.workload())
             && !has_newer_image(self.old, self.new.intent(), replica);
-        let why = if is_same && !needs_contract {
+        if is_same && !needs_contract {
             return None;
-        } else if replica.data().is_none_or(|data| data.kept_for == Span::ZERO) && (needs_contract || declares) {
-            "its provider may remove the data when the workload stops. Ask the provider to upgrade Tombolo or, if it is up to date, \
-             to set rear.keep-data"
-        } else if next?.policy().runs_once() && declares && !replica.data()?.is_claimed {
+        }
+
+        let declares_volumes = replica.workload().keeps_data();
+        let provider_keeps_data = replica.data().is_some_and(|data| data.kept_for > Span::ZERO);
+        if !provider_keeps_data && (needs_contract || declares_volumes) {
+            let why = "its provider may remove the data when the workload stops. Ask the provider to upgrade Tombolo or, if it is up to date, \
+             to set rear.keep-data";
+            return Some(why.to_owned());
+        }
+
+        // The remaining obstacles only concern a replica that is to start again.
+        let next = next?;
+        let may_have_begun = replica.data().is_some_and(|data| !data.is_claimed);
+        let why = if next.policy().runs_once() && declares_volumes && may_have_begun {
             "it is a job that may run only once. Wait for it to finish, or give it another restart policy"
         } else if self.old.is_silent(index) {
             "the provider that stores the workload's data is not responding. Try again when the provider is back"
@@ -188,7 +236,10 @@ impl Versions<'_> {
         Some(why.to_owned())
     }
 
-    /// `--delete-data` gives up the volume of an image, which its owner never asked for, but none that a workload declares.
+    /// Handles volumes that the update can't keep: deletes them if the owner has allowed that, and refuses otherwise.
+    ///
+    /// `--delete-data` only gives up dispensable volumes, such as the volume of an image, which the owner never asked
+    /// for. It doesn't give up an existing volume that a workload declares.
     fn give_up(&self, workload: &str, is_dispensable: bool, why: &str) -> Result<Parting, Refusal> {
         match self.kind {
             UpdateKind::Submission { deletes_data: true } if is_dispensable => Ok(Parting::Deletes),
@@ -211,39 +262,60 @@ fn can_use_volumes(replica: &Replica) -> bool {
     replica.policy().data.keeps_files() || replica.has_volumes()
 }
 
+/// Returns whether a place has no volume that a workload has ever declared.
 fn is_of_image(holding: &Holding<'_>) -> bool {
     holding.contents.existing().all(|(_, volume)| volume.size.is_none())
+}
+
+fn has_siblings(intent: &Intent, replica: &Replica) -> bool {
+    intent.component(replica.component()).is_some_and(|component| component.replicas > 1)
 }
 
 /// Returns why a provider can't give its volumes the form that a workload declares, with the remedy.
 pub(super) fn misfit_of_volumes(Holding { data, contents, .. }: &Holding<'_>, component: &Component) -> Option<String> {
     let declared = component.declared_volumes();
     let is_listed = contents.is_reported || data.has_writable_files;
+
     // In version 0.3, a cluster knows a volume by its position, and can't resize it.
     let may_be_positional = !(data.is_in_engine || data.began_in_image || is_listed);
-    let stored = contents.existing().map(|(key, it)| (key, it.size, it.position));
-    if may_be_positional && !stored.eq(declared.iter().map(|(key, it)| (key, Some(it.size), it.position))) {
+    let stored = contents.existing().map(|(key, volume)| (key, volume.size, volume.position));
+    let wanted = declared.iter().map(|(key, volume)| (key, Some(volume.size), volume.position));
+    if may_be_positional && !stored.eq(wanted) {
         return Some(format!(
             "{NO_COPIES}, and may not recognise a volume that has changed, so the workload could lose its data. \
              Instead of changing its persistent volumes, keep their names, sizes and order, or {ANEW}"
         ));
     }
+
     if declared.is_empty() && !data.began_in_image && !is_listed {
         let why = "its provider runs an earlier version of Tombolo, which deletes a workload's volumes when none of \
              them is mounted. Keep at least one mount, or ask the provider to upgrade Tombolo";
         return Some(why.to_owned());
     }
-    contents.existing().find_map(|(key, volume)| {
-        let size = declared.get(key)?.size;
-        let used = volume.used.filter(|used| *used > size && Some(size) < volume.size)?.div_ceil(1 << 20);
-        let size = Quantity::bytes(size);
-        Some(format!(
-            "volume '{key}' holds {used}Mi, which is more than {size}. Choose a larger size, or delete files first"
-        ))
-    })
+
+    // A volume must not shrink below what it holds.
+    for (key, volume) in contents.existing() {
+        let Some(size) = declared.get(key).map(|declared| declared.size) else { continue };
+        let shrinks = volume.size.is_some_and(|old| size < old);
+        if shrinks
+            && let Some(used) = volume.used
+            && used > size
+        {
+            let used = used.div_ceil(1 << 20);
+            let size = Quantity::bytes(size);
+            return Some(format!(
+                "volume '{key}' holds {used}Mi, which is more than {size}. Choose a larger size, or delete files first"
+            ));
+        }
+    }
+    None
 }
 
-/// Returns whether the tags of a replica mean other images in a changed intent. One that was not on this machine says nothing.
+/// Returns whether the tags of a replica stand for other images in a changed intent.
 pub(super) fn has_newer_image(set: &ReplicaSet, new: &Intent, replica: &Replica) -> bool {
-    set.intent().images(replica.component()).zip(new.images(replica.component())).is_some_and(|(old, new)| old != new)
+    match (set.intent().images(replica.component()), new.images(replica.component())) {
+        (Some(old), Some(new)) => old != new,
+        // If an image was not on this machine for one of the submissions, there is nothing to compare.
+        _ => false,
+    }
 }

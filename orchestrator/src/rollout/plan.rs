@@ -1,4 +1,9 @@
 //! Decides what an update does with each replica.
+//!
+//! An old replica's *successor* is the replica of the new version that has the same workload and number. The *heir* of
+//! some volumes is the workload that gets them in the new version. A *parting* ends a replica's contract, and says what
+//! becomes of its data. Volumes are *settled* if their place suits the new `where`, or if they will be copied to a
+//! place that does.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +26,6 @@ use crate::{
             keep::Stop,
             volume_move::{Part, Source},
         },
-        inventory::Holding,
         set::ReplicaSet,
         state::Replica,
         updates::next_version::{Claim, Fate},
@@ -34,10 +38,13 @@ pub(crate) struct Rollout {
     kind: UpdateKind,
     /// The index of each old replica's successor.
     successors: BTreeMap<usize, usize>,
+    /// The old replicas that part from their contracts, by index.
     partings: BTreeMap<usize, Parting>,
+    /// What becomes of each old replica that has a successor, by index. Empty until `stop_old` has decided.
     fates: BTreeMap<usize, Fate>,
     /// The workload that gets the volumes in each place.
     heirs: Vec<(DataPlace, String)>,
+    /// The places of the idle volumes that the update deletes.
     deleted_idle: Vec<DataPlace>,
     /// The new replicas that need more from the provider with their data, each with its present place.
     growing: Vec<(usize, Placement)>,
@@ -55,74 +62,75 @@ impl Rollout {
     /// If the intent is ending, runs on a contract made by hand, or would lose the data of a workload.
     pub(crate) fn plan(set: &ReplicaSet, revision: &Revision) -> Result<Self, Refusal> {
         let &Revision { ref intent, ref stopped, kind, .. } = revision;
-        if !set.is_live() {
-            return Err(Refusal::new(Code::Closed, format!("workload '{}' has ended or is ending", set.intent().name)));
-        }
-        if set.contract().is_some() {
-            let text = "a workload on a manually created contract can't be changed: delete it, and submit it again";
-            return Err(Refusal::new(Code::Malformed, text));
-        }
-        if set.intent().within.is_some() || set.buys_capacity() || intent.within.is_some() {
-            return Err(Refusal::new(
-                Code::Malformed,
-                "an intent that buys capacity for other intents, or uses such capacity, can't be changed: submit a \
-                 new one",
-            ));
-        }
+        check_changeable(set, intent)?;
         check_undivided(set, intent)?;
+
         let mut new = set.next_version(intent.clone(), stopped);
         keep_names(set, &mut new, kind);
         let successors = successors(set, &new);
         let mut versions = Versions { old: set, new: &new, kind, settled: Vec::new() };
         let Heirs { whole: heirs, regrouped } = heirs(set, intent);
-        // A stopped service must be able to start again.
-        let whole = set.next_version(intent.clone(), &Default::default());
-        let user = |holding: &Holding<'_>, heir: &str| {
-            whole.replicas.iter().find(|it| it.component() == heir && it.number() == holding.number)
-        };
+        // A stopped service must be able to start again, so its volumes are checked as if nothing were stopped.
+        let unstopped = set.next_version(intent.clone(), &Default::default());
+
+        // Decide which volumes can stay where they are, and which must be copied.
         let mut settled = Vec::new();
         let mut moves = Vec::new();
         for (holding, heir) in &heirs {
+            let Some(next) = index_of(&unstopped, heir, holding.number) else { continue };
+            let next = &unstopped[next];
             let place = holding.data.place;
             let suits = versions.constraints_of(holding).implies(&intent.place) || revision.settled.contains(&place);
-            let Some(next) = user(holding, heir).filter(|next| suits || versions.takes_along(holding, next)) else {
-                continue;
-            };
-            moves.extend(
-                (!suits)
-                    .then(|| Part::new(vec![Source::new(place, None)], heir, holding.number, &next.workload().name)),
-            );
+            if !suits {
+                if !versions.takes_along(holding, next) {
+                    continue;
+                }
+                moves.push(Part::new(vec![Source::new(place, None)], heir, holding.number, &next.workload().name));
+            }
             versions.settled.push(place);
             settled.push(next.origin());
         }
         for (heir, sources) in &regrouped {
             moves.push(gather(set.intent(), intent, heir, sources)?);
         }
-        let find =
-            |name: &str, number| new.replicas.iter().position(|it| it.component() == name && it.number() == number);
+
+        // Decide which replicas lose their contracts.
         let mut partings = BTreeMap::new();
         let mut growing = Vec::new();
         for (index, replica) in set.replicas.iter().enumerate() {
-            let held = heirs.iter().find(|(holding, _)| holding.replica == Some(index));
-            let next = held.map_or(successors.get(&index).copied(), |(holding, heir)| find(heir, holding.number));
-            let parting = versions.parting(index, held.map(|(holding, _)| holding), next.map(|next| &new[next]))?;
-            partings.extend(parting.map(|parting| (index, parting)));
-            let grows = |next: &usize| parting == Some(Parting::Returns) && versions.needs_more(replica, &new[*next]);
-            growing.extend(next.filter(grows).zip(replica.on()));
+            // Volumes pass to their heir, which isn't the replica's successor if a service was renamed.
+            let (holding, next) = match heirs.iter().find(|(holding, _)| holding.replica == Some(index)) {
+                Some((holding, heir)) => (Some(holding), index_of(&new, heir, holding.number)),
+                None => (None, successors.get(&index).copied()),
+            };
+            let Some(parting) = versions.parting(index, holding, next.map(|next| &new[next]))? else { continue };
+            partings.insert(index, parting);
+
+            if parting == Parting::Returns
+                && let Some(next) = next
+                && versions.needs_more(replica, &new[next])
+                && let Some(on) = replica.on()
+            {
+                growing.push((next, on));
+            }
         }
-        versions.new = &whole;
+
+        // Check the idle volumes, which include those of stopped services.
+        versions.new = &unstopped;
         let mut deleted_idle = Vec::new();
         for (holding, heir) in heirs.iter().filter(|(holding, _)| holding.replica.is_none()) {
-            if let Some(next) = user(holding, heir)
-                && versions.deletes_idle(holding, next)?
+            if let Some(next) = index_of(&unstopped, heir, holding.number)
+                && versions.deletes_idle(holding, &unstopped[next])?
             {
                 deleted_idle.push(holding.data.place);
             }
         }
+
+        // Submitting a failed job again starts it from scratch, even if nothing has changed.
+        let resubmits_failed_job =
+            kind.is_submission() && set.replicas.slots().any(|index| set[index].failure().is_some());
+        let is_same_job = set.intent().job() == new.intent().job() && set.intent().place == new.intent().place;
         let heirs = heirs.into_iter().map(|(holding, heir)| (holding.data.place, heir)).collect();
-        let has_failed = kind.is_submission() && set.replicas.slots().any(|index| set[index].failure().is_some());
-        let keeps_job =
-            set.intent().job() == new.intent().job() && set.intent().place == new.intent().place && !has_failed;
         Ok(Self {
             new,
             kind,
@@ -134,13 +142,16 @@ impl Rollout {
             growing,
             settled,
             moves,
-            keeps_job,
+            keeps_job: is_same_job && !resubmits_failed_job,
         })
     }
 
-    /// Asks the providers of the replicas that grow whether they have room.
+    /// Asks the providers of the replicas that grow whether they have room, unless volumes have to be copied first.
     pub(crate) fn probe(&self, cx: &mut Context<'_>, proposal: &mut Proposal) {
-        for &(index, on) in self.growing.iter().filter(|_| self.moves.is_empty()) {
+        if !self.moves.is_empty() {
+            return;
+        }
+        for &(index, on) in &self.growing {
             let request = self.new.probe(cx, index, on);
             proposal.await_probe(cx, request, self.new[index].component());
         }
@@ -155,13 +166,14 @@ impl Rollout {
         self.keeps_job
     }
 
-    /// Stops the old replicas that are no longer needed, and lets the changed ones serve until their successors run.
+    /// Stops the old replicas that are no longer needed, and lets the changed replicas serve until their
+    /// successors run.
     pub(crate) fn stop_old(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
         for (&index, parting) in &self.partings {
             match parting {
                 Parting::Returns => set.pause(cx, index),
                 Parting::Deletes => set.stop_for_good(cx, index, Stop::DeleteData),
-                // It serves for a while, as one without data does.
+                // Only set the data aside. The replica serves for a while longer, like a replica without data.
                 Parting::Leaves => {
                     if self.successors.contains_key(&index) {
                         set.events.note_fresh_start(cx, &set.replicas[index], "it had in its image's volume");
@@ -170,10 +182,14 @@ impl Rollout {
                 }
             }
         }
-        self.heirs.iter().for_each(|(place, heir)| set.custody.reassign(*place, heir));
+
+        for (place, heir) in &self.heirs {
+            set.custody.reassign(*place, heir);
+        }
         for place in &self.deleted_idle {
             set.custody.lower_at(*place, set.keep(usize::MAX, Stop::DeleteData));
         }
+
         set.prepare_update(cx, &self.successors);
         for (&before, &index) in &self.successors {
             let Some(fate) = self.fate(set, before, index) else { continue };
@@ -189,71 +205,96 @@ impl Rollout {
         if self.kind == UpdateKind::Adjustment {
             set.drain(cx, |index| !self.successors.contains_key(&index));
         }
-        for index in
-            (0..set.replicas.len()).filter(|index| self.fates.get(index).is_none_or(|it| *it == Fate::Replaced))
-        {
-            set.stop_for_good(cx, index, if set[index].is_slot() { Stop::Release } else { Stop::Removal });
+
+        // This doesn't stop the old copies that go on serving, because they have been taken from their replicas above.
+        for index in 0..set.replicas.len() {
+            let continues = self.fates.get(&index).is_some_and(|fate| *fate != Fate::Replaced);
+            if !continues {
+                let stop = if set[index].is_slot() { Stop::Release } else { Stop::Removal };
+                set.stop_for_good(cx, index, stop);
+            }
         }
     }
 
-    /// Returns a removed replica that can serve while another one restarts. One with volumes would take writes that are then lost.
+    /// Returns the index of a removed replica that can serve while another replica of its workload restarts.
     fn stand_in(&self, set: &ReplicaSet, restarting: usize) -> Option<usize> {
-        (0..set.replicas.len()).filter(|index| !self.successors.contains_key(index)).find(|&index| {
-            set[index].component() == set[restarting].component()
-                && !set[restarting].has_volumes()
-                && is_running(&set[index])
-        })
+        // A stand-in with volumes would accept writes that are then lost.
+        if set[restarting].has_volumes() {
+            return None;
+        }
+        let mut removed = (0..set.replicas.len()).filter(|index| !self.successors.contains_key(index));
+        removed.find(|&index| set[index].component() == set[restarting].component() && is_running(&set[index]))
     }
 
-    /// Returns `None` for a slot of a job that is discarded.
+    /// Decides what becomes of the old replica at `before`, whose successor is at `index`. Returns `None` for a slot of
+    /// a job that is discarded.
     fn fate(&self, set: &ReplicaSet, before: usize, index: usize) -> Option<Fate> {
-        let (old, replacement) = (&set[before], &self.new[index]);
-        let new = &self.new;
-        if old.is_slot() || replacement.is_slot() {
-            return self.keeps_job.then_some(Fate::Unchanged);
+        let old = &set[before];
+        let successor = &self.new[index];
+        if old.is_slot() || successor.is_slot() {
+            return if self.keeps_job { Some(Fate::Unchanged) } else { None };
         }
-        // A workload that had no names to follow doesn't learn the first ones.
-        let follows = |intent: &Intent, workload: &str| intent.has_names() || !intent.networks_of(workload).is_empty();
-        // The providers of its containers may lack an ability that they need now. Those that keep containers have all.
-        let had = set.intent().abilities();
-        let needs_more =
-            new.intent().abilities().iter().any(|ability| !had.contains(ability)) && !old.has_lasting_containers();
-        // Scaling gives only a single workload its first name, its own, which is not worth a restart.
-        let needs_names = self.kind.is_submission();
-        let is_container = old.workload().has_containers();
-        let learns_names = !follows(set.intent(), old.component()) && follows(new.intent(), old.component());
-        let learns_names = (learns_names && needs_names || needs_more && is_container) && !old.workload().keeps_data();
-        let has_ended = old.is_service() && old.exit().is_some();
-        let has_images = !has_newer_image(set, new.intent(), old);
-        let has_protocols = old.workload().ports.iter().all(|port| {
-            set.intent().protocol(old.component(), &port.name) == new.intent().protocol(old.component(), &port.name)
-        });
-        // Its programs may have announced its address to others.
-        let has_address = set.address_name(before) == new.address_name(index);
-        let same_place = self.may_stay(set, replacement);
-        let is_same = old.workload() == replacement.workload()
-            && has_protocols
-            && has_images
-            && same_place
-            && !learns_names
-            && has_address;
-        // A submission gives a failed replica another try, and the others may need an ended service again.
+        if self.partings.contains_key(&before) {
+            return Some(Fate::Replaced);
+        }
+
+        // A submission gives a failed replica another try, and the workloads may need a used service again that
+        // has ended.
         let tries_again = self.kind.is_submission() && old.failure().is_some();
-        let has_files = same_place
-            && set.may_save_files(before, new.intent())
+        let is_ended_service = old.is_service() && old.exit().is_some();
+        if self.is_same(set, before, index) && !tries_again && !is_ended_service {
+            return Some(Fate::Unchanged);
+        }
+
+        if keeps_containers(set, before, self.intent()) {
+            let has_siblings = self.intent().component(old.component()).is_some_and(|component| component.replicas > 1);
+            return Some(if has_siblings && is_running(old) { Fate::Postponed } else { Fate::ChangedInPlace });
+        }
+
+        let passes_on_files = self.may_stay(set, successor)
+            && set.may_save_files(before, self.intent())
             && old.data().is_some_and(|data| self.heirs.iter().any(|(place, _)| *place == data.place));
-        Some(if self.partings.contains_key(&before) {
-            Fate::Replaced
-        } else if is_same && !tries_again && !has_ended {
-            Fate::Unchanged
-        } else if keeps_containers(set, before, new.intent()) {
-            let has_siblings = new.intent().component(old.component()).is_some_and(|it| it.replicas > 1);
-            if has_siblings && is_running(old) { Fate::Postponed } else { Fate::ChangedInPlace }
-        } else if set.may_have_volumes(before) || has_files {
-            Fate::ChangedInPlace
-        } else {
-            Fate::Replaced
-        })
+        Some(if set.may_have_volumes(before) || passes_on_files { Fate::ChangedInPlace } else { Fate::Replaced })
+    }
+
+    /// Returns whether the old replica at `before` can serve as its successor at `index` without a restart.
+    fn is_same(&self, set: &ReplicaSet, before: usize, index: usize) -> bool {
+        let old = &set[before];
+        let successor = &self.new[index];
+        let has_same_protocols = old.workload().ports.iter().all(|port| {
+            set.intent().protocol(old.component(), &port.name) == self.intent().protocol(old.component(), &port.name)
+        });
+        // The replica's programs may have announced its address to others, so a new address needs a restart.
+        let has_same_address = set.address_name(before) == self.new.address_name(index);
+
+        old.workload() == successor.workload()
+            && has_same_protocols
+            && has_same_address
+            && !has_newer_image(set, self.intent(), old)
+            && self.may_stay(set, successor)
+            && !self.needs_new_network(set, old)
+    }
+
+    /// Returns whether an old replica has to start again to get the host names or the abilities that the new
+    /// intent needs.
+    fn needs_new_network(&self, set: &ReplicaSet, old: &Replica) -> bool {
+        if old.workload().keeps_data() {
+            return false;
+        }
+
+        // A workload that started without host names to follow doesn't learn the first ones while it runs. Scaling only
+        // gives a single workload its first name, which is its own, so that is not worth a restart.
+        let gets_first_names = self.kind.is_submission()
+            && !follows_names(set.intent(), old.component())
+            && follows_names(self.intent(), old.component());
+
+        // The provider of a container may lack an ability that the new intent needs. Providers that keep containers
+        // across restarts have all abilities.
+        let abilities_before = set.intent().abilities();
+        let has_new_ability = self.intent().abilities().iter().any(|ability| !abilities_before.contains(ability));
+        let may_lack_ability = has_new_ability && old.workload().has_containers() && !old.has_lasting_containers();
+
+        gets_first_names || may_lack_ability
     }
 
     /// Returns whether the new `where` lets a replica stay with its provider.
@@ -262,20 +303,31 @@ impl Rollout {
             || !set.intent().place.moves(&self.intent().place, !next.workload().resources.gpu.is_zero())
     }
 
-    /// Makes the new intent the current one. Returns the replicas that may claim the data that they have left.
+    /// Makes the new intent the current one. Returns the indexes of the new replicas that may claim idle data, each
+    /// with what it may claim.
     pub(crate) fn switch(self, cx: &mut Context<'_>, set: &mut ReplicaSet) -> BTreeMap<usize, Claim> {
-        let may_claim = |index: &usize| {
-            let parting = self.partings.iter().find(|(old, _)| self.successors.get(old) == Some(index));
-            self.may_stay(set, &self.new[*index]) && parting.is_none_or(|(_, it)| *it == Parting::Returns)
-        };
-        let claim = |index| {
-            let was_stopped = set.intent().component(self.new[index].component()).is_some_and(|it| it.replicas == 0);
-            let returns = self.partings.keys().any(|old| self.successors.get(old) == Some(&index));
-            (index, if was_stopped || returns { Claim::DataOrFiles } else { Claim::Data })
-        };
-        let claims = (0..self.new.replicas.len()).filter(may_claim).map(claim).collect();
+        let mut claims = BTreeMap::new();
+        for (index, replica) in self.new.replicas.iter().enumerate() {
+            let parting = self.parting_of_predecessor(index);
+            let gives_up_data = parting.is_some_and(|parting| parting != Parting::Returns);
+            if gives_up_data || !self.may_stay(set, replica) {
+                continue;
+            }
+
+            let was_stopped =
+                set.intent().component(replica.component()).is_some_and(|component| component.replicas == 0);
+            let claim = if was_stopped || parting.is_some() { Claim::DataOrFiles } else { Claim::Data };
+            claims.insert(index, claim);
+        }
+
         set.adopt(cx, self.new, &self.successors, &self.fates, self.kind.is_submission());
         claims
+    }
+
+    /// Returns the parting of the old replica whose successor has this index.
+    fn parting_of_predecessor(&self, index: usize) -> Option<Parting> {
+        let (_, parting) = self.partings.iter().find(|(old, _)| self.successors.get(old) == Some(&index))?;
+        Some(*parting)
     }
 }
 
@@ -283,18 +335,49 @@ fn is_running(replica: &Replica) -> bool {
     replica.run().is_some_and(|run| run.status == Status::Running)
 }
 
-/// Returns the replicas of a changed intent that take the places of the present ones, by index.
+/// Returns the index of each old replica's successor in `new`, by the old replica's index.
 fn successors(set: &ReplicaSet, new: &ReplicaSet) -> BTreeMap<usize, usize> {
-    let mut numbers = BTreeMap::<&str, usize>::new();
+    let mut positions = BTreeMap::<&str, usize>::new();
     let mut successors = BTreeMap::new();
-    for (index, replacement) in new.replicas.iter().enumerate() {
-        // By number, since a single replica has another name than the first of several.
-        let number = numbers.entry(replacement.component()).or_default();
-        let same = |(_, replica): &(usize, &Replica)| replica.component() == replacement.component();
-        if let Some((before, _)) = set.replicas.iter().enumerate().filter(same).nth(*number) {
+    for (index, successor) in new.replicas.iter().enumerate() {
+        // Match replicas by their positions within a workload. Names wouldn't do, because a single replica has
+        // another name than the first of several.
+        let position = positions.entry(successor.component()).or_default();
+        let mut of_same_workload =
+            set.replicas.iter().enumerate().filter(|(_, old)| old.component() == successor.component());
+        if let Some((before, _)) = of_same_workload.nth(*position) {
             successors.insert(before, index);
         }
-        *number += 1;
+        *position += 1;
     }
     successors
+}
+
+/// Returns the index of the replica with this workload and number.
+fn index_of(set: &ReplicaSet, component: &str, number: u16) -> Option<usize> {
+    set.replicas.iter().position(|replica| replica.component() == component && replica.number() == number)
+}
+
+/// Returns whether a workload is told the host names by which it reaches others.
+fn follows_names(intent: &Intent, workload: &str) -> bool {
+    intent.has_names() || !intent.networks_of(workload).is_empty()
+}
+
+/// Checks that the intent of `set` is live, and that neither it nor `next` is of a kind that can't be updated.
+fn check_changeable(set: &ReplicaSet, next: &Intent) -> Result<(), Refusal> {
+    if !set.is_live() {
+        return Err(Refusal::new(Code::Closed, format!("workload '{}' has ended or is ending", set.intent().name)));
+    }
+    if set.contract().is_some() {
+        let text = "a workload on a manually created contract can't be changed: delete it, and submit it again";
+        return Err(Refusal::new(Code::Malformed, text));
+    }
+    if set.intent().within.is_some() || set.buys_capacity() || next.within.is_some() {
+        return Err(Refusal::new(
+            Code::Malformed,
+            "an intent that buys capacity for other intents, or uses such capacity, can't be changed: submit a \
+             new one",
+        ));
+    }
+    Ok(())
 }

@@ -1,5 +1,7 @@
-//! A change that waits for providers to confirm that they have room for it. A workload with volumes can't go elsewhere, so
-//! nothing stops before they have. It is not stored: the user gets no response until it is applied.
+//! A change that waits for providers to confirm that they have room for it.
+//!
+//! A workload with volumes can't go elsewhere, so nothing stops until its provider has answered a *probe*, which also
+//! holds the additional capacity. A proposal is not stored, because the user gets no response until it is applied.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +15,7 @@ use crate::{
     messages::Effect,
 };
 
-/// Shorter than the time for which clients wait for a response.
+/// How long a proposal waits for providers. This is shorter than the time for which clients wait for a response.
 const PROBE_TIMEOUT: Span = Span::secs(8);
 
 #[derive(Debug)]
@@ -22,7 +24,7 @@ pub(crate) struct Proposal {
     pub(crate) revision: Revision,
     /// The intent as its user has submitted it, with the latest logins.
     pub(crate) submitted: Option<Intent>,
-    /// The questions to providers, each with the name of its workload until it is confirmed.
+    /// The probes, each with the name of its workload, or with `None` once the provider has confirmed it.
     probes: BTreeMap<RequestId, Option<String>>,
 }
 
@@ -50,15 +52,21 @@ impl Proposal {
 
     /// Gives back the capacity that the probes hold.
     pub(crate) fn end_probes(&self, cx: &mut Context<'_>) {
-        self.probes.keys().for_each(|request| cx.release(*request));
+        for request in self.probes.keys() {
+            cx.release(*request);
+        }
         cx.cancel_timer(TimerKind::Proposal);
     }
 
-    /// Refuses the change because of one probe, or else of the first that is still open.
+    /// Refuses the change. The refusal names the workload of `probe` or, if that is `None`, of the first open probe.
     pub(crate) fn refuse(self, cx: &mut Context<'_>, probe: Option<RequestId>, code: Code, why: &str) {
         self.end_probes(cx);
-        let mut meant = self.probes.iter().filter(|(request, _)| probe.is_none_or(|it| it == **request));
-        let workload = meant.find_map(|(_, workload)| workload.as_deref()).unwrap_or_default();
+
+        let workload = match probe {
+            Some(probe) => self.probes.get(&probe).and_then(Option::as_deref),
+            None => self.probes.values().find_map(Option::as_deref),
+        };
+        let workload = workload.unwrap_or_default();
         let text = format!("cannot change '{workload}': {why}");
         cx.emit(Effect::Respond { ticket: self.ticket, result: Err(Refusal::new(code, text)) });
     }

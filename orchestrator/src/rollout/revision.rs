@@ -28,13 +28,15 @@ impl UpdateKind {
     }
 }
 
+/// The next version of an intent, before it has been checked against the replicas and their data.
 #[derive(Debug, Clone)]
 pub(crate) struct Revision {
     /// The intent, including its stopped parts.
     pub(crate) intent: Intent,
+    /// The names of the stopped services and schedules.
     pub(crate) stopped: BTreeSet<String>,
     pub(crate) kind: UpdateKind,
-    /// The places of volumes that are known to suit its `where`.
+    /// The places of volumes that are known to suit the intent's `where`.
     pub(crate) settled: Vec<DataPlace>,
 }
 
@@ -43,6 +45,7 @@ impl Revision {
         Self { intent, stopped: BTreeSet::new(), kind: UpdateKind::Submission { deletes_data }, settled: Vec::new() }
     }
 
+    /// Returns a revision that doesn't change anything yet.
     pub(crate) fn of(set: &ReplicaSet, kind: UpdateKind) -> Self {
         Self { intent: set.full_intent().clone(), stopped: set.stopped(), kind, settled: Vec::new() }
     }
@@ -51,18 +54,20 @@ impl Revision {
         self.intent != *set.full_intent() || self.stopped != set.stopped()
     }
 
+    /// Sets the numbers of replicas of the named workloads, and starts these workloads if they are stopped.
     pub(crate) fn scale(set: &ReplicaSet, replicas: &BTreeMap<String, u16>) -> Result<Self, Refusal> {
         let mut next = Self::of(set, UpdateKind::Adjustment);
         for (name, number) in replicas {
-            let Some(component) = next.intent.workloads.iter_mut().find(|it| it.workload.name == *name) else {
-                let known = set.intent().workloads.iter().map(|it| it.workload.name.as_str());
+            let Some(component) = next.intent.workloads.iter_mut().find(|component| component.workload.name == *name)
+            else {
+                let known = set.intent().workloads.iter().map(|component| component.workload.name.as_str());
                 return Err(unknown(set, "workload", name, known));
             };
             if component.replicas != *number {
                 check_scalable(component)?;
                 component.replicas = *number;
             }
-            next.stopped.retain(|name| !component.service_names().contains(&&**name));
+            next.stopped.retain(|service| !component.service_names().contains(&service.as_str()));
         }
         Ok(next)
     }
@@ -75,69 +80,72 @@ impl Revision {
 
     pub(crate) fn resize(set: &ReplicaSet, place: PlaceId, key: &str, size: u64) -> Result<Self, Refusal> {
         let holding = set.holding(place)?;
-        let Some(declared) = set.user_of(&holding).and_then(|it| it.declared_volumes().remove(key)) else {
+        let Some(declared) = set.user_of(&holding).and_then(|component| component.declared_volumes().remove(key))
+        else {
             let text = "only a volume that a service declares can be resized. Other files count towards the service's disk limit: \
                 raise that limit with 'x-tombolo: { disk: 20Gi }' or --disk, and in a Kubernetes cluster, restart the service";
             return Err(Refusal::new(Code::Malformed, text));
         };
+
         let mut next = Self::of(set, UpdateKind::Adjustment);
-        let components = next.intent.workloads.iter_mut().filter(|it| it.workload.name == holding.component);
-        components.for_each(|it| it.resize_volume(declared.name, size));
+        for component in &mut next.intent.workloads {
+            if component.workload.name == holding.component {
+                component.resize_volume(declared.name, size);
+            }
+        }
         Ok(next)
     }
 
-    /// Stops the named services and schedules, or all. A finished job stays finished, except in a compose file.
+    /// Stops the named services and schedules, or all of them if there are no names.
     pub(crate) fn stop(set: &ReplicaSet, names: &[String]) -> Result<Self, Refusal> {
         let mut names = resolve(set, names)?;
-        for component @ Component { workload, tasks, .. } in &set.intent().workloads {
+        for component in &set.intent().workloads {
+            let workload = &component.workload;
             let services = component.service_names();
-            let named = services.iter().filter(|name| names.contains(**name)).count();
-            let mut replicas = set.replicas.iter().filter(|it| it.component() == workload.name);
-            let why = if named == 0 || component.replicas == 0 {
+            let named = services.iter().filter(|service| names.contains(**service)).count();
+            if named == 0 || component.replicas == 0 {
                 continue;
-            } else if replicas.all(|it| it.exit().is_some()) && (!workload.data.resumes || named < services.len()) {
-                names.retain(|name| !services.contains(&&**name));
-                continue;
-            } else if tasks.is_some() {
-                "it is a job with tasks. Use `tombolo job stop`, which keeps the tasks' results"
-            } else if set.intent().policy(&workload.name).runs_once() {
-                "it has 'restart: never', so it couldn't start again. Wait for it to finish, or use `tombolo delete`"
+            }
+
+            // A finished job stays finished. Only a workload from a compose file, with all its services named, counts
+            // as stopped, so that it runs again when it is started.
+            let mut replicas = set.replicas.iter().filter(|replica| replica.component() == workload.name);
+            let has_ended = replicas.all(|replica| replica.exit().is_some());
+            let may_resume = workload.data.resumes && named == services.len();
+            if has_ended && !may_resume {
+                names.retain(|name| !services.contains(&name.as_str()));
             } else {
-                continue;
-            };
-            return Err(Refusal::new(Code::Closed, format!("cannot stop '{}': {why}", workload.name)));
+                check_stoppable(set.intent(), component)?;
+            }
         }
+
         let mut next = Self::of(set, UpdateKind::Stop);
         next.stopped.extend(names);
         Ok(next)
     }
 
-    /// Starts the named services and those that they depend on, or all.
+    /// Starts the named services and everything that they depend on, or all services if there are no names.
     pub(crate) fn start(set: &ReplicaSet, names: &[String]) -> Result<Self, Refusal> {
         let mut next = Self::of(set, UpdateKind::Adjustment);
         let named = resolve(set, names)?;
+
         let mut due = named.clone();
         let mut seen = BTreeSet::new();
         while let Some(name) = due.pop_first() {
-            let component = next.intent.workloads.iter().find(|it| it.service_names().contains(&&*name));
             next.stopped.remove(&name);
-            let Some(component) = component.filter(|_| seen.insert(name.clone())) else { continue };
-            due.extend(component.depends_on.get(&name).into_iter().flatten().cloned());
-            let others =
-                component.after.keys().filter_map(|it| next.intent.component(it)).flat_map(Component::service_names);
-            let own = component
-                .pod()
-                .filter(|_| component.workload.data.resumes)
-                .into_iter()
-                .flat_map(|pod| &pod.init_containers);
-            due.extend(own.map(|it| &*it.name).take_while(|it| *it != name).chain(others).map(str::to_owned));
+            let is_new = seen.insert(name.clone());
+            let component = next.intent.workloads.iter().find(|component| component.service_names().contains(&&*name));
+            if is_new && let Some(component) = component {
+                due.extend(needed_services(&next.intent, component, &name));
+            }
         }
-        for component in
-            next.intent.clone().without_services(&next.stopped).workloads.iter().filter(|it| it.replicas == 0)
-        {
-            let among =
-                |names: &BTreeSet<String>| component.service_names().into_iter().rfind(|it| names.contains(*it));
-            if let Some((name, other)) = among(&named).zip(among(&next.stopped)) {
+
+        // Refuse if a named service still wouldn't run, because another service of its workload stays stopped.
+        let running = next.intent.clone().without_services(&next.stopped);
+        for component in running.workloads.iter().filter(|component| component.replicas == 0) {
+            if let Some(name) = last_service_among(component, &named)
+                && let Some(other) = last_service_among(component, &next.stopped)
+            {
                 let text =
                     format!("cannot start '{name}' alone, because it shares a workload with '{other}': start both");
                 return Err(Refusal::new(Code::Closed, text));
@@ -150,17 +158,62 @@ impl Revision {
 /// Returns the services and schedules that a user means; all of them if there are no names.
 fn resolve(set: &ReplicaSet, names: &[String]) -> Result<BTreeSet<String>, Refusal> {
     let Intent { workloads, schedules, .. } = set.full_intent();
-    let known = || workloads.iter().flat_map(Component::service_names).chain(schedules.iter().map(|it| &*it.name));
+    let services = workloads.iter().flat_map(Component::service_names);
+    let known: Vec<&str> = services.chain(schedules.iter().map(|schedule| &*schedule.name)).collect();
     if names.is_empty() {
-        return Ok(known().map(str::to_owned).collect());
+        return Ok(known.into_iter().map(str::to_owned).collect());
     }
-    let find = |name: &String| known().find(|it| it == name).or_else(|| known().find(|it| *it == label(name)));
-    names
-        .iter()
-        .map(|name| find(name).map(str::to_owned).ok_or_else(|| unknown(set, "service", name, known())))
-        .collect()
+
+    let mut resolved = BTreeSet::new();
+    for name in names {
+        // The user may give the name as it was submitted, before it was turned into a label.
+        let meant = if known.contains(&name.as_str()) { name.clone() } else { label(name) };
+        if !known.contains(&meant.as_str()) {
+            return Err(unknown(set, "service", name, known.into_iter()));
+        }
+        resolved.insert(meant);
+    }
+    Ok(resolved)
 }
 
+/// Returns the services that must start if the service `name` of `component` does.
+fn needed_services(intent: &Intent, component: &Component, name: &str) -> Vec<String> {
+    let mut needed = Vec::new();
+    if let Some(dependencies) = component.depends_on.get(name) {
+        needed.extend(dependencies.iter().cloned());
+    }
+
+    // In a pod from a compose file, the init containers are services too, and run before the containers after them.
+    if component.workload.data.resumes
+        && let Some(pod) = component.pod()
+    {
+        let earlier = pod.init_containers.iter().take_while(|container| container.name != name);
+        needed.extend(earlier.map(|container| container.name.clone()));
+    }
+
+    for awaited in component.after.keys().filter_map(|workload| intent.component(workload)) {
+        needed.extend(awaited.service_names().into_iter().map(str::to_owned));
+    }
+    needed
+}
+
+fn last_service_among<'a>(component: &'a Component, names: &BTreeSet<String>) -> Option<&'a str> {
+    component.service_names().into_iter().rfind(|service| names.contains(*service))
+}
+
+/// Checks that a workload which is stopped could start again without losing anything.
+fn check_stoppable(intent: &Intent, Component { workload, tasks, .. }: &Component) -> Result<(), Refusal> {
+    let why = if tasks.is_some() {
+        "it is a job with tasks. Use `tombolo job stop`, which keeps the tasks' results"
+    } else if intent.policy(&workload.name).runs_once() {
+        "it has 'restart: never', so it couldn't start again. Wait for it to finish, or use `tombolo delete`"
+    } else {
+        return Ok(());
+    };
+    Err(Refusal::new(Code::Closed, format!("cannot stop '{}': {why}", workload.name)))
+}
+
+/// Returns the refusal for a name that the intent doesn't have, which lists the `known` names of that kind.
 fn unknown<'a>(set: &ReplicaSet, kind: &str, name: &str, known: impl Iterator<Item = &'a str>) -> Refusal {
     let known: Vec<_> = known.collect();
     let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };

@@ -8,16 +8,18 @@ use rear_proto::{local::Placement, workload::Restart};
 use super::heirs::inherit_volumes;
 use crate::{
     context::Context,
-    intent::{Intent, Workload},
+    intent::{Component, Intent, Workload},
     record::fields::Progress,
     replica::set::ReplicaSet,
 };
 
+/// What an intent remembers about its submissions.
 #[derive(Debug, Default)]
 pub(crate) struct Submissions {
-    /// How often the user has submitted it again or restarted it since the start of this node.
+    /// How often the user has submitted the intent again, or restarted it, since the start of this node.
     renewals: u64,
-    /// The workloads whose `restart: always` may not be in their compose file: earlier versions gave it to servers with volumes.
+    /// The workloads whose `restart: always` may not come from their compose file. Earlier versions gave that rule to
+    /// all servers with volumes.
     implied_restarts: BTreeSet<String>,
 }
 
@@ -27,23 +29,23 @@ impl Submissions {
         self.renewals += 1;
         for (stored, submitted) in set.intent_mut().all_workloads_mut().zip(submitted.all_workloads()) {
             let stored = &mut stored.image_needs;
-            let new = (submitted.image_needs.logins, submitted.image_needs.shares_logins);
-            cx.is_dirty |= (stored.logins, stored.shares_logins) != new;
-            (stored.logins, stored.shares_logins) = new;
+            update(cx, &mut stored.logins, &submitted.image_needs.logins);
+            update(cx, &mut stored.shares_logins, &submitted.image_needs.shares_logins);
         }
     }
 
-    /// Lets the providers of a retried job ask the registry again, with any new `logins`.
+    /// Lets the providers of a retried job ask the registry again. `logins` has the digest of a bundle with new logins,
+    /// and says whether other nodes may use them.
     pub(crate) fn renew_job_pulls(&mut self, set: &mut ReplicaSet, logins: Option<(Digest, bool)>) {
         self.renewals += 1;
         let Some((bundle, is_shared)) = logins else { return };
-        for job in set.intent_mut().workloads.iter_mut().filter(|it| it.tasks.is_some()) {
+        for job in set.intent_mut().workloads.iter_mut().filter(|component| component.tasks.is_some()) {
             job.workload.image_needs.logins = Some(bundle);
             job.workload.image_needs.shares_logins = is_shared;
         }
     }
 
-    /// Returns a key that changes whenever the user may expect newer images. `start` tells the runs of this node apart.
+    /// Returns a key that changes whenever the user may expect newer images. `start` tells this node's runs apart.
     pub(crate) fn submission_key(&self, set: &ReplicaSet, start: Time) -> Key {
         Key::derive("submission", &[&set.id().0, &start.0.to_le_bytes(), &self.renewals.to_le_bytes()])
     }
@@ -63,30 +65,43 @@ impl Submissions {
         self.renewals += 1;
     }
 
+    /// Forgets the implied restart rules of the workloads that an update changes.
     pub(crate) fn follow_update(&mut self, old: &Intent, new: &Intent) {
-        let comparable = |intent: &Intent, name: &str| intent.component(name).map(|it| it.workload.comparable());
-        self.implied_restarts.retain(|name| comparable(old, name) == comparable(new, name));
+        self.implied_restarts.retain(|name| {
+            let before = old.component(name).map(|component| component.workload.comparable());
+            let after = new.component(name).map(|component| component.workload.comparable());
+            before == after
+        });
     }
 
-    /// Returns a submitted intent as the version that stored this one would have read it, so that the same file replaces nothing.
+    /// Returns a submitted intent as it would have been read by the version of Tombolo that stored the present intent.
+    ///
+    /// Without this, submitting an unchanged file after an upgrade could replace replicas.
     pub(crate) fn as_stored(&self, set: &ReplicaSet, mut intent: Intent) -> Intent {
         inherit_volumes(set, &mut intent);
         intent.keep_image_needs(set.full_intent());
         intent.keep_stored_privileges(set.full_intent());
+
         let mut inferred = intent.clone();
         inferred.infer_data_rules();
-        for (workload, inferred) in intent.workloads.iter_mut().map(|it| &mut it.workload).zip(inferred.workloads) {
-            let Some(stored) = set.intent().component(&workload.name).map(|it| &it.workload) else { continue };
+        for (component, inferred) in intent.workloads.iter_mut().zip(inferred.workloads) {
+            let workload = &mut component.workload;
+            let Some(Component { workload: stored, .. }) = set.intent().component(&workload.name) else { continue };
+
+            // Keep an implied `restart: always` if the workload differs in nothing else.
             if self.implied_restarts.contains(&workload.name)
-                && (workload.data.resumes, workload.restart) == (true, Restart::OnFailure)
+                && workload.data.resumes
+                && workload.restart == Restart::OnFailure
                 && stored.comparable() == (Workload { restart: Restart::Always, ..workload.comparable() })
             {
                 workload.restart = Restart::Always;
             }
+
             if workload.data.is_default() && inferred.workload.data == stored.data {
                 workload.data = stored.data;
             }
-            // An image that is not on this machine any more is no newer one.
+
+            // If the image is no longer on this machine, keep its stored id: its absence doesn't make it a newer image.
             if workload.image == stored.image {
                 workload.images = workload.images.or(stored.images);
             }
@@ -95,32 +110,40 @@ impl Submissions {
     }
 }
 
-/// Returns the bundle with the logins that a replica may use in a place.
+/// Returns the bundle with the logins that a replica may use in a place. Other nodes only get logins that are shared.
 pub(crate) fn logins(set: &ReplicaSet, index: usize, on: Placement) -> Option<Digest> {
-    let needs = &set.intent().component(set.replicas.get(index)?.component())?.workload.image_needs;
-    needs.logins.filter(|_| needs.shares_logins || matches!(on, Placement::Local(_)))
+    let replica = set.replicas.get(index)?;
+    let needs = &set.intent().component(replica.component())?.workload.image_needs;
+    if needs.shares_logins || matches!(on, Placement::Local(_)) { needs.logins } else { None }
 }
 
-/// Takes the kinds and the rules for data from an intent that is otherwise the same.
+/// Takes the settings that need no restart, such as kinds and rules for data, from an otherwise equal intent.
 pub(crate) fn learn_rules(cx: &mut Context<'_>, set: &mut ReplicaSet, same: &Intent) {
     let mut same = same.clone();
     inherit_volumes(set, &mut same);
     for (stored, same) in set.intent_mut().workloads.iter_mut().zip(&same.workloads) {
-        cx.is_dirty |= std::mem::replace(&mut stored.workload.kind, same.workload.kind) != same.workload.kind;
-        cx.is_dirty |= std::mem::replace(&mut stored.workload.data, same.workload.data) != same.workload.data;
-        cx.is_dirty |= std::mem::replace(&mut stored.depends_on, same.depends_on.clone()) != same.depends_on;
-        cx.is_dirty |= std::mem::replace(&mut stored.port_sources, same.port_sources.clone()) != same.port_sources;
-        cx.is_dirty |= std::mem::replace(&mut stored.volume_names, same.volume_names.clone()) != same.volume_names;
-        cx.is_dirty |= std::mem::replace(&mut stored.burstable, same.burstable.clone()) != same.burstable;
+        update(cx, &mut stored.workload.kind, &same.workload.kind);
+        update(cx, &mut stored.workload.data, &same.workload.data);
+        update(cx, &mut stored.depends_on, &same.depends_on);
+        update(cx, &mut stored.port_sources, &same.port_sources);
+        update(cx, &mut stored.volume_names, &same.volume_names);
+        update(cx, &mut stored.burstable, &same.burstable);
     }
     set.apply_rules(cx);
+}
+
+/// Sets a stored setting of the intent, and has the row written again if that changes the setting.
+fn update<T: Clone + PartialEq>(cx: &mut Context<'_>, stored: &mut T, new: &T) {
+    cx.is_dirty |= stored != new;
+    stored.clone_from(new);
 }
 
 /// Notes the ids of images that were not on this machine before, so that their next change is noticed.
 pub(crate) fn learn_images(cx: &mut Context<'_>, set: &mut ReplicaSet, same: &Intent) {
     for workload in set.intent_mut().workloads.iter_mut().map(|component| &mut component.workload) {
-        if let (None, Some(images)) = (workload.images, same.images(&workload.name))
-            && same.component(&workload.name).is_some_and(|it| it.workload.image == workload.image)
+        if workload.images.is_none()
+            && let Some(images) = same.images(&workload.name)
+            && same.component(&workload.name).is_some_and(|component| component.workload.image == workload.image)
         {
             workload.images = Some(images);
             cx.is_dirty = true;

@@ -1,7 +1,9 @@
-//! Tells providers about idle data that its owner has deleted or no longer wants. Without a contract, that takes an order for
-//! nothing, under which this node only sends Undeploy.
+//! Tells providers about idle data that its owner has deleted or no longer wants.
+//!
+//! Idle data has no contract under which to tell its provider. This node therefore places an *order for nothing*: it
+//! buys a contract without resources that leads to the data, and only sends Undeploy under it.
 
-use kernel::{Key, RequestId, Span};
+use kernel::{IntentId, Key, RequestId, Span};
 use manager_messages::{DataPlace, DataTerms, SearchOptions, ToRear, ToVfabric};
 use rear_proto::{Mode, Trace, local::Placement};
 
@@ -16,17 +18,17 @@ use crate::{
     },
 };
 
-/// How long such a contract lasts without contact: enough to delete a large volume.
+/// How long the contract from an order for nothing lasts without contact: long enough to delete a large volume.
 const AWAY: Span = Span::secs(600);
 
 /// News of an order for idle data.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum OrderNews {
-    /// It has led to the data. Another node also says how long it will keep that.
+    /// The order has led to the data. If the provider is another node, it also says how long it will keep the data.
     Found(Placement, Option<Span>),
     /// The provider doesn't have the data.
     Gone,
-    /// The provider has confirmed the instruction.
+    /// The provider has confirmed the instruction about what should stay.
     Confirmed,
     Failed,
 }
@@ -45,6 +47,8 @@ impl OrderNews {
 
 impl Custody {
     /// Forgets the idle data that is gone, places the orders that are due, and sets the timer for the next of either.
+    ///
+    /// `is_visited` says whether an executor is accessing the data in a place, in which case an order must wait.
     pub(in crate::replica) fn tend(
         &mut self,
         cx: &mut Context<'_>,
@@ -52,24 +56,29 @@ impl Custody {
         is_deleting: bool,
         is_visited: impl Fn(DataPlace) -> bool,
     ) {
+        // Go backwards, so that removing an entry doesn't shift the entries that are still to come.
         for at in (0..self.idle.len()).rev() {
             let idle = &mut self.idle[at];
             let is_late = idle.data.until.is_some_and(|until| until <= cx.now);
-            cx.changed |= std::mem::replace(&mut idle.is_late, is_late) != is_late;
-            let idle = &self.idle[at];
+            if idle.is_late != is_late {
+                idle.is_late = is_late;
+                cx.changed = true;
+            }
+
             if idle.is_over() {
                 self.take_idle(cx, at);
             } else if idle.is_to_order(is_deleting) && idle.next_order <= cx.now && !is_visited(idle.data.place) {
                 self.order_for(cx, intent, at);
             }
         }
-        let ends = self.idle.iter().filter(|it| !it.is_late).filter_map(|it| it.data.until);
+
+        let expiries = self.idle.iter().filter(|idle| !idle.is_late).filter_map(|idle| idle.data.until);
         let orders = self
             .idle
             .iter()
-            .filter(|it| it.is_to_order(is_deleting) && !is_visited(it.data.place))
-            .map(|it| it.next_order);
-        match ends.chain(orders).min() {
+            .filter(|idle| idle.is_to_order(is_deleting) && !is_visited(idle.data.place))
+            .map(|idle| idle.next_order);
+        match expiries.chain(orders).min() {
             Some(next) => cx.set_timer(TimerKind::IdleData, next),
             None => cx.cancel_timer(TimerKind::IdleData),
         }
@@ -85,39 +94,49 @@ impl Custody {
         self.idle.iter().find(|idle| idle.request() == Some(request)).map(|idle| idle.data.place)
     }
 
+    /// Handles news of an order for idle data.
     pub(crate) fn order_news(&mut self, cx: &mut Context<'_>, request: RequestId, news: OrderNews) {
-        let Some(idle) = self.idle.iter_mut().find(|it| it.request() == Some(request)) else { return };
+        let Some(idle) = self.idle.iter_mut().find(|idle| idle.request() == Some(request)) else { return };
+
         if let OrderNews::Found(on, kept_for) = news {
-            idle.data.kept_for = kept_for.unwrap_or(idle.data.kept_for);
-            let workload = idle.name.clone();
-            let keep = idle.keep;
+            if let Some(kept_for) = kept_for {
+                idle.data.kept_for = kept_for;
+            }
             if idle.notice == Notice::Ordering(request) {
+                let workload = idle.name.clone();
+                let keep = idle.keep;
                 idle.notice = Notice::Sending(request, keep);
                 cx.emit(Effect::Vfabric(ToVfabric::Undeploy { request, on, workload, keep }));
             }
             return;
         }
+
+        // The owner may have given up more of the data while the instruction was on its way. That takes another order.
         let is_current = idle.notice == Notice::Sending(request, idle.keep);
         idle.end_order(cx);
         match news {
             OrderNews::Confirmed if is_current => {
                 idle.notice = Notice::Confirmed;
                 idle.data.until = Some(cx.now + idle.data.kept_for);
+                cx.mark_changed();
             }
-            OrderNews::Gone => idle.data.is_gone = true,
+            OrderNews::Gone => {
+                idle.data.is_gone = true;
+                cx.mark_changed();
+            }
             OrderNews::Found(..) | OrderNews::Confirmed | OrderNews::Failed => {
                 idle.failures = idle.failures.saturating_add(1);
-                let pause = backoff(cx.config, idle.failures, cx.intent.0[0]);
-                // By then, the provider has probably left permanently.
+                // After this many failures, the provider has probably left permanently.
                 let is_hopeless = (idle.is_late || idle.is_of_containers()) && idle.failures > PROMPT_ORDERS;
-                idle.next_order = cx.now + if is_hopeless { LONGEST_SEARCH_PAUSE } else { pause };
-                return;
+                let IntentId([spread, ..]) = cx.intent;
+                let pause = if is_hopeless { LONGEST_SEARCH_PAUSE } else { backoff(cx.config, idle.failures, spread) };
+                idle.next_order = cx.now + pause;
             }
         }
-        cx.mark_changed();
     }
 
-    /// Handles the release of the place in which a replica has left data.
+    /// Handles the release of the place in which a replica has left data. Unless the provider has confirmed a stop with
+    /// the latest instruction about what should stay, it still has to be told.
     pub(in crate::replica) fn data_released(
         &mut self,
         cx: &mut Context<'_>,
@@ -149,6 +168,7 @@ pub(in crate::replica) fn order_nothing(
     let selector = for_data(service);
     let origin = Key::derive("origin of an order for data", &[cx.intent.as_bytes(), name.as_bytes()]);
     let used = intent.uses.iter().find(|used| used.name == name);
+
     cx.emit(Effect::Rear(match place {
         DataPlace::Local(allocation) => {
             ToRear::LookUp { request, selector, data: Some(allocation), options, origin, trace }

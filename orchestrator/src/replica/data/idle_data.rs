@@ -1,4 +1,5 @@
-//! Data that no replica uses: that of ended, removed and deleted ones. The intent keeps its key for as long as it may exist.
+//! Data that no replica uses, because its replica has ended, or was removed or deleted. The intent keeps the key that
+//! leads to the data for as long as the data may exist.
 //!
 //! ```text
 //!  a replica stops ──► idle ──┬─ a replica of the same workload and number claims it ──► in use
@@ -24,27 +25,46 @@ use crate::{
 };
 
 impl ReplicaSet {
-    /// Takes the data from a replica that stops with `keep`, and won't use it for now.
+    /// Turns the data of a replica that is stopping into idle data, of which `keep` should stay.
     pub(crate) fn set_aside(&mut self, cx: &mut Context<'_>, index: usize, keep: Keep) {
-        // The slot of a stopped job holds on to its results, for a retry. Results never become overdue.
-        let results = self.replicas[index].uncollected_results().filter(|_| keep != Keep::Data);
-        let results = results.map(|data| ReplicaData { becomes_overdue: false, ..*data });
-        let Some(data) = self.replicas[index].data_to_leave().copied().or(results) else { return };
-        let silent = self.old_copies.silent(index).map(|copy| copy.on);
-        let stopping = self.releases.iter().filter(|it| it.replica == index && it.stopping).find_map(|it| it.on);
+        let replica = &self.replicas[index];
+        let data = if let Some(data) = replica.data_to_leave() {
+            *data
+        } else if let Some(results) = replica.uncollected_results()
+            && keep != Keep::Data
+        {
+            // Results never become overdue.
+            ReplicaData { becomes_overdue: false, ..*results }
+        } else {
+            // Either there is no data, or this is the slot of a stopped job, which holds on to its results for a retry.
+            return;
+        };
+
+        let silent_place = self.old_copies.silent(index).map(|copy| copy.on);
+        let stopping_place = self
+            .releases
+            .iter()
+            .filter(|release| release.replica == index && release.stopping)
+            .find_map(|release| release.on);
+        let notice = match (replica.on(), silent_place.or(stopping_place)) {
+            (Some(on), _) => Notice::Stopping(on, keep),
+            // The replica has already left this place, by a stop that has kept everything.
+            (None, Some(earlier)) => Notice::Stopping(earlier, Keep::All),
+            (None, None) => Notice::Due,
+        };
+
         let replica = &mut self.replicas[index];
-        // An earlier stop has left everything.
-        let earlier = silent.or(stopping).map(|on| Notice::Stopping(on, Keep::All));
-        let notice = replica.on().map(|on| Notice::Stopping(on, keep)).or(earlier).unwrap_or(Notice::Due);
         replica.data = None;
         replica.is_changing = false;
+        // There is nothing to remember if the provider removes the data with the contract.
         if data.kept_for > Span::ZERO {
+            let until = data.until.unwrap_or(cx.now + data.kept_for);
             self.custody.add(IdleData {
                 component: replica.component.clone(),
                 number: replica.number,
                 name: replica.workload.name.clone(),
                 service: service_of(replica),
-                data: ReplicaData { is_written: true, until: data.until.or(Some(cx.now + data.kept_for)), ..data },
+                data: ReplicaData { is_written: true, until: Some(until), ..data },
                 keep,
                 notice,
                 next_order: cx.now,
@@ -58,14 +78,18 @@ impl ReplicaSet {
 
     /// Stops a replica, and keeps everything that it may have written for its return.
     pub(crate) fn pause(&mut self, cx: &mut Context<'_>, index: usize) {
+        // The provider hasn't reported any volumes yet, but may have created them. Assume that it has, but let the
+        // replica start empty if they turn out not to exist.
         if self.may_have_volumes(index) && self[index].on().is_some() && self[index].own_data().is_none() {
             self[index].note_written(cx, Volumes::Likely);
-            self[index].data.iter_mut().for_each(|data| data.may_be_absent = true);
+            if let Some(data) = &mut self[index].data {
+                data.may_be_absent = true;
+            }
         }
         self.stop_for_good(cx, index, Stop::Pause);
     }
 
-    /// Hands the volumes that a new intent would use over to it.
+    /// Hands idle volumes over to `heir`, a new intent whose replicas would use them.
     pub(crate) fn bequeath(&mut self, cx: &mut Context<'_>, heir: &mut Self) {
         for index in 0..heir.replicas.len() {
             let replica = &heir.replicas[index];
@@ -73,19 +97,23 @@ impl ReplicaSet {
             if is_moved || replica.data.is_some() || replica.is_service() || replica.is_slot() {
                 continue;
             }
-            // A schedule goes on after the time for which its claim was promised.
-            let has_expired = |it: &IdleData| heir.intent.run.is_some() && it.is_late && !it.becomes_overdue();
-            if let Some(at) = self.custody.idle().iter().rposition(|it| it.suits(replica) && !has_expired(it)) {
-                let place = self.custody.idle()[at].data.place;
-                heir.inventory.put(place, self.inventory.at(place).clone());
-                heir.custody.add(self.custody.take_idle(cx, at));
-                heir.custody.claim(cx, DataKind::Volumes, index, &mut heir.replicas, &mut heir.releases);
-                heir.replicas[index].renews_images = true;
-            }
+
+            let latest = self.custody.idle().iter().rposition(|idle| {
+                // A schedule outlasts the time for which its volumes were promised. A later run starts without them.
+                let has_expired = heir.intent.run.is_some() && idle.is_late && !idle.becomes_overdue();
+                idle.suits(replica) && !has_expired
+            });
+            let Some(at) = latest else { continue };
+
+            let place = self.custody.idle()[at].data.place;
+            heir.inventory.put(place, self.inventory.at(place).clone());
+            heir.custody.add(self.custody.take_idle(cx, at));
+            heir.custody.claim(cx, DataKind::Volumes, index, &mut heir.replicas, &mut heir.releases);
+            heir.replicas[index].renews_images = true;
         }
     }
 
-    /// Applies the reason for a stop to all idle data.
+    /// Lets no more of the intent's idle data stay than would stay of a replica that stops for this reason.
     pub(in crate::replica) fn give_up_idle(&mut self, cx: &mut Context<'_>, stop: Stop) {
         let keep = self.keep(usize::MAX, stop);
         self.custody.lower(keep, |_| true);
@@ -109,40 +137,41 @@ impl Placer {
     /// Starts an ended or deleted intent again, with the data that its providers keep.
     ///
     /// # Errors
-    /// If it has no such data, or is live.
+    /// If the intent has no such data, is still live, or is still being stopped.
     pub(crate) fn return_to_data(
         &mut self,
         cx: &mut Context<'_>,
         set: &mut ReplicaSet,
         phase: Phase,
     ) -> Result<(), Refusal> {
-        let refusal = |text| Err(Refusal::new(Code::Closed, text));
         if set.is_live() && !phase.has_ended() {
-            return refusal(format!(
+            let text = format!(
                 "workload '{}' hasn't ended, so there is nothing to restore: run `tombolo intents show` to see its \
                  status",
                 set.intent.name
-            ));
+            );
+            return Err(Refusal::new(Code::Closed, text));
         }
         if set.custody.kept_data().is_empty() {
-            return refusal(format!(
-                "no provider has data for workload '{}': submit the workload again",
-                set.intent.name
-            ));
+            let text = format!("no provider has data for workload '{}': submit the workload again", set.intent.name);
+            return Err(Refusal::new(Code::Closed, text));
         }
         if set.is_releasing() {
             let text = format!("workload '{}' is still being stopped", set.intent.name);
             return Err(Refusal::new(Code::Unavailable, text).retry_after(Span::secs(1)));
         }
+
+        // Replicas that have succeeded usually stay finished, but not if nothing would run otherwise.
         let repeats_all = set.intent.job().is_none() && set.replicas.iter().all(Replica::has_succeeded);
         set.target = TargetState::Live;
         set.reasons.clear();
         set.reasons.clear_restart();
+
         for index in 0..set.replicas.len() {
             let replica = &mut set.replicas[index];
             replica.losses = 0;
             replica.data = None;
-            // The volumes of a service that has ended would expire otherwise.
+            // A compose service with volumes runs again even if it has succeeded, or its volumes would expire.
             let has_volumes = replica.policy.data.resumes && set.custody.idle().iter().any(|idle| idle.suits(replica));
             if !replica.is_slot() && (repeats_all || has_volumes || !replica.has_succeeded()) {
                 self.run_again(cx, set, index);

@@ -1,17 +1,19 @@
-//! Replicas that move although they leave something behind: their containers' files, or their own copy of an image's volume.
+//! Replicas that move although they leave something behind: their containers' files, or their own copy of an image's
+//! volume.
 //!
 //! ```text
 //!  it loses its place ──► it searches everywhere, and its data is idle ──┬─ it runs elsewhere ──► the data expires
 //!                                                                        └─ its provider is back first ──► it returns to the data
 //! ```
-//! A slot leaves results that it can't collect in the same way. They stay until its job no longer needs them.
+//!
+//! In the same way, a slot leaves behind the results that it can't collect. They stay until its job no longer needs
+//! them.
 
 use kernel::Span;
 use manager_messages::{DataPlace, Keep};
 
 use super::keep::Stop;
 use crate::{
-    batch::slot::Slot,
     context::Context,
     replica::{
         idle::IdleData,
@@ -22,39 +24,40 @@ use crate::{
 };
 
 impl Replica {
-    /// Returns its data if it has no volumes, but containers that keep their files.
+    /// Returns the replica's data if it has no volumes, but has containers whose files its provider keeps.
     pub(in crate::replica) fn container_files(&self) -> Option<&ReplicaData> {
+        let data = self.data.as_ref()?;
         let keeps_files = self.policy.data.keeps_files() && self.provider != Provider::Outdated && !self.is_slot();
+        if !keeps_files || data.volumes != Volumes::None || data.kept_for == Span::ZERO {
+            return None;
+        }
+
         let was_deployed =
             matches!(self.state, State::Deployed { .. } | State::Restarting { .. } | State::Reclaiming { .. })
                 || self.is_changing;
-        self.data.as_ref().filter(|data| {
-            keeps_files
-                && data.volumes == Volumes::None
-                && data.kept_for > Span::ZERO
-                && (data.is_written || was_deployed)
-        })
+        if data.is_written || was_deployed { Some(data) } else { None }
     }
 
-    /// Returns whether it has such containers, and they would survive a restart. Those in a cluster don't.
+    /// Returns whether the replica has containers whose files would survive a restart. In a cluster, the files don't.
     pub(crate) fn has_lasting_containers(&self) -> bool {
         self.exit.is_none() && self.container_files().is_some_and(|data| data.cluster.is_none())
     }
 
-    /// Returns the data that stays at its provider when it leaves.
+    /// Returns the data that stays at the provider when the replica leaves.
     pub(in crate::replica) fn data_to_leave(&self) -> Option<&ReplicaData> {
         self.own_data().or_else(|| self.container_files())
     }
 }
 
 impl ReplicaSet {
-    /// Lets a replica that doesn't depend on its data start anywhere.
+    /// Lets a replica that doesn't depend on its data start anywhere. The data stays wanted until the replica has run
+    /// elsewhere.
     pub(in crate::replica) fn leave_data(&mut self, cx: &mut Context<'_>, index: usize) {
         self.set_aside(cx, index, Keep::Wanted);
         self.replicas[index].data = None;
     }
 
-    /// Lets such a replica start afresh, because its provider no longer has the data.
+    /// Lets a replica that doesn't depend on its data start afresh, because its provider no longer has the data.
     pub(crate) fn forget_data(&mut self, cx: &mut Context<'_>, index: usize) {
         if self.replicas[index].data_to_leave().is_some() {
             self.events.note_fresh_start(cx, &self.replicas[index], "its previous containers wrote");
@@ -74,8 +77,10 @@ impl ReplicaSet {
 }
 
 impl Placer {
-    /// Gives up a new place for the one with the data that the replica has left, if both are of the same offer or the replica can
-    /// no longer do without the data. Returns whether it has.
+    /// Gives up a new place to ask for the data that the replica has left behind. Returns whether it has done so.
+    ///
+    /// A replica goes back if the new `place` belongs to the same offer as the data, which shows that its provider has
+    /// returned. It also goes back if it can no longer do without the data.
     pub(in crate::replica) fn goes_back(
         &mut self,
         cx: &mut Context<'_>,
@@ -84,17 +89,22 @@ impl Placer {
         place: Option<DataPlace>,
     ) -> bool {
         let replica = &set[index];
-        let is_meant = |idle: &IdleData| {
+        let latest = set.custody.idle().iter().rposition(|idle| {
             let is_same_offer = match (idle.data.place, place) {
                 (DataPlace::Remote(old), Some(DataPlace::Remote(new))) => old.origin == new.origin,
-                (old, new) => matches!((old, new), (DataPlace::Local(_), Some(DataPlace::Local(_)))),
+                (DataPlace::Local(_), Some(DataPlace::Local(_))) => true,
+                (DataPlace::Remote(_) | DataPlace::Local(_), _) => false,
             };
+            // Don't give up two places in a row for data that the replica can do without.
+            let is_worth_trying = is_same_offer && !replica.course.has_gone_back;
             let is_needed = idle.data.volumes != Volumes::None && !replica.has_siblings;
-            idle.awaits(replica) && (is_needed || is_same_offer && !replica.course.has_gone_back)
-        };
-        let Some(at) = set.custody.idle().iter().rposition(is_meant).filter(|_| replica.needed_data().is_none()) else {
+            idle.awaits(replica) && (is_needed || is_worth_trying)
+        });
+        let Some(at) = latest else { return false };
+        if replica.needed_data().is_some() {
             return false;
-        };
+        }
+
         set.release(cx, index);
         let IdleData { name, data, .. } = set.custody.take_idle(cx, at);
         let replica = &mut set.replicas[index];
@@ -103,7 +113,10 @@ impl Placer {
         replica.losses = 0;
         replica.result_retries = RESULT_RETRIES;
         replica.course.has_gone_back = true;
-        replica.slot_mut().into_iter().for_each(Slot::expect_results);
+        if let Some(slot) = replica.slot_mut() {
+            slot.expect_results();
+        }
+
         self.start_attempt(cx, set, index);
         true
     }

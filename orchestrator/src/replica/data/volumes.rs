@@ -1,9 +1,12 @@
-//! The volumes of an intent, whether a replica has them or they are idle.
+//! The volumes of an intent, whether a replica uses them or they are idle.
+//!
+//! A *holding* is the set of volumes in one place. A volume's *key* is the provider's name for it.
 
 use std::collections::BTreeMap;
 
-use kernel::{RequestId, Time};
-use rear_proto::{Code, Refusal, data::VolumeState, pod::Mount};
+use kernel::{Key, RequestId, Time};
+use manager_messages::DataPlace;
+use rear_proto::{Code, Refusal, data::VolumeState};
 
 use super::keep::Stop;
 use crate::{
@@ -11,15 +14,15 @@ use crate::{
     intent::{Component, label},
     replica::{
         idle::Notice,
-        inventory::{Holding, Inventory},
+        inventory::{Contents, Holding, Inventory, Volume},
         set::ReplicaSet,
-        state::{ReplicaData, Volumes},
+        state::{Replica, ReplicaData, Volumes},
     },
     volumes::{PlaceId, VolumeMount, VolumeOrigin, VolumeUse, VolumeView},
 };
 
 impl ReplicaSet {
-    /// Returns the places with volumes, the latest ones first.
+    /// Returns the places with volumes: first those of the replicas, and then the idle ones, starting with the latest.
     pub(crate) fn holdings(&self) -> Vec<Holding<'_>> {
         self.places(|data| data.volumes != Volumes::None)
     }
@@ -29,49 +32,68 @@ impl ReplicaSet {
         self.places(|data| data.has_writable_files)
     }
 
+    /// Returns the places whose data `is_meant` selects, and those in which a replica may have created declared
+    /// volumes.
     fn places(&self, is_meant: fn(&ReplicaData) -> bool) -> Vec<Holding<'_>> {
-        let inventory = &self.inventory;
-        let mut all = Vec::new();
+        let mut holdings = Vec::new();
         for (index, replica) in self.replicas.iter().enumerate() {
-            let declares =
-                || self.intent.component(&replica.component).is_some_and(|it| it.workload.declares_volumes());
-            let has_some = |data: &&ReplicaData| is_meant(data) || self.may_have_run(replica) && declares();
-            all.extend(replica.data.as_ref().filter(|_| !replica.is_slot()).filter(has_some).map(|data| Holding {
-                component: &replica.component,
-                number: replica.number,
-                name: &replica.workload.name,
-                data,
-                contents: inventory.at(data.place),
-                replica: Some(index),
-                is_latest: true,
-            }));
+            let Some(data) = &replica.data else { continue };
+            if replica.is_slot() {
+                continue;
+            }
+            if is_meant(data) || self.may_have_created_volumes(replica) {
+                holdings.push(Holding {
+                    component: &replica.component,
+                    number: replica.number,
+                    name: &replica.workload.name,
+                    data,
+                    contents: self.inventory.at(data.place),
+                    replica: Some(index),
+                    is_latest: true,
+                });
+            }
         }
-        for idle in self.custody.idle().iter().rev().filter(|it| is_meant(&it.data) && !it.is_given_up()) {
-            let is_latest = !idle.is_stale
-                && !all.iter().any(|it: &Holding<'_>| it.component == idle.component && it.number == idle.number);
-            all.push(Holding {
+
+        for idle in self.custody.idle().iter().rev() {
+            if !is_meant(&idle.data) || idle.is_given_up() {
+                continue;
+            }
+            let has_newer_data =
+                holdings.iter().any(|newer| newer.component == idle.component && newer.number == idle.number);
+            holdings.push(Holding {
                 component: &idle.component,
                 number: idle.number,
                 name: &idle.name,
                 data: &idle.data,
-                contents: inventory.at(idle.data.place),
+                contents: self.inventory.at(idle.data.place),
                 replica: None,
-                is_latest,
+                is_latest: !idle.is_stale && !has_newer_data,
             });
         }
-        all
+        holdings
     }
 
+    /// Returns whether a replica declares volumes and may have started, even if its provider hasn't reported any yet.
+    fn may_have_created_volumes(&self, replica: &Replica) -> bool {
+        self.may_have_run(replica)
+            && self.intent.component(&replica.component).is_some_and(|component| component.workload.declares_volumes())
+    }
+
+    /// Returns the volumes or the writable files in a place.
+    ///
+    /// # Errors
+    /// If the intent has neither there.
     pub(crate) fn holding(&self, place: PlaceId) -> Result<Holding<'_>, Refusal> {
-        let found =
-            self.holdings().into_iter().chain(self.places_with_files()).find(|it| place == it.data.place.into());
-        found.ok_or_else(|| Refusal::new(Code::NotFound, format!("'{}' no longer has this volume", self.intent.name)))
+        let mut holdings = self.holdings().into_iter().chain(self.places_with_files());
+        holdings
+            .find(|holding| place == holding.data.place.into())
+            .ok_or_else(|| Refusal::new(Code::NotFound, format!("'{}' no longer has this volume", self.intent.name)))
     }
 
     /// Returns the workload that mounts the volumes of a place when it runs.
     pub(crate) fn user_of(&self, holding: &Holding<'_>) -> Option<&Component> {
         let component = self.full_intent().component(holding.component);
-        component.filter(|it| holding.is_latest && holding.number <= it.replicas.max(1))
+        component.filter(|component| holding.is_latest && holding.number <= component.replicas.max(1))
     }
 
     /// Adds the volumes that the workloads declare to the inventory, and drops the places that are gone.
@@ -86,18 +108,24 @@ impl ReplicaSet {
                     contents.constraints = Some(self.intent.place.clone());
                 }
             }
-            if let Some((index, component)) = holding.replica.zip(self.intent.component(holding.component)) {
-                let declared = component.declared_volumes();
-                let left = contents.existing().filter(|(key, it)| it.size.is_some() && !declared.contains_key(*key));
-                unmounted.push((index, left.filter_map(|(_, it)| it.used.or(it.size)).fold(0, u64::saturating_add)));
+
+            if let Some(index) = holding.replica
+                && let Some(component) = self.intent.component(holding.component)
+            {
+                unmounted.push((index, unmounted_bytes(&contents, component)));
             }
             inventory.put(holding.data.place, contents);
         }
+
         self.inventory = inventory;
-        unmounted.into_iter().for_each(|(index, bytes)| self.replicas[index].course.unmounted_bytes = bytes);
+        for (index, bytes) in unmounted {
+            self.replicas[index].course.unmounted_bytes = bytes;
+        }
     }
 
-    /// Handles a provider's report on a replica's volumes. If some are missing, a list of any others follows.
+    /// Handles a provider's report on a replica's volumes.
+    ///
+    /// A report of missing data marks all volumes as missing. The provider then lists the volumes that it still has.
     pub(crate) fn volumes_reported(&mut self, cx: &mut Context<'_>, index: usize, state: VolumeState) {
         self[index].volumes_reported(cx, state);
         if let Some(data) = self[index].data {
@@ -105,57 +133,79 @@ impl ReplicaSet {
         }
     }
 
+    /// Handles a provider's list of the volumes in a place. `used` has the bytes in each volume, by key.
     pub(crate) fn note_use(&mut self, cx: &mut Context<'_>, place: PlaceId, used: BTreeMap<String, u64>) {
         let Ok(Holding { data: &data, contents: old, .. }) = self.holding(place) else { return };
         let mut new = old.clone();
         new.report(used.clone(), cx.now);
-        // New amounts alone are not worth a write.
-        let [before, after] = [old, &new].map(|it| it.existing().map(|(key, volume)| (key, volume.is_missing)));
-        cx.is_dirty |= before.ne(after) || !old.is_reported;
+
+        // New amounts alone are not worth writing the row.
+        let volumes_before = old.existing().map(|(key, volume)| (key, volume.is_missing));
+        let volumes_after = new.existing().map(|(key, volume)| (key, volume.is_missing));
+        if volumes_before.ne(volumes_after) || !old.is_reported {
+            cx.is_dirty = true;
+        }
         cx.changed = true;
+
         self.note_saved_files(cx, data.place, &used);
         self.inventory.put(data.place, new);
     }
 
     /// Stores the amounts that a stopped replica has left in its volumes.
     pub(crate) fn note_last_use(&mut self, cx: &mut Context<'_>, request: RequestId, used: &BTreeMap<String, u64>) {
-        let Some(release) = self.releases.iter().find(|it| it.request == request) else { return };
-        let idle = self
-            .custody
-            .idle()
-            .iter()
-            .find(|it| matches!(it.notice, Notice::Stopping(on, _) if Some(on) == release.on));
-        let heir = self
-            .replicas
-            .get(release.replica)
-            .filter(|_| self.releases.awaits_stop(release.replica, &self[release.replica]));
-        let Some(ReplicaData { place, .. }) = idle.map(|it| it.data).or_else(|| heir?.data) else { return };
+        let Some(place) = self.place_of_stopped(request) else { return };
         self.note_saved_files(cx, place, used);
-        let Ok(mut contents) = self.holding(place.into()).map(|it| it.contents.clone()) else { return };
+
+        let Ok(holding) = self.holding(place.into()) else { return };
+        let mut contents = holding.contents.clone();
         for (key, volume) in &mut contents.volumes {
-            volume.used = used.get(key).copied().or(volume.used);
+            if let Some(&bytes) = used.get(key) {
+                volume.used = Some(bytes);
+            }
         }
         self.inventory.put(place, contents);
         cx.mark_changed();
     }
 
-    /// Notes the deletion of a volume. After the last one, nothing ties its workload to the provider.
+    /// Returns the place of the data that the stopped workload of a request has left.
+    fn place_of_stopped(&self, request: RequestId) -> Option<DataPlace> {
+        let release = self.releases.iter().find(|release| release.request == request)?;
+        for idle in self.custody.idle() {
+            if matches!(idle.notice, Notice::Stopping(on, _) if Some(on) == release.on) {
+                return Some(idle.data.place);
+            }
+        }
+
+        // The data isn't idle if a successor has already claimed it.
+        let successor = self.replicas.get(release.replica)?;
+        if !self.releases.awaits_stop(release.replica, successor) {
+            return None;
+        }
+        successor.data.map(|data| data.place)
+    }
+
+    /// Notes the deletion of a volume. Once the last volume is deleted, nothing ties its workload to the provider.
     pub(crate) fn forget_volume(&mut self, cx: &mut Context<'_>, place: PlaceId, key: &str) -> Result<(), Refusal> {
         let holding = self.holding(place)?;
         let may_return = self.is_live() && self.user_of(&holding).is_some();
         let Holding { data: &data, replica, .. } = holding;
+
         let mut contents = holding.contents.clone();
         if let Some(volume) = contents.volumes.get_mut(key) {
             volume.is_deleted = true;
             volume.created = cx.now;
         }
+        // Without the provider's list, the place may have volumes that this node doesn't know of.
         let is_empty = (contents.is_reported || data.is_gone) && contents.existing().next().is_none();
         self.inventory.put(data.place, contents);
         cx.mark_changed();
         if !is_empty {
             return Ok(());
         }
-        if let Some(index) = replica.filter(|index| self[*index].on().is_none()) {
+
+        if let Some(index) = replica
+            && self[index].on().is_none()
+        {
             self[index].forget_written();
         }
         let keep = self.keep(usize::MAX, if may_return { Stop::Pause } else { Stop::Removal });
@@ -164,92 +214,148 @@ impl ReplicaSet {
         Ok(())
     }
 
+    /// Returns the intent's volumes as users see them, sorted by name.
     pub(crate) fn volume_views(&self) -> Vec<VolumeView> {
         let mut views = Vec::new();
-        for holding @ Holding { data, contents, .. } in self.holdings() {
-            let replica = holding.replica.map(|index| &self[index]);
-            let is_placed = replica.is_some_and(|it| it.on().is_some());
-            let idle = self.custody.at(data.place);
-            for (key, volume) in contents.existing() {
-                let mounts = self.user_of(&holding).map(|it| mounts(it, key)).unwrap_or_default();
-                let state = if data.is_gone || volume.is_missing {
-                    VolumeUse::Missing
-                } else if mounts.is_empty() {
-                    VolumeUse::Unused
-                } else if is_placed {
-                    VolumeUse::InUse
-                } else {
-                    VolumeUse::Idle
-                };
-                let name = volume.name.clone().filter(|name| !name.contains('/') && !name.starts_with('.'));
-                let name = name.unwrap_or_else(|| label(&key.replace(":/", "-")));
-                views.push(VolumeView {
-                    intent: self.id,
-                    application: self.intent.full_name(),
-                    is_deleted: self.is_deleting(),
-                    name: if holding.is_latest { name } else { format!("{name}.old") },
-                    place: data.place.into(),
-                    created: volume.created,
-                    key: key.clone(),
-                    workload: holding.name.to_owned(),
-                    component: holding.component.to_owned(),
-                    mounts,
-                    node: data.node,
-                    size: volume.size,
-                    capacity: volume.capacity,
-                    used: volume.used,
-                    state,
-                    until: data.until.filter(|_| !is_placed),
-                    becomes_overdue: idle.map_or(data.becomes_overdue, |it| it.becomes_overdue()),
-                    origin: VolumeOrigin {
-                        component: holding.component.to_owned(),
-                        replica: holding.number,
-                        key: key.clone(),
-                        name: volume.name.clone(),
-                        size: volume.size,
-                        resized_from: volume.resized_from,
-                    },
-                });
+        for holding in self.holdings() {
+            for (key, volume) in holding.contents.existing() {
+                views.push(self.volume_view(&holding, key, volume));
             }
         }
-        tell_apart(&mut views, |it| format!("{}.{}", it.workload, it.name));
-        tell_apart(&mut views, |it| {
-            let [first, second, ..] = kernel::Key::derive("volume", &[&it.place.0.0, it.key.as_bytes()]).0;
-            format!("{}.{first:02x}{second:02x}", it.name)
+
+        // Add the replica's name to ambiguous names and, if that isn't enough, a digest of the volume's place and key.
+        tell_apart(&mut views, |view| format!("{}.{}", view.workload, view.name));
+        tell_apart(&mut views, |view| {
+            let PlaceId(Key(place)) = view.place;
+            let Key([first, second, ..]) = Key::derive("volume", &[&place, view.key.as_bytes()]);
+            format!("{}.{first:02x}{second:02x}", view.name)
         });
         views.sort_by(|one, other| one.name.cmp(&other.name));
         views
+    }
+
+    /// Returns the view of one volume, under a name that may not be unique yet.
+    fn volume_view(&self, holding: &Holding<'_>, key: &str, volume: &Volume) -> VolumeView {
+        let data = holding.data;
+        let is_placed = holding.replica.is_some_and(|index| self[index].on().is_some());
+        let mounts = self.user_of(holding).map(|component| mounts(component, key)).unwrap_or_default();
+        let state = if data.is_gone || volume.is_missing {
+            VolumeUse::Missing
+        } else if mounts.is_empty() {
+            VolumeUse::Unused
+        } else if is_placed {
+            VolumeUse::InUse
+        } else {
+            VolumeUse::Idle
+        };
+
+        let name = match &volume.name {
+            Some(name) if !name.contains('/') && !name.starts_with('.') => name.clone(),
+            // The volume has no name, or its name is a path.
+            Some(_) | None => label(&key.replace(":/", "-")),
+        };
+
+        VolumeView {
+            intent: self.id,
+            application: self.intent.full_name(),
+            is_deleted: self.is_deleting(),
+            name: if holding.is_latest { name } else { format!("{name}.old") },
+            place: data.place.into(),
+            created: volume.created,
+            key: key.to_owned(),
+            workload: holding.name.to_owned(),
+            component: holding.component.to_owned(),
+            mounts,
+            node: data.node,
+            size: volume.size,
+            capacity: volume.capacity,
+            used: volume.used,
+            state,
+            until: if is_placed { None } else { data.until },
+            becomes_overdue: self.custody.at(data.place).map_or(data.becomes_overdue, |idle| idle.becomes_overdue()),
+            origin: VolumeOrigin {
+                component: holding.component.to_owned(),
+                replica: holding.number,
+                key: key.to_owned(),
+                name: volume.name.clone(),
+                size: volume.size,
+                resized_from: volume.resized_from,
+            },
+        }
     }
 }
 
 /// Renames all volumes that share their name, so that no command picks one of them by chance.
 fn tell_apart(views: &mut [VolumeView], rename: fn(&VolumeView) -> String) {
     let mut counts = BTreeMap::<String, usize>::new();
-    views.iter().for_each(|view| *counts.entry(view.name.clone()).or_default() += 1);
-    views.iter_mut().filter(|view| counts[&view.name] > 1).for_each(|view| view.name = rename(view));
+    for view in views.iter() {
+        *counts.entry(view.name.clone()).or_default() += 1;
+    }
+
+    for view in views {
+        if counts[&view.name] > 1 {
+            view.name = rename(view);
+        }
+    }
 }
 
-/// Returns where a workload mounts a volume. The key of an image's volume is `CONTAINER:PATH`, and that of a single file
-/// `NAME.file`.
+/// Returns the bytes in the volumes that `component` used to declare, and no longer does. A volume whose use is unknown
+/// counts with its full size.
+fn unmounted_bytes(contents: &Contents, component: &Component) -> u64 {
+    let declared = component.declared_volumes();
+    contents
+        .existing()
+        .filter(|(key, volume)| volume.size.is_some() && !declared.contains_key(*key))
+        .filter_map(|(_, volume)| volume.used.or(volume.size))
+        .fold(0, u64::saturating_add)
+}
+
+/// Returns where a workload mounts the volume with this key.
+///
+/// The key of an image's volume is `CONTAINER:PATH`, and that of a single file is `NAME.file`. A declared volume has
+/// the key `NAME`, or `NAME/SUB_PATH`.
 pub(crate) fn mounts(component: &Component, key: &str) -> Vec<VolumeMount> {
-    let containers = || component.pod().into_iter().flat_map(|pod| pod.all_containers());
-    let at = |container: &str, path: &str, sub_path| {
-        let service = if component.workload.data.resumes { container } else { &component.workload.name };
-        VolumeMount { service: service.to_owned(), path: path.to_owned(), sub_path }
-    };
-    if let Some((name, path)) = key.split_once(':').filter(|(name, _)| !name.contains('/')) {
-        let hides = |mount: &Mount| mount.path.trim_end_matches('/') == path.trim_end_matches('/');
-        let is_mounted =
-            component.pod().is_none() || containers().any(|it| it.name == name && !it.mounts.iter().any(hides));
-        return Vec::from_iter(is_mounted.then(|| at(name, path, None)));
+    if let Some((container, path)) = key.split_once(':')
+        && !container.contains('/')
+    {
+        if !mounts_image_volume(component, container, path) {
+            return Vec::new();
+        }
+        return vec![volume_mount(component, container, path, None)];
     }
+
+    let Some(pod) = component.pod() else { return Vec::new() };
     let is_declared = component.declared_volumes().contains_key(key);
-    let is_meant = |mount: &Mount| match key.strip_prefix(&mount.volume) {
-        Some(".file") => !mount.read_only,
-        Some("") => is_declared && mount.sub_path.is_none(),
-        Some(rest) => is_declared && mount.sub_path.is_some() && rest.strip_prefix('/') == mount.sub_path.as_deref(),
-        None => false,
-    };
-    let all = containers().flat_map(|it| it.mounts.iter().map(move |mount| (&it.name, mount)));
-    all.filter(|(_, mount)| is_meant(mount)).map(|(name, it)| at(name, &it.path, it.sub_path.clone())).collect()
+    let mut found = Vec::new();
+    for container in pod.all_containers() {
+        for mount in &container.mounts {
+            let is_meant = match key.strip_prefix(&mount.volume) {
+                Some(".file") => !mount.read_only,
+                Some("") => is_declared && mount.sub_path.is_none(),
+                Some(rest) => {
+                    is_declared && mount.sub_path.is_some() && rest.strip_prefix('/') == mount.sub_path.as_deref()
+                }
+                None => false,
+            };
+            if is_meant {
+                found.push(volume_mount(component, &container.name, &mount.path, mount.sub_path.clone()));
+            }
+        }
+    }
+    found
+}
+
+/// Returns whether a workload has the named container, and no mount hides the volume that its image has at `path`.
+fn mounts_image_volume(component: &Component, name: &str, path: &str) -> bool {
+    let Some(pod) = component.pod() else { return true };
+    let path = path.trim_end_matches('/');
+    pod.all_containers().any(|container| {
+        container.name == name && !container.mounts.iter().any(|mount| mount.path.trim_end_matches('/') == path)
+    })
+}
+
+fn volume_mount(component: &Component, container: &str, path: &str, sub_path: Option<String>) -> VolumeMount {
+    // In a pod from a compose file, each container is a service of its own.
+    let service = if component.workload.data.resumes { container } else { &component.workload.name };
+    VolumeMount { service: service.to_owned(), path: path.to_owned(), sub_path }
 }

@@ -1,8 +1,10 @@
-//! Intents that only buy capacity, and the intents that use it.
+//! Intents that only buy capacity, and the intents that use that capacity.
 //!
-//! An intent that uses the capacity of another one has no contract of its own. It starts when there is a contract, and fails
-//! when the other intent is gone. A contract that is lost is not replaced: the intent that bought it fails, and keeps the
-//! rest of the contract until its user deletes it. So the user can end the intents that use it in order.
+//! An intent that uses the capacity of another intent has no contract of its own. It starts when the buying intent has
+//! a contract, and fails when that intent is gone.
+//!
+//! A contract that is lost is not replaced. The intent that bought it fails, but holds on to what is left of the
+//! contract until its user deletes the intent. This lets the user end the intents that use the capacity in order.
 
 use rear_proto::workload::{Cause, Reason, Status};
 
@@ -18,11 +20,11 @@ use crate::{
 /// The state of bought capacity, for the intents that use it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum CapacityState {
-    /// It has no capacity yet, or nobody may start anything there any more.
+    /// The buying intent has no capacity yet, or nobody may start anything there any more.
     Closed,
-    /// Its capacity can be used.
+    /// The capacity can be used.
     Open(Assignment),
-    /// It is gone, or there never was one.
+    /// The buying intent is gone, or never existed.
     Gone,
 }
 
@@ -59,7 +61,7 @@ impl ReplicaSet {
 }
 
 impl Placer {
-    /// Follows the capacity that this intent uses.
+    /// Places or fails an intent that uses another intent's capacity, according to the state of that capacity.
     pub(crate) fn follow_capacity(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, capacity: &CapacityState) {
         if !set.is_live() {
             return;

@@ -1,4 +1,7 @@
 //! What a batch may do with the replicas that are its slots.
+//!
+//! A slot is *closed* while it has no place and looks for none. A *collector* is a slot that has returned to its
+//! provider only to fetch the results that are still there, and runs no tasks.
 
 use kernel::{Quantity, Resources, Span, Time};
 use manager_messages::{COLLECTOR_CPU, COLLECTOR_MEMORY, Deployment};
@@ -8,7 +11,6 @@ use crate::{
     batch::slot::Slot,
     context::Context,
     replica::{
-        backoff::backoff,
         data::keep::Stop,
         exit::ReplicaExit,
         list::Replicas,
@@ -19,12 +21,13 @@ use crate::{
 };
 
 impl Replica {
-    /// Returns whether it is a slot that has no place, and looks for none.
+    /// Returns whether the replica is a slot that has no place, and looks for none.
     pub(crate) const fn is_closed_slot(&self) -> bool {
         self.is_slot() && matches!(self.state, State::Empty)
     }
 
-    /// Lets a slot ask for just enough capacity to hand over its results: others may have bought the rest.
+    /// Turns a slot into a collector. It then asks for just enough capacity to hand over its results, because others
+    /// may have bought the rest. Does nothing for other replicas.
     pub(crate) fn only_collect(&mut self) {
         let Some(slot) = &mut self.slot else { return };
         let need = self.workload.resources;
@@ -38,13 +41,13 @@ impl Replica {
         self.slot.as_ref().is_some_and(Slot::only_collects)
     }
 
-    /// Returns whether a slot keeps asking for its results after its retries. A task that can't run again is worth waiting for as
-    /// long as the provider keeps data.
+    /// Returns whether a slot keeps asking for its results after it has used up its retries.
     pub(in crate::replica) fn insists_on_results(&mut self, now: Time, refusal: &Refusal) -> bool {
         let Some(slot) = &mut self.slot else { return false };
         if self.policy.may_repeat() {
             refusal.code() == Code::Unavailable && slot.awaits_checkpoint(now)
         } else {
+            // A task that can't run again is worth waiting for as long as the provider keeps the data.
             !slot.is_idle() && self.data.and_then(|data| data.until).is_some_and(|until| now < until)
         }
     }
@@ -53,15 +56,17 @@ impl Replica {
         self.slot.as_mut()
     }
 
-    /// Gives a slot without capacity the workload of a new one.
+    /// Gives a slot without capacity the workload of a new slot.
     pub(crate) fn reopen(&mut self, workload: Deployment) {
         self.workload = workload;
         self.silence = None;
-        // An ended job remembers where results are left.
-        self.data = self.data.filter(|_| self.exit.is_some());
+        // Only a job that has ended remembers where its results are left.
+        if self.exit.is_none() {
+            self.data = None;
+        }
     }
 
-    /// Makes a slot count as ended with its job's status, or as live again.
+    /// Makes a slot count as ended with its job's status or, if `status` is `None`, as live again.
     pub(crate) fn follow_job(&mut self, status: Option<Status>) {
         let node = self.place().map(|place| place.node);
         self.exit = status.map(|status| ReplicaExit { status, node, lines: Vec::new() });
@@ -74,7 +79,9 @@ impl Replica {
 
     /// Returns the data of a slot that has lost its contract, but not the contact with its provider.
     pub(in crate::replica) fn uncollected_results(&self) -> Option<&ReplicaData> {
-        self.needed_data().filter(|_| self.on().is_none() && self.slot.as_ref().is_some_and(Slot::can_collect))
+        let data = self.needed_data()?;
+        let can_collect = self.slot.as_ref().is_some_and(Slot::can_collect);
+        if self.on().is_none() && can_collect { Some(data) } else { None }
     }
 
     pub(crate) const fn forget_results(&mut self) {
@@ -87,7 +94,7 @@ impl Replica {
 }
 
 impl Replicas {
-    /// Returns the indexes of the slots.
+    /// Returns the indexes of the slots, which are adjacent in the list.
     pub(crate) fn slots(&self) -> impl Iterator<Item = usize> + use<> {
         let first = self.iter().position(|replica| replica.is_slot()).unwrap_or(0);
         first..first + self.iter().skip(first).take_while(|replica| replica.is_slot()).count()
@@ -98,19 +105,24 @@ impl Replicas {
         self.slots().filter(|index| self[*index].on().is_some()).count()
     }
 
+    /// Returns the indexes of the open slots that `is_meant` selects.
     pub(crate) fn slots_with(&self, is_meant: impl Fn(&Slot) -> bool) -> Vec<usize> {
-        let is_open = |replica: &Replica| !replica.is_closed_slot() && replica.slot.as_ref().is_some_and(&is_meant);
-        self.slots().filter(|index| is_open(&self[*index])).collect()
+        self.slots()
+            .filter(|index| !self[*index].is_closed_slot())
+            .filter(|index| self[*index].slot.as_ref().is_some_and(&is_meant))
+            .collect()
     }
 
     pub(crate) fn slots_mut(&mut self) -> impl Iterator<Item = &mut Slot> {
         self.iter_mut().filter_map(Replica::slot_mut)
     }
 
-    /// Returns whether the provider with a slot's results is sending those of another slot. It only admits a few at a time.
+    /// Returns whether the provider with a slot's results is busy sending the results of another slot. A provider only
+    /// admits a few collectors at a time.
     pub(in crate::replica) fn is_behind_collector(&self, index: usize) -> bool {
-        let node = self[index].uncollected_results().map(|data| data.node);
-        self.iter().filter(|it| it.is_collector()).filter_map(Replica::place).any(|it| Some(it.node) == node)
+        let Some(results) = self[index].uncollected_results() else { return false };
+        let collectors = self.iter().filter(|replica| replica.is_collector());
+        collectors.filter_map(Replica::place).any(|place| place.node == results.node)
     }
 }
 
@@ -126,10 +138,9 @@ impl ReplicaSet {
         self.custody.lower(keep, |idle| idle.is_of_containers() && idle.component == job.workload.name);
     }
 
-    /// Stops a slot, and releases its place.
+    /// Stops a slot and releases its place. Nothing of the slot stays at the provider.
     pub(crate) fn close_slot(&mut self, cx: &mut Context<'_>, index: usize) {
         cx.is_dirty |= self.replicas[index].on().is_some() || self.replicas[index].data.is_some();
-        // Nothing of it stays at the provider.
         self.set_aside(cx, index, self.keep(index, Stop::DeleteData));
         self.replicas[index].forget_results();
         self.release_slot(cx, index);
@@ -149,13 +160,14 @@ impl ReplicaSet {
 }
 
 impl Placer {
-    /// Looks for another provider for a slot. The present one keeps any results for its usual time.
+    /// Looks for another provider for a slot. The present provider keeps any results for its usual time.
     pub(crate) fn move_slot(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, why: String) {
         set[index].forget_results();
         self.move_on(cx, set, index, why);
     }
 
-    /// Handles a refusal for a further slot, which is no reason to report; returns whether it was one.
+    /// Handles a refusal for a slot of a job that already has other slots, which is not worth reporting. Returns
+    /// `false` for any other replica.
     pub(in crate::replica) fn refused_further_slot(
         &mut self,
         cx: &mut Context<'_>,
@@ -170,18 +182,19 @@ impl Placer {
         true
     }
 
-    /// Delays the next search of a slot, for longer each time.
+    /// Delays the next search of a slot, for longer each time. `requested` is the pause that a provider has asked for.
     pub(crate) fn pause_slot(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, requested: Span) {
         let replica = &mut set.replicas[index];
         replica.losses = replica.losses.saturating_add(1);
-        let pause = backoff(cx.config, replica.losses, replica.origin.0[0]);
+        let pause = replica.backoff(cx.config, replica.losses);
         self.queue.note_pause(cx.now, pause);
         set.wait(cx, index, pause.max(requested.min(cx.config.longest_retry)));
     }
 
     /// Makes the intent live for a retry, and returns whether it had failed.
     pub(crate) fn revive(&mut self, set: &mut ReplicaSet, now: Time) -> bool {
-        let had_failed = std::mem::replace(&mut set.target, TargetState::Live) == TargetState::Failed;
+        let had_failed = set.target == TargetState::Failed;
+        set.target = TargetState::Live;
         if had_failed {
             self.wait_anew(set, now);
         }

@@ -1,5 +1,7 @@
-//! Offered services that an intent uses. Each is a replica of its own, which runs at the seller: it is replaced when it is lost,
-//! and needs an account instead of a program. The seller can be this node.
+//! Offered services that an intent uses.
+//!
+//! Each used service is a replica of its own, which runs at the seller. It has an account instead of a program, and is
+//! replaced when it is lost. The seller can be this node.
 //!
 //! ```text
 //!  service    placed ─► deployed ─► running at the seller ─► this node has its account
@@ -22,7 +24,7 @@ use crate::{
 };
 
 impl Replica {
-    /// Returns whether it is an offered service that the workloads use.
+    /// Returns whether the replica is an offered service that the workloads use.
     pub(crate) const fn is_service(&self) -> bool {
         matches!(self.policy.kind, Kind::UsedService)
     }
@@ -37,15 +39,14 @@ impl Replica {
 
     /// Returns the service as the workloads see it.
     pub(crate) fn service_view(&self) -> ServiceView {
-        let port = |on, port| {
-            let backend = Backend { on, workload: self.workload.name.clone(), port };
-            PortView { port, backends: vec![backend] }
-        };
-        let ports = self
-            .sold()
-            .into_iter()
-            .flat_map(|(on, run)| run.ports.iter().flatten().map(move |number| port(on, *number)));
-        ServiceView::new(self.workload.name.clone(), ports.collect())
+        let mut ports = Vec::new();
+        if let Some((on, run)) = self.sold() {
+            for &port in run.ports.iter().flatten() {
+                let backend = Backend { on, workload: self.workload.name.clone(), port };
+                ports.push(PortView { port, backends: vec![backend] });
+            }
+        }
+        ServiceView::new(self.workload.name.clone(), ports)
     }
 }
 
@@ -61,12 +62,13 @@ impl Replicas {
 
     /// Returns the names and the places of all used services; `None` if an account is missing.
     pub(crate) fn accounts(&self) -> Option<Vec<(String, Placement)>> {
-        let account = |replica: &Replica| {
-            let (on, run) = replica.sold()?;
-            // An account stays valid while its seller restarts.
-            run.ports.is_some().then(|| (replica.workload.name.clone(), on))
-        };
-        self.used_services().map(account).collect()
+        let mut accounts = Vec::new();
+        for service in self.used_services() {
+            // Look at the ports rather than the status, because an account stays valid while its seller restarts.
+            let Some((on, Run { ports: Some(_), .. })) = service.sold() else { return None };
+            accounts.push((service.workload.name.clone(), on));
+        }
+        Some(accounts)
     }
 }
 
@@ -88,11 +90,19 @@ impl Placer {
         accounts: &[(String, Placement)],
     ) {
         let places: Vec<_> = accounts.iter().map(|(_, on)| *on).collect();
-        // An unreachable provider may run a workload with another account. This node stops the workload once it reaches the provider.
-        let is_lost = |replica: &Replica| !replica.is_service() && matches!(replica.state, State::Reclaiming { .. });
-        if self.known_accounts == places || set.replicas.iter().any(is_lost) {
+        if self.known_accounts == places {
             return;
         }
+        // An unreachable provider may run a workload with another account. Wait until this node has reached the
+        // provider, and can stop that workload.
+        let is_any_reclaiming = set
+            .replicas
+            .iter()
+            .any(|replica| !replica.is_service() && matches!(replica.state, State::Reclaiming { .. }));
+        if is_any_reclaiming {
+            return;
+        }
+
         self.known_accounts = places;
         cx.mark_changed();
         for index in 0..set.replicas.len() {
@@ -109,27 +119,34 @@ impl Placer {
         }
     }
 
-    /// Returns the places of the services whose accounts all running workloads have.
+    /// Returns the places of the services whose accounts all running workloads have, for the row.
     pub(crate) fn stored_accounts(&self, set: &ReplicaSet) -> Vec<Placement> {
-        // After a restart of this node, workloads that may not have stopped yet are stopped again.
-        let is_restarting = |replica: &Replica| matches!(replica.state, State::Restarting { .. }) && !replica.is_slot();
-        if set.replicas.iter().any(is_restarting) { Vec::new() } else { self.known_accounts.clone() }
+        // Store no accounts while workloads may still run with the earlier ones. If this node restarts, it then stops
+        // these workloads again.
+        let is_any_restarting =
+            set.replicas.iter().any(|replica| matches!(replica.state, State::Restarting { .. }) && !replica.is_slot());
+        if is_any_restarting { Vec::new() } else { self.known_accounts.clone() }
     }
 
-    /// Releases the services once all workloads have ended.
+    /// Releases the used services once all workloads have ended.
     pub(crate) fn end_services(&self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
-        let is_left = |replica: &Replica| !replica.is_service() && replica.exit.is_none();
+        let has_live_workload = set.replicas.iter().any(|replica| !replica.is_service() && replica.exit.is_none());
         // A stopped application keeps its accounts.
         let is_stopped = set.intent.workloads.iter().any(|component| component.replicas == 0);
-        if !set.is_live() || is_stopped || set.replicas.iter().any(is_left) {
+        if !set.is_live() || is_stopped || has_live_workload {
             return;
         }
-        if let Some(why) = set.replicas.failure().filter(|_| set.replicas.used_services().next().is_some()) {
+
+        // After a failure, the services don't end as succeeded. They end with the intent, unless it has schedules.
+        if let Some(why) = set.replicas.failure()
+            && set.replicas.used_services().next().is_some()
+        {
             if set.intent.schedules.is_empty() {
                 self.fail(cx, set, why);
             }
             return;
         }
+
         for index in 0..set.replicas.len() {
             if set[index].exit.is_none() {
                 set.replicas.note_exit(index, Status::Succeeded, Vec::new());

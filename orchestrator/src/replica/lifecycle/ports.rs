@@ -1,4 +1,4 @@
-//! The local ports of a replica. During an update, the old replica keeps its ports until the new one is ready.
+//! The local ports of a replica. During an update, the old copy keeps the ports until the new replica is ready.
 
 use kernel::RequestId;
 use manager_messages::ToVfabric;
@@ -18,7 +18,7 @@ impl Replica {
         matches!(self.course.trouble, Some(Trouble::Port(..)))
     }
 
-    /// Asks for other local ports in place of these.
+    /// Asks for other local ports for the replica's ports with these names.
     pub(crate) fn reopen_ports(&mut self, cx: &mut Context<'_>, ports: Vec<String>) {
         if let State::Deployed { request, run, .. } = &mut self.state
             && !ports.is_empty()
@@ -29,7 +29,7 @@ impl Replica {
         }
     }
 
-    /// Remembers the local port in `url`, so that the replica's next run uses the same one.
+    /// Remembers the local port in `url`, so that the replica's next run uses the same port.
     fn remember_port(&mut self, cx: &mut Context<'_>, name: &str, url: &str) {
         let Some(number) = port_of(url) else { return };
         let last = &mut self.last_ports;
@@ -45,7 +45,8 @@ impl Replica {
             return false;
         }
         self.remember_port(cx, name, &url);
-        self.course.trouble.take_if(|trouble| matches!(trouble, Trouble::Port(of, _) if of == name));
+        self.course.trouble.take_if(|trouble| matches!(trouble, Trouble::Port(port, _) if port == name));
+
         let State::Deployed { run, .. } = &mut self.state else { return false };
         let endpoint = Endpoint { name: name.to_owned(), url };
         match run.endpoints.iter_mut().find(|known| known.name == endpoint.name) {
@@ -60,20 +61,26 @@ impl Replica {
 }
 
 impl ReplicaSet {
-    /// Returns the number of replicas of a workload, if the request is that of one of them, or of one that they replace. A
-    /// replacement with early ports counts only once it is ready.
+    /// Returns the number of replicas of a workload, if the request belongs to one of these replicas, or to an old copy
+    /// that one of them replaces.
     pub(crate) fn replicas_with(&self, workload: &str, request: RequestId) -> Option<u16> {
-        let mut own = (0..self.replicas.len()).filter(|index| self.replicas[*index].component == workload);
-        let is_present =
-            |index| self.replicas.is_current(index, request) && !self.old_copies.is_open_early(&self.replicas, index);
-        let is_own = own.any(|index| is_present(index) || self.has_replaced(index, request));
-        self.intent.component(workload).filter(|_| is_own).map(|component| component.replicas)
+        let mut indexes = (0..self.replicas.len()).filter(|index| self.replicas[*index].component == workload);
+        let belongs = indexes.any(|index| {
+            // A replacement that asks for its ports early only counts once it is ready.
+            let is_current =
+                self.replicas.is_current(index, request) && !self.old_copies.is_open_early(&self.replicas, index);
+            is_current || self.has_replaced(index, request)
+        });
+        if !belongs {
+            return None;
+        }
+        self.intent.component(workload).map(|component| component.replicas)
     }
 
     /// Shows as the intent's reason that a replica's port can't be opened on this machine yet.
     pub(crate) fn not_exposed(&mut self, cx: &mut Context<'_>, index: usize, name: &str, why: &str) {
         let replica = &self.replicas[index];
-        // An old replica may have the port until this one runs.
+        // Don't complain while an old copy serves: it may have the port until this replica runs.
         if matches!(replica.state, State::Deployed { .. }) && !self.old_copies.serves_for(index) {
             self.reasons.explain(format!(
                 "workload '{}': cannot open port '{name}' on this machine: {why}",
@@ -88,5 +95,6 @@ impl ReplicaSet {
 
 /// Returns the port in a URL like `http://127.0.0.1:4711/`.
 pub(crate) fn port_of(url: &str) -> Option<u16> {
-    url.trim_end_matches('/').rsplit_once(':')?.1.parse().ok()
+    let (_, port) = url.trim_end_matches('/').rsplit_once(':')?;
+    port.parse().ok()
 }

@@ -1,4 +1,5 @@
-//! Replicas that stop and start again in their places: at their user's command, with other accounts, or for the next task.
+//! Replicas that stop and start again in their places: at their user's command, with other accounts, or for the next
+//! task.
 
 use manager_messages::ToVfabric;
 use rear_proto::{Code, Refusal};
@@ -16,11 +17,12 @@ use crate::{
 };
 
 impl ReplicaSet {
-    /// Stops the workload of a replica, to deploy one again under the same contract.
+    /// Stops the workload of a replica, so that it can be deployed again under the same contract.
     pub(crate) fn redeploy(&mut self, cx: &mut Context<'_>, index: usize) {
         self.stop_in_place(cx, index, Stop::Restart);
     }
 
+    /// Stops the workload of a replica without releasing its place. [`restart`](Self::restart) continues from there.
     pub(in crate::replica) fn stop_in_place(&mut self, cx: &mut Context<'_>, index: usize, stop: Stop) {
         let keep = self.keep(index, stop);
         let replica = &mut self.replicas[index];
@@ -39,12 +41,15 @@ impl ReplicaSet {
     pub(crate) fn restart(&mut self, cx: &mut Context<'_>, index: usize, is_confirmed: bool) -> bool {
         let State::Restarting { request, ref place } = self.replicas[index].state else { return false };
         let place = place.clone();
-        // Its earlier version may still run.
+
+        // Without a confirmation, the replica's earlier version may still be running.
         if self.replicas[index].is_changing && !is_confirmed {
             stop_later(cx, index);
             return false;
         }
-        // The row and the story of a job don't grow with its tasks.
+
+        // A slot restarts for each task. That doesn't count as a fresh start, so that the row and the story of a job
+        // don't grow with its tasks.
         let fresh = !self.replicas[index].is_slot();
         self.replicas[index].state = State::Placed { request, place, fresh };
         cx.is_dirty |= fresh;
@@ -54,35 +59,46 @@ impl ReplicaSet {
     }
 }
 
+/// Returns whether a command to restart `name`, or the whole intent, applies to a replica.
+fn is_to_restart(replica: &Replica, name: Option<&str>) -> bool {
+    if replica.is_service() {
+        return false;
+    }
+
+    let is_running = replica.run().is_some_and(|run| !run.status.is_final());
+    let may_resume = replica.policy.data.resumes && replica.exit.is_some();
+    match name {
+        Some(name) => (is_running || may_resume) && replica.is_named(name),
+        None => is_running,
+    }
+}
+
 impl Placer {
-    /// Restarts the running replicas, or those of the named workload or replica. Their persistent volumes stay. A named
-    /// service of a compose file also runs again after its end.
+    /// Restarts the running replicas, or only those of the named workload or replica. Their persistent volumes stay.
+    ///
+    /// A service of a compose file also runs again after it has ended, if it is named.
     ///
     /// # Errors
-    /// If none runs, or one may run only once.
+    /// If no such replica runs, or if one of them may run only once.
     pub(crate) fn restart_replicas(
         &mut self,
         cx: &mut Context<'_>,
         set: &mut ReplicaSet,
         name: Option<&str>,
     ) -> Result<(), Refusal> {
-        let runs = |replica: &Replica| matches!(&replica.state, State::Deployed { run, .. } if !run.status.is_final());
-        let is_meant = |index: &usize| {
-            let replica = &set[*index];
-            (runs(replica) || name.is_some() && replica.policy.data.resumes && replica.exit.is_some())
-                && name.is_none_or(|name| replica.is_named(name))
-                && !replica.is_service()
-        };
-        let meant: Vec<_> = (0..set.replicas.len()).filter(is_meant).collect();
+        let meant: Vec<_> = (0..set.replicas.len()).filter(|index| is_to_restart(&set[*index], name)).collect();
         if meant.is_empty() || !set.is_live() || set.buys_capacity() {
-            let which = name.map_or_else(String::new, |name| format!(" '{}'", name.escape_debug()));
+            let which = match name {
+                Some(name) => format!(" '{}'", name.escape_debug()),
+                None => String::new(),
+            };
             let remedy = if set.has_stopped_parts() { ": if it is stopped, use `tombolo start`" } else { "" };
             return Err(Refusal::new(
                 Code::NotFound,
                 format!("workload '{}' has no running replica{which}{remedy}", set.intent.name),
             ));
         }
-        if let Some(once) = meant.iter().map(|index| &set[*index]).find(|it| !it.policy.may_repeat()) {
+        if let Some(once) = meant.iter().map(|index| &set[*index]).find(|replica| !replica.policy.may_repeat()) {
             let text = format!("workload '{}' has 'restart: never': submit it again instead", once.workload.name);
             return Err(Refusal::new(Code::Closed, text));
         }
@@ -92,7 +108,11 @@ impl Placer {
             set[index].failures.count = 0;
             cx.is_dirty = true;
             set.end_postponement(cx, index);
-            if set[index].exit.is_some() { self.run_again(cx, set, index) } else { set.redeploy(cx, index) }
+            if set[index].exit.is_some() {
+                self.run_again(cx, set, index);
+            } else {
+                set.redeploy(cx, index);
+            }
         }
         Ok(())
     }

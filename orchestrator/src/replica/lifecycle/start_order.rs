@@ -1,5 +1,7 @@
-//! Replicas that start after other workloads. They hold their places meanwhile. The order applies to the first start of a
-//! replica. In a later place, it only waits for workloads that are returning from a preemption.
+//! Replicas that start after other workloads, and hold their places until it is their *turn*.
+//!
+//! The order applies to the first start of a replica. In a later place, the replica only waits for workloads that are
+//! returning from a preemption.
 
 use rear_proto::workload::{Cause, Reason, Status};
 
@@ -16,6 +18,7 @@ use crate::{
 };
 
 impl Replica {
+    /// Returns whether the replica is in the state for which other workloads wait. Success also counts as being ready.
     fn meets(&self, condition: Condition) -> bool {
         match (&self.exit, &self.state) {
             (Some(exit), _) => exit.status == Status::Succeeded,
@@ -24,58 +27,74 @@ impl Replica {
         }
     }
 
-    /// Returns whether only other workloads may keep it from its start.
+    /// Returns whether the replica has its place, so that only other workloads can keep it from starting.
     fn is_placed_early(&self) -> bool {
-        self.awaits_others && matches!(self.state, State::Placed { .. }) || self.is_about_to_start()
+        let awaits_first_start = self.awaits_others && matches!(self.state, State::Placed { .. });
+        awaits_first_start || self.is_about_to_start()
     }
 
-    /// Returns whether it has a new place to run in, rather than to fetch the result of its only run.
+    /// Returns whether the replica has a new place in which it will run, rather than only fetch the result of
+    /// its one run.
     fn is_about_to_start(&self) -> bool {
         matches!(self.state, State::Placed { fresh: true, .. }) && self.policy.may_repeat() && !self.is_slot()
     }
 }
 
 impl Replicas {
-    /// Returns the replicas that one still waits for, each with the state that it lacks.
+    /// Returns the replicas that `replica` still waits for, each with the condition that it has yet to meet.
     pub(in crate::replica) fn awaited<'a>(
         &'a self,
         intent: &'a Intent,
         replica: &Replica,
     ) -> impl Iterator<Item = (&'a Replica, Condition)> + use<'a> {
-        let inherited = self.needed_names(intent, replica).flat_map(|needed| self.awaited_itself(intent, needed, true));
-        let waits_for_it = |first: &Replica| {
-            first.component == replica.component || depends_on(intent, &first.component, &replica.component)
-        };
-        let inherited: Vec<_> = inherited.filter(|(first, _)| !waits_for_it(first)).collect();
-        self.awaited_itself(intent, replica, replica.awaits_others || replica.is_about_to_start()).chain(inherited)
+        // A replica that needs the name of an unstarted replica also waits for whatever that replica waits for.
+        let mut inherited = Vec::new();
+        for needed in self.needed_names(intent, replica) {
+            for (awaited, condition) in self.awaited_directly(intent, needed, true) {
+                // Waiting for its own workload, or for a workload that depends on it, would be a deadlock.
+                let is_cycle = awaited.component == replica.component
+                    || depends_on(intent, &awaited.component, &replica.component);
+                if !is_cycle {
+                    inherited.push((awaited, condition));
+                }
+            }
+        }
+
+        let is_unstarted = replica.awaits_others || replica.is_about_to_start();
+        self.awaited_directly(intent, replica, is_unstarted).chain(inherited)
     }
 
-    /// Returns the unstarted replicas whose names one may look up at its start. In a cluster, these have no addresses yet.
-    fn needed_names<'a, 'b>(
-        &'a self,
-        intent: &'a Intent,
-        replica: &'b Replica,
-    ) -> impl Iterator<Item = &'a Replica> + use<'a, 'b> {
-        let is_in_cluster = replica.is_about_to_start() && replica.data.is_some_and(|data| data.cluster.is_some());
-        let is_unstarted =
-            |it: &Replica| it.awaits_others || it.exit.is_none() && !matches!(it.state, State::Deployed { .. });
-        let others = self.iter().filter(move |it| is_in_cluster && is_unstarted(it));
-        others.filter(move |it| depends_on(intent, &replica.component, &it.component))
+    /// Returns the unstarted replicas whose names `replica` may look up when it starts. This only matters in a cluster,
+    /// where such replicas have no addresses yet.
+    fn needed_names(&self, intent: &Intent, replica: &Replica) -> Vec<&Replica> {
+        let starts_in_cluster = replica.is_about_to_start() && replica.data.is_some_and(|data| data.cluster.is_some());
+        if !starts_in_cluster {
+            return Vec::new();
+        }
+
+        self.iter()
+            .filter(|other| other.awaits_others || (other.exit.is_none() && other.run().is_none()))
+            .filter(|other| depends_on(intent, &replica.component, &other.component))
+            .collect()
     }
 
-    fn awaited_itself<'a>(
+    /// Returns the replicas that `replica` waits for because of its own `after`. It waits for none unless
+    /// `is_unstarted`.
+    fn awaited_directly<'a>(
         &'a self,
         intent: &'a Intent,
         replica: &Replica,
         is_unstarted: bool,
     ) -> impl Iterator<Item = (&'a Replica, Condition)> + use<'a> {
         let is_first_start = replica.awaits_others;
-        let component = is_unstarted.then(|| intent.component(&replica.component)).flatten();
-        component.into_iter().flat_map(|component| &component.after).flat_map(move |(name, &condition)| {
-            let lacking = self.iter().filter(move |first| first.component == *name && !first.meets(condition));
-            let applies =
-                move |first: &&Replica| is_first_start || condition == Condition::Ready && first.is_preempted();
-            lacking.filter(applies).map(move |first| (first, condition))
+        let component = if is_unstarted { intent.component(&replica.component) } else { None };
+        let conditions = component.into_iter().flat_map(|component| &component.after);
+
+        conditions.flat_map(move |(name, &condition)| {
+            self.iter()
+                .filter(move |other| other.component == *name && !other.meets(condition))
+                .filter(move |other| is_first_start || (condition == Condition::Ready && other.is_preempted()))
+                .map(move |other| (other, condition))
         })
     }
 
@@ -84,49 +103,68 @@ impl Replicas {
         replica.is_placed_early() && self.awaited(intent, replica).next().is_some()
     }
 
-    /// Returns why a replica with a place doesn't start yet, as a text that follows its name.
+    /// Returns why a replica with a place doesn't start yet, as a text that follows the replica's name.
     pub(crate) fn order_wait(&self, intent: &Intent, replica: &Replica) -> Option<String> {
-        let (first, condition) = self.awaited(intent, replica).next().filter(|_| replica.is_placed_early())?;
+        if !replica.is_placed_early() {
+            return None;
+        }
+
+        let (awaited, condition) = self.awaited(intent, replica).next()?;
         let state = match condition {
             Condition::Ready => "is ready",
             Condition::Succeeded => "has succeeded",
         };
-        Some(format!("starts when '{}' {state}", first.workload.name))
+        Some(format!("starts when '{}' {state}", awaited.workload.name))
     }
 }
 
 impl ReplicaSet {
-    /// Returns a replica that waits for a failed one, and that failure.
+    /// Returns the index of a replica that waits for a failed replica, and the reason for that failure.
     fn waiting_in_vain(&self) -> Option<(usize, String)> {
-        let mut early =
-            self.replicas.iter().enumerate().filter(|(index, it)| it.is_placed_early() && !self.stays_in_place(*index));
-        early.find_map(|(index, replica)| {
-            Some((index, self.replicas.awaited(&self.intent, replica).find_map(|(first, _)| first.failure())?))
-        })
+        for (index, replica) in self.replicas.iter().enumerate() {
+            if !replica.is_placed_early() || self.stays_in_place(index) {
+                continue;
+            }
+            let mut awaited = self.replicas.awaited(&self.intent, replica);
+            if let Some(failure) = awaited.find_map(|(other, _)| other.failure()) {
+                return Some((index, failure));
+            }
+        }
+        None
+    }
+
+    /// Returns the intent's reason for waiting, if a replica waits for its turn.
+    fn order_reason(&self) -> Option<String> {
+        for replica in self.replicas.iter() {
+            // In a chain of waiting replicas, the first link explains the most: it waits for a replica that isn't
+            // waiting itself.
+            let is_first_link = self.replicas.awaited(&self.intent, replica).any(|(other, _)| !other.awaits_others);
+            if is_first_link && let Some(wait) = self.replicas.order_wait(&self.intent, replica) {
+                return Some(format!("workload '{}' {wait}", replica.workload.name));
+            }
+        }
+        None
     }
 }
 
 impl Placer {
-    /// Deploys the replicas whose wait is over, and ends those that would wait for ever.
+    /// Deploys the replicas whose wait is over, and ends the replicas that would wait for ever.
     pub(crate) fn follow_order(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
+        // An intent without a start order may still have to clear the reason that an earlier version has left.
         if !set.reasons.awaits_order() && set.intent.workloads.iter().all(|component| component.after.is_empty()) {
             return;
         }
+
         if set.is_live() && set.replicas.iter().any(Replica::is_placed_early) {
+            // Each failure may in turn end the replicas that wait for the failed one.
             while let Some((index, failure)) = set.waiting_in_vain() {
                 let reason = Reason::new(Cause::Lost, format!("it did not start, since {failure}"));
                 self.finish(cx, set, index, Status::Failed { reason }, Vec::new());
             }
             self.advance(cx, set);
         }
-        // The first links of a chain explain the most.
-        let mut next = set
-            .replicas
-            .iter()
-            .filter(|it| set.replicas.awaited(&set.intent, it).any(|(first, _)| !first.awaits_others));
-        let reason = next.find_map(|it| {
-            Some(format!("workload '{}' {}", it.workload.name, set.replicas.order_wait(&set.intent, it)?))
-        });
+
+        let reason = set.order_reason();
         set.reasons.update_order(cx, reason);
     }
 }

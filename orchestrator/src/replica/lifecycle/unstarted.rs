@@ -1,12 +1,13 @@
-//! Replicas that their provider has accepted and doesn't start: they move after `start-within`.
+//! Replicas that their provider has accepted but doesn't start. They move after `start-within`.
 //!
-//! Nobody can tell such a provider from a slow one, so each further provider gets twice the time. A replica with `restart: never` may
-//! have begun, so it fails instead. One with data or on a given contract can't move, so its owner is told. The time is counted in
-//! checks, so that a night in which this node sleeps counts as one.
+//! Nobody can tell such a provider from a slow one, so each further provider gets twice the time. A replica with
+//! `restart: never` may have begun, so it fails instead of moving. A replica with data, or on a contract that its user
+//! has named, can't move, so its owner is told.
+//!
+//! The time is counted in checks, so that a night in which this node sleeps only counts as one check.
 
 use kernel::Span;
-use manager_messages::Program;
-use manager_messages::{ToRear, ToVfabric};
+use manager_messages::{Program, ToRear, ToVfabric};
 use rear_proto::{
     local::Placement,
     workload::{Cause, Reason},
@@ -25,10 +26,10 @@ use crate::{
 /// Number of checks within `start-within`.
 const CHECKS: u64 = 60;
 
-/// A component has no image to pull, and starts after a tenth of them.
+/// Number of checks for a WebAssembly component, which starts sooner because it has no image to pull.
 const COMPONENT_CHECKS: u64 = CHECKS / 10;
 
-/// How often the time doubles at most; by then it is days.
+/// How often the time to start doubles at most. By then, it is several days.
 const MAX_DOUBLINGS: u32 = 6;
 
 impl ReplicaSet {
@@ -43,22 +44,35 @@ impl ReplicaSet {
         }
     }
 
-    /// Counts a check of a replica that has yet to start, and returns the time that it had once that is over.
+    /// Counts a check of a replica that has yet to start. If the replica's time to start is over, returns how long that
+    /// time was.
     pub(crate) fn count_start_check(&mut self, cx: &Context<'_>, index: usize) -> Option<Span> {
         if !self.awaits_start(&self.replicas[index]) {
             return None;
         }
+
         let replica = &mut self.replicas[index];
         let is_component = matches!(replica.workload.program(), Program::Component { .. });
-        let most = if is_component { COMPONENT_CHECKS } else { CHECKS } << replica.unprepared.min(MAX_DOUBLINGS);
+        let usual_checks = if is_component { COMPONENT_CHECKS } else { CHECKS };
+        let allowed_checks = usual_checks << replica.unprepared.min(MAX_DOUBLINGS);
+
         let State::Deployed { run, .. } = &mut replica.state else { return None };
-        *run.start_checks.as_mut()? += 1;
-        // The first check may have come at once.
-        run.start_checks.take_if(|checks| *checks > most)?;
-        replica.unprepared += u32::from(replica.is_slot());
-        Some(cx.config.start_within.divided(CHECKS).times(most))
+        let checks = run.start_checks.as_mut()?;
+        *checks += 1;
+        // Allow one more check, because the replicas share the timer, so the first check may have come at once.
+        if *checks <= allowed_checks {
+            return None;
+        }
+
+        run.start_checks = None;
+        // `start_overdue` counts the provider for any other kind of replica.
+        if replica.is_slot() {
+            replica.unprepared += 1;
+        }
+        Some(cx.config.start_within.divided(CHECKS).times(allowed_checks))
     }
 
+    /// Returns whether a replica has yet to start, and its time to do so is running.
     fn awaits_start(&self, replica: &Replica) -> bool {
         let State::Deployed { place, run: Run { start_checks: Some(_), .. }, .. } = &replica.state else {
             return false;
@@ -74,6 +88,7 @@ impl ReplicaSet {
 }
 
 impl Placer {
+    /// Handles a replica, other than a slot, that its provider hasn't started in time.
     pub(crate) fn start_overdue(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, why: String) {
         let replica = &mut set.replicas[index];
         let Some(request) = replica.request() else { return };
@@ -90,8 +105,8 @@ impl Placer {
             let reason = Reason::new(Cause::Lost, format!("{why}, and 'restart: never' prevents another attempt"));
             cx.emit(Effect::Vfabric(ToVfabric::GiveUp { request, reason }));
         } else {
-            // The intent doesn't fail for it.
             replica.unprepared += 1;
+            // Don't count this as a loss, because too many losses would fail the intent.
             replica.losses = 0;
             set.avoid_offer(cx, index, request);
             cx.emit(Effect::Rear(ToRear::GiveUp { request }));

@@ -1,23 +1,32 @@
-//! Replicas that the owner of their machine has evicted. They search as after any other loss, and that provider refuses them.
+//! Replicas that the owner of their machine has evicted. They search as after any other loss, and the provider that has
+//! evicted them refuses them.
 
 use kernel::{Span, Time};
 use rear_proto::{Code, Refusal};
 
 use crate::replica::state::Replica;
 
-/// How long the known offer may still count an evicted replica's capacity as taken. Until then, its provider may not be asked.
+/// How long this node's copy of an offer may still count an evicted replica's capacity as taken. Until then, a search
+/// may skip that provider, and so not hear its refusal.
 const OUTDATED_OFFER: Span = Span::secs(30);
 
 impl Replica {
-    /// Returns the provider's explanation, if it has been evicted from its present place.
+    /// Returns the provider's explanation, if the replica has been evicted from its present place.
     pub(in crate::replica) fn eviction(&self) -> Option<String> {
-        self.course.eviction.as_ref().filter(|(of, _)| Some(*of) == self.request()).map(|(_, text)| text.clone())
+        let (request, explanation) = self.course.eviction.as_ref()?;
+        if self.request() == Some(*request) { Some(explanation.clone()) } else { None }
     }
 
-    /// Returns the eviction that has just happened, if a search has merely found no free capacity.
+    /// Returns a refusal that names the eviction, to use instead of a `refusal` that only reports a lack of free
+    /// capacity. Returns `None` unless the replica has just been evicted.
     pub(in crate::replica) fn eviction_behind(&self, refusal: &Refusal, now: Time) -> Option<Refusal> {
         let is_recent = self.course.evicted_at.is_some_and(|at| now.since(at) < OUTDATED_OFFER);
         let is_full = refusal.code() == Code::Unavailable && refusal.retry_after.is_none() && !refusal.is_eviction();
-        self.course.eviction.as_ref().filter(|_| is_recent && is_full).map(|(_, text)| Refusal::eviction(text))
+        if !is_recent || !is_full {
+            return None;
+        }
+
+        let (_, explanation) = self.course.eviction.as_ref()?;
+        Some(Refusal::eviction(explanation))
     }
 }

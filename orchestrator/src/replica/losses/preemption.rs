@@ -1,7 +1,8 @@
-//! Replicas whose provider has given notice.
+//! Replicas whose provider has given notice that it will take its machine back.
 //!
-//! A server without data serves until its replacement runs. Any other replica uses the time that is left: its provider stops it
-//! before the deadline, even if this node is offline. A single container that keeps its files then waits for them, as for a volume.
+//! A server without data serves until its replacement runs. Any other replica uses the time that is left: its provider
+//! stops it before the deadline, even if this node is offline. A single container that keeps its files then waits for
+//! them, as it would for a volume.
 
 use kernel::{NodeId, Span};
 use manager_messages::Outlook;
@@ -21,38 +22,47 @@ use crate::{
     view::Change,
 };
 
+const fn is_free(price: Rate) -> bool {
+    price.amount.0 == 0
+}
+
 impl Replica {
-    /// Returns why its provider has given notice on its present contract.
+    /// Returns why the provider has given notice on the replica's present contract; `None` if it hasn't.
     pub(in crate::replica) fn notice_cause(&self) -> Option<NoticeCause> {
-        self.course.notice.filter(|(of, _)| Some(*of) == self.request()).map(|(_, cause)| cause)
+        let (request, cause) = self.course.notice?;
+        if self.request() == Some(request) { Some(cause) } else { None }
     }
 
-    /// Remembers the price of a place that it is losing, if that is a free loan.
+    /// Remembers the price of the place that the replica is losing, if that place is a free loan.
     pub(crate) fn note_loan_price(&mut self) {
         self.course.loan_price = self.loan_price();
     }
 
-    /// Returns the price of its present or latest place, if that is a free loan.
+    /// Returns the price of the replica's present or latest place, if that is a free loan: it costs nothing, and the
+    /// lender may take it back.
     pub(in crate::replica) fn loan_price(&self) -> Option<Rate> {
         let Some(place) = self.place() else { return self.course.loan_price };
-        place.notice.and(place.price).filter(|price| price.amount.0 == 0)
+        let price = place.price?;
+        if place.notice.is_some() && is_free(price) { Some(price) } else { None }
     }
 
-    /// Returns whether it is expected back after a preemption.
+    /// Returns whether the replica has been preempted, and is expected to run again.
     pub(in crate::replica) fn is_preempted(&self) -> bool {
         self.exit.is_none() && (self.course.is_preempted || self.data.is_some_and(|data| data.is_preempted))
     }
 
+    /// Returns whether the replica would wait for its container's files after a preemption, rather than move.
     fn stays_with_files(&self) -> bool {
         self.policy.stays_with_files(self.has_siblings) && self.container_files().is_some() && !self.loses_files()
     }
 
-    /// Returns whether all its files end with its container. A cluster only keeps the mounted files that it may write.
+    /// Returns whether all the replica's files end with its container. A cluster only keeps the mounted files that the
+    /// container may write.
     fn loses_files(&self) -> bool {
         self.data.is_some_and(|data| data.cluster.is_some() && !data.has_writable_files)
     }
 
-    /// Returns whether a preemption has tied it to its container's files.
+    /// Returns whether a preemption has tied the replica to its container's files.
     pub(in crate::replica) fn waits_for_files(&self) -> bool {
         self.stays_with_files() && self.needed_data().is_some_and(|data| data.is_preempted)
     }
@@ -62,27 +72,39 @@ impl Replica {
         let stays = self.stays_with_files();
         if let Some(data) = &mut self.data {
             data.is_preempted = true;
+            // Data that counts as written makes the replica return to this provider.
             data.is_written |= stays;
         }
     }
 
-    /// Lets a container that has lost its contract ask its lender first, since this node may have missed a notice.
+    /// Makes a container that has lost its contract ask the same lender first, since this node may have missed
+    /// a notice.
     pub(in crate::replica) fn suspect_preemption(&mut self) {
-        // After a restart, this node doesn't know the terms, and has yet to find the lender.
+        // After a restart, this node doesn't know whether the contract had a notice period. It also has yet to find the
+        // lender, which takes more retries.
         let is_reclaiming = self.place().is_none() && matches!(self.on(), Some(Placement::Remote(_)));
         let is_guest = self.place().is_some_and(|place| place.notice.is_some());
+
         if (is_guest || is_reclaiming) && self.stays_with_files() && self.silence.is_none() {
-            self.data.iter_mut().for_each(|data| data.is_written = true);
-            self.result_retries = self.result_retries.max(if is_reclaiming { RESULT_RETRIES } else { SLOT_RETRIES });
+            if let Some(data) = &mut self.data {
+                data.is_written = true;
+            }
+            let retries = if is_reclaiming { RESULT_RETRIES } else { SLOT_RETRIES };
+            self.result_retries = self.result_retries.max(retries);
         }
     }
 
-    /// Learns from a refusal at its data whether the lender only needs the machine for now, or has ended the loan.
+    /// Learns from a refusal by the lender that has the replica's data whether the lender only needs its machine for
+    /// the moment, or has ended the loan.
     pub(in crate::replica) fn note_lenders_refusal(&mut self, refusal: &Refusal) {
         if matches!(self.outlook(), Some(Outlook::Closed { .. } | Outlook::NextInLine)) {
             self.note_preemption();
-        } else if refusal.code() == Code::NotShared && self.waits_for_files() {
-            self.data.iter_mut().for_each(|data| data.is_preempted = false);
+        } else if refusal.code() == Code::NotShared
+            && self.waits_for_files()
+            && let Some(data) = &mut self.data
+        {
+            // The loan has ended, so stop waiting for the files.
+            data.is_preempted = false;
         }
     }
 
@@ -104,26 +126,38 @@ impl Replicas {
 
     /// Returns whether a preemption has taken away something that a replica depends on.
     pub(in crate::replica) fn lacks_dependency(&self, intent: &Intent, replica: &Replica) -> bool {
-        let mut preempted = self.iter().filter(|it| it.is_preempted());
-        preempted.any(|it| depends_on(intent, &replica.component, &it.component))
+        self.iter().any(|other| other.is_preempted() && depends_on(intent, &replica.component, &other.component))
     }
 
-    /// Returns the ceiling that keeps a former guest from starting to pay, unless its user has set a maximum price. Any slot
-    /// may take over the tasks of another, so they share it.
+    /// Returns the price ceiling that keeps a replica from moving from a free loan to a paid offer.
+    ///
+    /// Returns `None` if the replica has lost no free loan, or if its user has set a maximum price.
     pub(in crate::replica) fn loan_ceiling(&self, intent: &Intent, replica: &Replica) -> Option<Rate> {
-        let slots = || self.iter().filter(|it| replica.is_slot() && it.is_slot());
-        let price = replica.course.loan_price.or_else(|| slots().find_map(|it| it.course.loan_price))?;
-        let pays = slots().filter_map(|it| it.place()?.price).any(|price| price.amount.0 > 0);
-        (!pays && intent.ceiling_with(replica.workload.resources.gpu).is_none()).then_some(price)
+        let mut price = replica.course.loan_price;
+
+        // Any slot may take over the tasks of another, so all slots share the ceiling, unless one of them already pays.
+        if replica.is_slot() {
+            for slot in self.iter().filter(|other| other.is_slot()) {
+                if slot.place().and_then(|place| place.price).is_some_and(|price| !is_free(price)) {
+                    return None;
+                }
+                price = price.or(slot.course.loan_price);
+            }
+        }
+
+        let price = price?;
+        let has_maximum_price = intent.ceiling_with(replica.workload.resources.gpu).is_some();
+        if has_maximum_price { None } else { Some(price) }
     }
 }
 
 impl ReplicaSet {
-    /// Returns the provider and the price of each contract, unless the replicas use capacity that was bought separately.
+    /// Returns the provider and the price of each contract, unless the replicas use capacity that was bought
+    /// separately.
     pub(crate) fn own_contracts(&self) -> impl Iterator<Item = (NodeId, Rate)> {
-        let buys = self.intent.within.is_none() && self.contract.is_none();
-        let places = self.replicas.iter().filter(move |_| buys).filter_map(Replica::place);
-        places.filter_map(|place| Some((place.node, place.price?)))
+        let buys_itself = self.intent.within.is_none() && self.contract.is_none();
+        let buyers = if buys_itself { self.replicas.iter().as_slice() } else { &[] };
+        buyers.iter().filter_map(Replica::place).filter_map(|place| place.price.map(|price| (place.node, price)))
     }
 
     /// Returns a warning for a replica that has received notice, or that a notice would harm.
@@ -134,6 +168,7 @@ impl ReplicaSet {
                 cause.sentence()
             ));
         }
+
         if replica.place().is_none()
             && !replica.is_slot()
             && self.is_live()
@@ -143,14 +178,21 @@ impl ReplicaSet {
                 "it ran free of charge before, so it will not move to a paid offer automatically: {PAYING_REMEDY}"
             ));
         }
-        let notice = replica.place()?.notice.filter(|_| self.needs_firm_contract(replica))?;
+
+        let notice = replica.place()?.notice?;
+        if !self.needs_firm_contract(replica) {
+            return None;
+        }
+
         let harm = if !replica.policy.may_repeat() {
             ". The workload would then fail, because it has 'restart: never'".to_owned()
         } else if replica.has_volumes() && !(replica.has_siblings && replica.has_only_image_volumes()) {
             ". The workload then stops until the machine is available again, and keeps its data".to_owned()
         } else if replica.policy.stays_with_files(replica.has_siblings) {
-            // Until it has started, nobody knows whether its image has a volume.
-            replica.run().filter(|run| run.status != Status::Starting)?;
+            // Until the replica has started, nobody knows whether its image has a volume.
+            if replica.run().is_none_or(|run| run.status == Status::Starting) {
+                return None;
+            }
             if !replica.loses_files() {
                 let is_in_cluster = replica.data.is_some_and(|data| data.cluster.is_some());
                 let files = if is_in_cluster { "mounted files" } else { "files" };
@@ -175,7 +217,7 @@ impl ReplicaSet {
 }
 
 impl Placer {
-    /// Handles a notice for a replica that is not a slot.
+    /// Handles a notice for a replica that is not a slot. The provider takes its machine back within `left`.
     pub(crate) fn noticed(
         &mut self,
         cx: &mut Context<'_>,
@@ -187,13 +229,17 @@ impl Placer {
         if set[index].notice_cause().is_some() || !set.is_live() {
             return;
         }
+
         let request = set[index].request();
         set[index].course.notice = request.map(|request| (request, cause));
         let text = format!("will be preempted by its provider within {}: {}", left.rounded(), cause.sentence());
         set.events.note(cx.now, &set.replicas[index], Change::Lost(format!("{} {text}", set[index].workload.name)));
         set[index].note_preemption();
         cx.mark_changed();
-        if set[index].is_replaceable() && set.intent.within.is_none() && set.contract.is_none() {
+
+        // Search for a new place at once, while the replica keeps serving as an old copy.
+        let may_buy_another = set.intent.within.is_none() && set.contract.is_none();
+        if set[index].is_replaceable() && may_buy_another {
             set.leave_data(cx, index);
             set.replace_by(cx, index, index);
             set.old_copies.note_notice();

@@ -1,5 +1,7 @@
 //! Converts the replicas to their part of the intent's row, and back.
 
+use std::collections::BTreeMap;
+
 use kernel::{RequestId, Time};
 use manager_messages::Keep;
 use rear_proto::data::Deletion;
@@ -12,22 +14,28 @@ use crate::{
         idle::{IdleData, Notice},
         list::Replicas,
         set::ReplicaSet,
-        state::{Replica, State},
+        state::State,
     },
     story::Steps,
 };
 
 impl Replicas {
     /// Returns the workloads whose first replica has kept an earlier name, each with that name.
-    fn kept_names<'a>(&'a self, intent: &'a Intent) -> impl Iterator<Item = (&'a str, &'a str)> {
-        intent.workloads.iter().filter(|component| component.tasks.is_none()).filter_map(|component| {
-            let first = self.iter().find(|replica| replica.component == component.workload.name)?;
-            (first.workload.name != component.replica_name(1)).then_some((&*first.component, &*first.workload.name))
-        })
+    fn kept_names(&self, intent: &Intent) -> BTreeMap<String, String> {
+        let mut names = BTreeMap::new();
+        for component in intent.workloads.iter().filter(|component| component.tasks.is_none()) {
+            if let Some(first) = self.iter().find(|replica| replica.component == component.workload.name)
+                && first.workload.name != component.replica_name(1)
+            {
+                names.insert(first.component.clone(), first.workload.name.clone());
+            }
+        }
+        names
     }
 }
 
 impl ReplicaSet {
+    /// Restores a new set from the replicas' part of the row.
     pub(crate) fn restore_progress(&mut self, mut progress: Progress) {
         // `resume` assigns new request numbers after the start; until then nothing refers to them.
         let request = RequestId(0);
@@ -40,32 +48,40 @@ impl ReplicaSet {
             replica.last_ports = stored.last_ports;
             replica.data = stored.data;
             replica.course.loan_price = stored.loan_price;
-            replica.slot.iter_mut().for_each(|slot| slot.restore_since(stored.working_since));
+            if let Some(slot) = &mut replica.slot {
+                slot.restore_since(stored.working_since);
+            }
             if let Some(name) = progress.kept_names.remove(&replica.component) {
                 replica.workload.name = name;
             }
         }
+
         for ReleaseRecord { replica, origin, on } in progress.releases {
             self.releases.add(request, replica.into(), origin, Some(on), true);
         }
         for mut idle in progress.idle {
-            idle.stopping.take_if(|on| self.releases.iter().all(|it| it.on != Some(*on)));
+            // Only a release that continues can end the wait for a stop.
+            idle.stopping.take_if(|on| self.releases.iter().all(|release| release.on != Some(*on)));
             self.custody.add(idle.into());
         }
+
         self.number = progress.number;
         self.stopped = progress.stopped;
         self.inventory = progress.volumes;
         self.deletes_data = progress.deletes_data;
         self.target = progress.target;
         self.reasons.replace(progress.reason);
-
         self.was_placed = progress.was_placed;
         self.timeline.restore(progress.has_run, progress.times.into());
         self.steps = Steps::restored(progress.steps.into_iter().map(Into::into).collect());
+
         self.custody.note_returns(&self.replicas);
         if progress.lacks_data_details {
             self.infer_data();
         }
+
+        // The row lists a replica whose new version is on trial as unstarted. Unlike a replica that has never started,
+        // it has data that it hasn't merely claimed.
         for replica in self.replicas.iter_mut() {
             let data = if self.timeline.has_run() { replica.data_to_leave() } else { replica.own_data() };
             replica.is_changing = replica.awaits_others && data.is_some_and(|data| !data.is_claimed);
@@ -75,27 +91,6 @@ impl ReplicaSet {
 
     /// Returns the replicas' part of the row.
     pub(crate) fn progress(&self) -> Progress {
-        let release =
-            |index, origin, on| ReleaseRecord { replica: u16::try_from(index).unwrap_or(u16::MAX), origin, on };
-        let releases = self.releases.iter().filter_map(|it| Some(release(it.replica, it.origin, it.on?)));
-        // After a restart, old replicas don't wait for their replacements.
-        let old_copies =
-            self.old_copies.iter().filter(|it| it.left.is_none()).map(|it| release(it.by, it.origin, it.on));
-        let replica = |(index, replica): (usize, &Replica)| {
-            // After a restart, a replica claims the place whose provider is silent, and REAR gives back the newer one.
-            let left = self.old_copies.silent(index).and_then(|copy| copy.left.as_ref());
-            ReplicaRecord {
-                kind: Some(replica.policy.kind),
-                attempt: replica.attempt,
-                failures: replica.failures,
-                on: left.map(|left| left.place.on).or_else(|| replica.on()),
-                is_unstarted: replica.awaits_others || replica.is_changing || replica.course.postponed.is_some(),
-                last_ports: replica.last_ports.clone(),
-                data: left.map_or(replica.data, |left| left.data),
-                working_since: replica.slot.as_ref().and_then(Slot::stored_since),
-                loan_price: replica.loan_price(),
-            }
-        };
         Progress {
             arrived: self.timeline.arrived(),
             number: self.number,
@@ -105,13 +100,9 @@ impl ReplicaSet {
             has_run: self.timeline.has_run(),
             was_placed: self.was_placed,
             times: self.timeline.first_run().into(),
-            replicas: self.replicas.iter().enumerate().map(replica).collect(),
-            releases: releases.chain(old_copies).collect(),
-            kept_names: self
-                .replicas
-                .kept_names(&self.intent)
-                .map(|(of, name)| (of.to_owned(), name.to_owned()))
-                .collect(),
+            replicas: (0..self.replicas.len()).map(|index| self.replica_record(index)).collect(),
+            releases: self.release_records(),
+            kept_names: self.replicas.kept_names(&self.intent),
             idle: self.custody.idle().iter().map(Into::into).collect(),
             deletes_data: self.deletes_data,
             stopped: self.stopped.clone(),
@@ -119,6 +110,46 @@ impl ReplicaSet {
             steps: self.steps.recorded_steps().iter().cloned().map(Into::into).collect(),
             ..Progress::default()
         }
+    }
+
+    fn replica_record(&self, index: usize) -> ReplicaRecord {
+        let replica = &self.replicas[index];
+        // If the replica has left a silent provider, store that place. After a restart, the replica reclaims it, and
+        // REAR gives back the newer place.
+        let (on, data) = match self.old_copies.silent(index).and_then(|copy| copy.left.as_ref()) {
+            Some(left) => (Some(left.place.on), left.data),
+            None => (replica.on(), replica.data),
+        };
+
+        ReplicaRecord {
+            kind: Some(replica.policy.kind),
+            attempt: replica.attempt,
+            failures: replica.failures,
+            on,
+            is_unstarted: replica.awaits_others || replica.is_changing || replica.course.postponed.is_some(),
+            last_ports: replica.last_ports.clone(),
+            data,
+            working_since: replica.slot.as_ref().and_then(Slot::stored_since),
+            loan_price: replica.loan_price(),
+        }
+    }
+
+    /// Returns the places that must be released after a restart.
+    fn release_records(&self) -> Vec<ReleaseRecord> {
+        let mut records = Vec::new();
+        for release in self.releases.iter() {
+            if let Some(on) = release.on {
+                let replica = u16::try_from(release.replica).unwrap_or(u16::MAX);
+                records.push(ReleaseRecord { replica, origin: release.origin, on });
+            }
+        }
+
+        // After a restart, old copies stop without waiting for their replacements.
+        for copy in self.old_copies.iter().filter(|copy| copy.left.is_none()) {
+            let replica = u16::try_from(copy.by).unwrap_or(u16::MAX);
+            records.push(ReleaseRecord { replica, origin: copy.origin, on: copy.on });
+        }
+        records
     }
 }
 

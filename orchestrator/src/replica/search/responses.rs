@@ -18,39 +18,45 @@ use crate::{
     },
 };
 
-/// A replica leaves a provider that has failed this often to prepare it; each further provider gets one more try, since the
-/// cause may be the same everywhere.
+/// Number of failures to prepare a replica after which the replica leaves its provider. Each further provider gets one
+/// more try, since the cause may be the same everywhere.
 const PREPARATIONS: u32 = 3;
 
 impl ReplicaSet {
-    /// Counts a failed preparation of a replica, such as of its image; returns whether it should try another provider.
+    /// Counts a provider's failure to prepare a replica, for example to pull its image. Returns whether the replica
+    /// should try another provider.
     fn gives_up_preparing(&mut self, index: usize) -> bool {
-        let is_bound = self.intent.within.is_some() || self.contract.is_some();
+        let has_fixed_contract = self.intent.within.is_some() || self.contract.is_some();
         let replica = &mut self.replicas[index];
         let volumes = replica.needed_data().map(|data| data.volumes);
         let State::Deployed { run: Run { preparations: Some(failed), is_first, .. }, .. } = &mut replica.state else {
             return false;
         };
         *failed += 1;
-        let is_free = !is_bound && volumes.is_none_or(|volumes| *is_first && volumes == Volumes::Likely);
-        let gives_up = is_free && *failed >= PREPARATIONS + replica.unprepared;
-        if gives_up {
-            // The provider's pauses take the place of this node's, and the intent doesn't fail for it.
-            replica.unprepared += 1;
-            replica.losses = 0;
-            replica.forget_written();
+
+        // Volumes that are new in this place have no data yet, so they don't tie the replica to its provider.
+        let has_nothing_to_lose = volumes.is_none_or(|volumes| *is_first && volumes == Volumes::Likely);
+        if has_fixed_contract || !has_nothing_to_lose || *failed < PREPARATIONS + replica.unprepared {
+            return false;
         }
-        gives_up
+
+        replica.unprepared += 1;
+        // The provider has already paused between its tries, so this node needn't back off as well. Nor should the
+        // intent fail for having lost too many places.
+        replica.losses = 0;
+        replica.forget_written();
+        true
     }
 
-    /// If all replicas run, have ended or wait for their turn in the order, records that and clears the reason.
+    /// Records that the intent runs, and clears the reason for its wait, if all replicas run, have ended or wait for
+    /// their turn in the start order.
     pub(crate) fn note_running(&mut self, cx: &mut Context<'_>) {
-        let is_settled =
-            |it: &Replica| it.is_running() || it.is_ended_pod() || self.replicas.awaits_turn(&self.intent, it);
-        let has_slots =
-            self.intent.job().is_none() || self.replicas.slots().any(|index| is_settled(&self.replicas[index]));
+        // A job with tasks runs as soon as one of its slots does.
+        let has_needed_slot =
+            self.intent.job().is_none() || self.replicas.slots().any(|index| self.is_settled(&self.replicas[index]));
         let mut others = self.replicas.iter().filter(|replica| !replica.is_slot());
-        if self.is_live() && has_slots && others.all(is_settled) {
+
+        if self.is_live() && has_needed_slot && others.all(|replica| self.is_settled(replica)) {
             // Only failed pods still need an explanation.
             let failure = self.replicas.failure();
             cx.is_dirty |= self.reasons.replace(failure);
@@ -58,64 +64,87 @@ impl ReplicaSet {
         }
     }
 
+    /// Returns whether a replica has got far enough for its intent to count as running.
+    fn is_settled(&self, replica: &Replica) -> bool {
+        replica.is_running() || replica.is_ended_pod() || self.replicas.awaits_turn(&self.intent, replica)
+    }
+
     /// Releases a request's allocation, now that its workload has stopped or its place has ended.
     pub(crate) fn release_stopped(&mut self, cx: &mut Context<'_>, request: RequestId, is_confirmed: bool) {
-        if !self.releases.stopped(cx, request, is_confirmed) {
+        let was_awaited = self.releases.stopped(cx, request, is_confirmed);
+        if !was_awaited {
             self.old_copy_ended(cx, request);
         }
     }
 
-    /// Forgets a request whose allocation REAR has released; returns whether its workload has stopped there, or `None` if
-    /// no release was pending.
+    /// Forgets a request whose allocation REAR has released.
+    ///
+    /// Returns whether the provider has confirmed that the workload has stopped, or `None` if no release was pending.
     pub(crate) fn released(&mut self, cx: &mut Context<'_>, request: RequestId) -> Option<bool> {
-        let index = self.releases.iter().position(|release| release.request == request && !release.stopping)?;
-        let waits = |it: &usize| {
-            matches!(self.replicas[*it].state, State::Waiting { .. }) && self.releases.awaits_stop(*it, &self[*it])
-        };
-        for heir in (0..self.replicas.len()).filter(waits).collect::<Vec<_>>() {
-            self.wait(cx, heir, Span::ZERO);
+        let position = self.releases.iter().position(|release| release.request == request && !release.stopping)?;
+
+        // Wake the replicas that wait for an earlier copy to let go of their data.
+        for index in 0..self.replicas.len() {
+            let replica = &self.replicas[index];
+            if matches!(replica.state, State::Waiting { .. }) && self.releases.awaits_stop(index, replica) {
+                self.wait(cx, index, Span::ZERO);
+            }
         }
-        let release = self.releases.remove(index);
+
+        let release = self.releases.remove(position);
         cx.requests.close(request);
         self.custody.data_released(cx, release.on, release.is_confirmed);
+        // The row only lists the releases of places, not those of open requests.
         cx.is_dirty |= release.on.is_some();
         cx.changed |= self.is_deleting() && !self.is_releasing();
         Some(release.is_confirmed)
     }
 
-    /// Returns the reason to try another provider, if a new status gives one.
+    /// Returns the reason to try another provider, if a new status gives one. Also counts failed preparations.
     pub(crate) fn reason_to_leave(&mut self, index: usize, status: &Status) -> Option<Reason> {
-        let is_elsewhere = matches!(self.replicas[index].on(), Some(Placement::Remote(_)));
-        let reason = match status {
-            _ if self.replicas[index].is_changing => None,
-            Status::Failed { reason } if self.replicas[index].is_service() => Some(reason),
-            Status::BackingOff { reason, .. } if is_elsewhere && reason.cause == Some(Cause::TooLarge) => Some(reason),
-            Status::BackingOff { reason, .. }
-                if reason.cause == Some(Cause::NotStarted) && self.gives_up_preparing(index) =>
-            {
-                Some(reason)
-            }
-            _ => None,
+        let replica = &self.replicas[index];
+        // A replica that is being changed in its place has data there.
+        if replica.is_changing {
+            return None;
+        }
+
+        let is_remote = matches!(replica.on(), Some(Placement::Remote(_)));
+        let (reason, leaves) = match status {
+            Status::Failed { reason } => (reason, replica.is_service()),
+            Status::BackingOff { reason, .. } => match reason.cause {
+                Some(Cause::TooLarge) => (reason, is_remote),
+                Some(Cause::NotStarted) => (reason, self.gives_up_preparing(index)),
+                _ => return None,
+            },
+            Status::Starting | Status::Running | Status::Succeeded | Status::Stopped => return None,
         };
-        reason.cloned()
+        if leaves { Some(reason.clone()) } else { None }
     }
 
+    /// Records a new status from the provider of a deployed replica.
     pub(crate) fn apply_status(&mut self, cx: &mut Context<'_>, index: usize, status: Status) {
         let is_changing = self.replicas[index].is_changing;
-        let has_run = match &status {
+        let failed_to_start = status.cause() == Some(Cause::NotStarted);
+        let may_have_run = match &status {
             Status::Running | Status::Succeeded | Status::BackingOff { .. } => true,
-            Status::Failed { .. } => status.cause() != Some(Cause::NotStarted),
+            Status::Failed { .. } => !failed_to_start,
             Status::Starting | Status::Stopped => false,
         };
+
         let State::Deployed { run, .. } = &mut self.replicas[index].state else { return };
-        run.preparations = run.preparations.filter(|_| !has_run || status.cause() == Some(Cause::NotStarted));
-        run.start_checks = run.start_checks.filter(|_| !has_run || status.cause() == Some(Cause::NotStarted));
-        // Nothing of it has run there, so it has written nothing.
-        let has_run = has_run && run.preparations.is_none();
-        let volumes = if status.cause() == Some(Cause::NotStarted) { Volumes::Likely } else { Volumes::Certain };
-        run.lacks_data &= status != Status::Running;
+        if may_have_run && !failed_to_start {
+            run.preparations = None;
+            run.start_checks = None;
+        }
+        // While preparations are still counted, nothing of the replica has run in this place, so it has written
+        // nothing.
+        let may_have_written = may_have_run && run.preparations.is_none();
+        if status == Status::Running {
+            run.lacks_data = false;
+        }
         run.status = status;
         cx.changed = true;
+
         match &run.status {
             Status::Running => {
                 run.since.get_or_insert(cx.now);
@@ -124,38 +153,55 @@ impl ReplicaSet {
                 }
             }
             Status::BackingOff { reason, .. } => {
-                run.failures += u32::from(run.own_failure().is_some());
+                if run.own_failure().is_some() {
+                    run.failures += 1;
+                }
                 run.since = None;
                 run.restart_reason = Some(reason.to_string());
             }
             Status::Starting | Status::Stopped => run.since = None,
-            // The replica finishes when the last lines of its log arrive.
+            // The replica only finishes when the last lines of its log arrive.
             Status::Succeeded | Status::Failed { .. } => run.restart_reason = None,
         }
         self.replicas.limit_retries(cx, &self.intent, index);
-        if has_run {
+
+        if may_have_written {
+            let volumes = if failed_to_start { Volumes::Likely } else { Volumes::Certain };
             self.replicas[index].unprepared = 0;
             self.replicas[index].note_written(cx, volumes);
             self.expire_left_data(cx, index);
         }
 
-        if matches!(&self.replicas[index].state, State::Deployed { run, .. } if run.status == Status::Running) {
-            let replica = &mut self.replicas[index];
-            replica.course.is_preempted &= replica.notice_cause().is_some();
-            replica.is_trial = false;
-            replica.renews_images = false;
-            if let Some(data) = replica.data.as_mut().filter(|data| data.volumes != Volumes::None && !data.is_in_engine)
-            {
-                data.is_in_engine = replica.workload.needs_compose();
-            }
-            self.old_copies.take_ports_late(cx, &self.replicas, index);
-            self.stop_old_copies(cx, |copy| copy.by == index);
-            self.restart_relieved(cx);
+        if self.replicas[index].run().is_some_and(|run| run.status == Status::Running) {
+            self.replica_started(cx, index);
         }
+    }
+
+    /// Ends everything that only lasts until a replica runs, such as the old copies that it replaces.
+    fn replica_started(&mut self, cx: &mut Context<'_>, index: usize) {
+        let replica = &mut self.replicas[index];
+        // If the present provider has given notice, the preemption is yet to come.
+        if replica.notice_cause().is_none() {
+            replica.course.is_preempted = false;
+        }
+        replica.is_trial = false;
+        replica.renews_images = false;
+        // A provider that runs such a workload must offer the runtime `compose`.
+        if let Some(data) = &mut replica.data
+            && data.volumes != Volumes::None
+            && !data.is_in_engine
+        {
+            data.is_in_engine = replica.workload.needs_compose();
+        }
+
+        self.old_copies.take_ports_late(cx, &self.replicas, index);
+        self.stop_old_copies(cx, |copy| copy.by == index);
+        self.restart_relieved(cx);
     }
 }
 
 impl Placer {
+    /// Handles the result of a search on this node. `local` is the allocation, or `None` if this node has no room.
     pub(crate) fn looked_up(
         &mut self,
         cx: &mut Context<'_>,
@@ -165,39 +211,33 @@ impl Placer {
         local: Option<AllocationId>,
     ) {
         match (&set[index].state, local) {
-            (State::LookingUp { .. }, found) => {
+            (State::LookingUp { .. }, Some(allocation)) => {
                 cx.record_step(request, Action::ResourcesLookedUp);
-                match found {
-                    Some(allocation) => {
-                        if self.goes_back(cx, set, index, Some(DataPlace::Local(allocation))) {
-                            return;
-                        }
-                        set.note_place(cx, index, cx.me, Some(DataPlace::Local(allocation)), None);
-                        let place = here(cx.me, Placement::Local(allocation));
-                        self.place(cx, set, index, request, place, true);
-                    }
-                    None => {
-                        let options = self.search_options(cx, set, index);
-                        set.request_remote(cx, index, request, options);
-                    }
+                if self.goes_back(cx, set, index, Some(DataPlace::Local(allocation))) {
+                    return;
                 }
+                set.note_place(cx, index, cx.me, Some(DataPlace::Local(allocation)), None);
+                let place = here(cx.me, Placement::Local(allocation));
+                self.place(cx, set, index, request, place, true);
+            }
+            (State::LookingUp { .. }, None) => {
+                cx.record_step(request, Action::ResourcesLookedUp);
+                let options = self.search_options(cx, set, index);
+                set.request_remote(cx, index, request, options);
             }
             (State::Reclaiming { on: Placement::Local(_), .. }, Some(allocation)) => {
                 let place = here(cx.me, Placement::Local(allocation));
                 self.place(cx, set, index, request, place, false);
             }
             (State::Reclaiming { on: Placement::Local(_), .. }, None) => {
-                self.handle_loss(
-                    cx,
-                    set,
-                    index,
-                    "the capacity reserved for it on this node is no longer available".to_owned(),
-                );
+                let why = "the capacity reserved for it on this node is no longer available".to_owned();
+                self.handle_loss(cx, set, index, why);
             }
             _ => {}
         }
     }
 
+    /// Handles the news that REAR holds a reservation for a replica.
     pub(crate) fn held(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, request: RequestId) {
         // REAR also holds another place when the purchased one turned out unusable.
         if matches!(set[index].state, State::Acquiring { .. } | State::Buying { .. }) {
@@ -209,6 +249,9 @@ impl Placer {
         }
     }
 
+    /// Handles the news that a contract with another node is ready for a replica.
+    ///
+    /// `data` says where the provider keeps the replica's data, and on which terms.
     pub(crate) fn acquired(
         &mut self,
         cx: &mut Context<'_>,
@@ -218,23 +261,27 @@ impl Placer {
         place: Assignment,
         data: (Option<DataPlace>, Option<DataTerms>),
     ) {
+        let (data_place, terms) = data;
         match set[index].state {
             State::Acquiring { .. } | State::Buying { .. } => {
-                if self.left_without_data(cx, set, index, data.1) || self.goes_back(cx, set, index, data.0) {
+                if self.left_without_data(cx, set, index, terms) || self.goes_back(cx, set, index, data_place) {
                     return;
                 }
-                set.note_place(cx, index, place.node, data.0, data.1);
+                set.note_place(cx, index, place.node, data_place, terms);
                 cx.record_step(request, Action::ManagementResumed);
                 self.place(cx, set, index, request, place, true);
             }
             State::Reclaiming { .. } => {
-                data.0.into_iter().for_each(|place| set[index].learn_place(cx, place));
+                if let Some(data_place) = data_place {
+                    set[index].learn_place(cx, data_place);
+                }
                 self.place(cx, set, index, request, place, false);
             }
             _ => {}
         }
     }
 
+    /// Handles the failure of a replica's request, which ends either its search or its use of a place.
     pub(crate) fn request_failed(
         &mut self,
         cx: &mut Context<'_>,
@@ -253,6 +300,8 @@ impl Placer {
         }
     }
 
+    /// Handles the end of a replica's contract. `text` explains the end, unless an eviction or a notice does
+    /// that better.
     pub(crate) fn contract_ended(
         &mut self,
         cx: &mut Context<'_>,
@@ -261,31 +310,49 @@ impl Placer {
         reason: EndReason,
         text: String,
     ) {
-        let cause = set[index].notice_cause();
-        if cause.is_some() {
+        // A preemption is routine, so it neither lengthens the back-off nor uses up the intent's time to wait.
+        let notice_cause = set[index].notice_cause();
+        if notice_cause.is_some() {
             set[index].losses = 0;
             self.wait_anew(set, cx.now);
         }
-        // This node may have missed the notice.
-        let is_taken_back = reason == EndReason::Released && set[index].place().is_some_and(|it| it.notice.is_some());
-        set[index].course.is_preempted |= is_taken_back;
-        set[index].course.evicted_at = set[index].eviction().map(|_| cx.now);
-        let text = set[index].eviction().or_else(|| cause.map(|cause| cause.sentence().to_owned())).unwrap_or(text);
-        // A provider that has ended the contract on purpose won't sell another one soon.
-        let replica = &mut set.replicas[index];
 
-        let least = if replica.is_slot() { SLOT_RETRIES } else { 0 };
-        replica.result_retries = if reason == EndReason::Released { least } else { RESULT_RETRIES };
+        // If the provider has ended a contract that it may take back, this node may have missed the notice.
+        let replica = &mut set.replicas[index];
+        let is_released = reason == EndReason::Released;
+        if is_released && replica.place().is_some_and(|place| place.notice.is_some()) {
+            replica.course.is_preempted = true;
+        }
+        let eviction = replica.eviction();
+        replica.course.evicted_at = if eviction.is_some() { Some(cx.now) } else { None };
+
+        // A provider that has ended the contract on purpose won't sell another one soon.
+        replica.result_retries = match (is_released, replica.is_slot()) {
+            (true, true) => SLOT_RETRIES,
+            (true, false) => 0,
+            (false, _) => RESULT_RETRIES,
+        };
+
         let has_results = matches!(reason, EndReason::Released | EndReason::Forgotten)
             && replica.is_slot()
             && replica.needed_data().is_some();
-        if reason != EndReason::Released {
+        let why = if has_results {
+            "fetching the remaining results".to_owned()
+        } else if let Some(eviction) = eviction {
+            eviction
+        } else if let Some(cause) = notice_cause {
+            cause.sentence().to_owned()
+        } else {
+            text
+        };
+
+        if !is_released {
             set.note_lapse(index);
         }
-        self.handle_loss(cx, set, index, if has_results { "fetching the remaining results".to_owned() } else { text });
+        self.handle_loss(cx, set, index, why);
     }
 
-    /// Looks for another provider for a replica that its present one can't run.
+    /// Looks for another provider for a replica that its present provider can't run.
     pub(crate) fn move_on(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, why: String) {
         if let Some(request) = set[index].request() {
             set.avoid_offer(cx, index, request);

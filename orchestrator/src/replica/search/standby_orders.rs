@@ -1,4 +1,9 @@
-//! Replicas for which a full provider is making room. REAR places their standby orders, and each search repeats them.
+//! Replicas for which a full provider is making room.
+//!
+//! A *standby order* asks a full provider to keep the capacity that it frees for this buyer. REAR places the order, and
+//! each further search of the replica repeats it. The *outlook* of a search is what it has found to wait for: guests
+//! that are leaving, an accepted standby order, or a lender that is *closed*, because it has paused or is outside its
+//! lending hours.
 
 use kernel::{RequestId, Resources, Span, Time};
 use manager_messages::{DataPlace, Outlook, SearchOptions, Site, ToRear};
@@ -18,27 +23,36 @@ use crate::{
 };
 
 impl Replicas {
-    /// Returns the latest search that has found its lender closed.
+    /// Returns a replica's latest search, if that has found its lender closed.
     pub(crate) fn closure(&self) -> Option<(RequestId, Outlook)> {
-        self.iter().filter_map(|it| it.course.outlook).find(|(_, it)| matches!(it, Outlook::Closed { .. }))
+        self.iter()
+            .filter_map(|replica| replica.course.outlook)
+            .find(|(_, outlook)| matches!(outlook, Outlook::Closed { .. }))
     }
 }
 
 impl ReplicaSet {
-    /// Returns the machine and the need of a replica that can only start where its data is, and has no room coming.
+    /// Finds a replica that can only start where its data is, and for which nobody is making room. Returns the machine
+    /// with the data, and the resources that the replica needs there.
     pub(crate) fn stranded(&self) -> Option<(Site, Resources)> {
-        let seeks = |it: &&Replica| {
-            it.awaits_data() && it.is_tied() && !it.is_slot() && !it.is_preempting() && !it.course.is_barred
-        };
-        let replica = self.replicas.iter().find(seeks).filter(|_| self.is_live())?;
-        let site = match replica.needed_data().filter(|data| !data.is_gone)?.place {
+        if !self.is_live() {
+            return None;
+        }
+        let replica = self.replicas.iter().find(|replica| {
+            let needs_its_provider = replica.awaits_data() && replica.is_tied() && !replica.is_slot();
+            needs_its_provider && !replica.is_preempting() && !replica.course.is_barred
+        })?;
+
+        let data = replica.needed_data().filter(|data| !data.is_gone)?;
+        let site = match data.place {
             DataPlace::Local(_) => Site::Local,
-            DataPlace::Remote(data) => Site::Remote(data.origin),
+            DataPlace::Remote(remote) => Site::Remote(remote.origin),
         };
         Some((site, Resources { storage: Default::default(), ..replica.workload.resources }))
     }
 
-    /// Returns whether a notice would stop a replica for a long time or permanently, or cost it its files.
+    /// Returns whether a replica needs a contract that its provider can't take back, because a notice would stop the
+    /// replica for a long time or permanently, or cost it its files.
     pub(in crate::replica) fn needs_firm_contract(&self, replica: &Replica) -> bool {
         replica.has_volumes()
             || replica.policy.data.keeps_files()
@@ -48,26 +62,38 @@ impl ReplicaSet {
 }
 
 impl Placer {
+    /// Returns the options for a replica's next search.
     pub(super) fn search_options(&self, cx: &Context<'_>, set: &ReplicaSet, index: usize) -> SearchOptions {
-        let starts_with = |it: &&Replica| {
-            !set.was_placed
-                && it.origin != set[index].origin
-                && !it.is_slot()
-                && it.needs_place()
-                && !it.is_preempting()
+        let replica = &set[index];
+
+        // Before the first placement, the replica can only start if the others find room too.
+        let mut siblings = Resources::default();
+        if !set.was_placed {
+            for other in set.replicas.iter() {
+                if other.origin != replica.origin && !other.is_slot() && other.needs_place() && !other.is_preempting() {
+                    siblings = siblings.saturating_add(&other.workload.resources);
+                }
+            }
+        }
+
+        let only_collects = replica.is_collector();
+        let workload = if only_collects { None } else { Some(workload_key(&set.intent, &replica.component)) };
+        let data_label = if replica.is_slot() || replica.is_service() {
+            None
+        } else {
+            data_label(&set.intent, &replica.workload.name, true)
         };
-        let siblings = set.replicas.iter().filter(starts_with);
         let can_wait = set.timeline.has_run() || set.intent.wait != Some(Span::ZERO);
+
         SearchOptions {
             user: cx.line.shares.node_user.or(set.intent.user),
-            is_slot: set[index].is_slot() && !set[index].is_collector(),
-            prefers_firm: set.needs_firm_contract(&set[index]),
-            only_collects: set[index].is_collector(),
-            workload: (!set[index].is_collector()).then(|| workload_key(&set.intent, &set[index].component)),
-            data_label: data_label(&set.intent, &set[index].workload.name, true)
-                .filter(|_| !set[index].is_slot() && !set[index].is_service()),
-            stands_by: can_wait && !set.buys_capacity() && !set[index].is_service() && self.queue.may_stand_by(cx.now),
-            siblings: siblings.fold(Resources::default(), |sum, it| sum.saturating_add(&it.workload.resources)),
+            is_slot: replica.is_slot() && !only_collects,
+            prefers_firm: set.needs_firm_contract(replica),
+            only_collects,
+            workload,
+            data_label,
+            stands_by: can_wait && !set.buys_capacity() && !replica.is_service() && self.queue.may_stand_by(cx.now),
+            siblings,
             together: self.together(set, index),
             reservation: self.queue.reservation(cx, set, index),
         }
@@ -83,37 +109,56 @@ impl Placer {
     ) {
         let eviction = set[index].eviction_behind(refusal, cx.now);
         let refusal = eviction.as_ref().unwrap_or(refusal);
-        let request = set[index].request();
         set[index].course.is_barred = refusal.is_eviction();
-        set[index].course.outlook.take_if(|(of, _)| Some(*of) != request);
-        let repeat = refusal.retry_after.filter(|_| set[index].stands_by());
-        let may_pass = refusal.retry_after.is_some() || matches!(refusal.code(), Code::Timeout | Code::Overloaded);
+
+        // The outlook of an earlier search no longer applies.
+        let request = set[index].request();
+        set[index].course.outlook.take_if(|(search, _)| Some(*search) != request);
         if let Some(Outlook::Closed { left: Some(left) }) = set[index].outlook() {
             self.queue.await_lender(cx, set, left);
         }
-        if repeat.is_some() {
+
+        let repeat_order_after = if set[index].stands_by() { refusal.retry_after } else { None };
+        let is_temporary = refusal.retry_after.is_some() || matches!(refusal.code(), Code::Timeout | Code::Overloaded);
+        if repeat_order_after.is_some() {
             self.standby_orders.insert(set[index].origin);
             self.queue.extend_wait(cx, set);
-        } else if !may_pass && !set.was_placed && set.replicas.iter().any(Replica::is_preempting) {
-            // The others can't start without this one, so their guests have left in vain.
-            set.replicas.iter_mut().for_each(|it| it.course.outlook = None);
+        } else if !is_temporary && !set.was_placed && set.replicas.iter().any(Replica::is_preempting) {
+            // The other replicas can't start without this replica, so the guests that they preempt leave in vain.
+            for replica in set.replicas.iter_mut() {
+                replica.course.outlook = None;
+            }
             self.queue.postpone_standby(cx.now);
         }
+
+        // If the search had to leave a machine to an intent ahead in the line, that says more than a plain lack
+        // of room.
         let is_unexplained = refusal.code() == Code::Unavailable
             && !refusal.is_eviction()
-            && !may_pass
+            && !is_temporary
             && set[index].outlook().is_none();
-        let behind = self.queue.reservation(cx, set, index).filter(|_| is_unexplained).map(|_| behind_earlier_intent());
-        self.refused(cx, set, index, behind.as_ref().unwrap_or(refusal));
-        let Some(pause) = repeat else { return };
-        for index in if set.was_placed { index..index + 1 } else { 0..set.replicas.len() } {
-            if matches!(set[index].state, State::Waiting { until } if until > cx.now + pause && until != Time::MAX) {
+        if is_unexplained && self.queue.reservation(cx, set, index).is_some() {
+            self.refused(cx, set, index, &behind_earlier_intent());
+        } else {
+            self.refused(cx, set, index, refusal);
+        }
+
+        // A provider drops a standby order that isn't repeated, so cut the back-off short. Before the first placement,
+        // all replicas search together.
+        let Some(pause) = repeat_order_after else { return };
+        let searching = if set.was_placed { index..index + 1 } else { 0..set.replicas.len() };
+        for index in searching {
+            if let State::Waiting { until } = set[index].state
+                && until > cx.now + pause
+                && until != Time::MAX
+            {
                 set.wait(cx, index, pause);
             }
         }
     }
 
-    /// Tells a queued intent what the one ahead of it has found: a closed lender, or no longer one.
+    /// Tells an intent that waits in the line what the first intent of its queue has found: that the lender is closed
+    /// or, if `closure` is `None`, that it no longer is.
     pub(crate) fn share_closure(
         &mut self,
         cx: &mut Context<'_>,
@@ -135,8 +180,10 @@ impl Placer {
 
     /// Withdraws the standby orders of the replicas that have stopped searching.
     pub(crate) fn withdraw_standbys(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
-        let is_over = |origin: &_| !set.replicas.iter().any(|it| it.origin == *origin && it.stands_by());
-        for origin in self.standby_orders.extract_if(.., is_over) {
+        let ended = self.standby_orders.extract_if(.., |origin| {
+            !set.replicas.iter().any(|replica| replica.origin == *origin && replica.stands_by())
+        });
+        for origin in ended {
             cx.emit(Effect::Rear(ToRear::EndStandby { origin }));
         }
     }
@@ -147,17 +194,20 @@ impl Replica {
         self.course.outlook = self.request().map(|request| (request, outlook));
     }
 
-    /// Returns what its latest search has promised, as long as it keeps searching.
+    /// Returns what the latest search has found to wait for; `None` if the replica has stopped searching.
     pub(crate) fn outlook(&self) -> Option<Outlook> {
-        let rests = matches!(self.state, State::Empty | State::Waiting { until: Time::MAX });
-        self.course.outlook.filter(|_| !rests).map(|(_, outlook)| outlook)
+        if matches!(self.state, State::Empty | State::Waiting { until: Time::MAX }) {
+            return None;
+        }
+        self.course.outlook.map(|(_, outlook)| outlook)
     }
 
-    /// Returns whether guests are leaving a machine of this domain for it.
+    /// Returns whether guests are leaving a machine of this domain to make room for the replica.
     pub(crate) fn is_preempting(&self) -> bool {
         self.outlook() == Some(Outlook::Preempting)
     }
 
+    /// Returns whether a provider has accepted the replica's standby order.
     pub(crate) fn stands_by(&self) -> bool {
         matches!(self.outlook(), Some(Outlook::Preempting | Outlook::NextInLine))
     }

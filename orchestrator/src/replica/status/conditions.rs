@@ -1,9 +1,11 @@
-//! The states of an intent and its replicas as people say them, each with a sentence about its problem.
+//! The states of an intent and its replicas in the words that users see, each with a sentence about its problem.
+//!
+//! The parameter `works` says whether the intent's job has begun to run tasks.
 
 use kernel::{Resource, Resources, Span, Time};
 use manager_messages::Outlook;
 use rear_proto::{
-    Code,
+    Code, Refusal,
     workload::{Cause, Reason, Status},
 };
 
@@ -21,20 +23,22 @@ use crate::{
     view::{Change, Condition, Standing},
 };
 
-/// The most bytes of a provider's text in a sentence, since each event keeps one.
+/// Maximum number of bytes of a provider's text in a sentence. The text is limited because each event keeps a sentence.
 const MAX_TEXT: usize = 240;
 
 impl Replica {
+    /// Returns whether the provider of the replica's present request has stopped responding.
     pub(in crate::replica) fn is_unreachable(&self) -> bool {
         self.request().is_some_and(|request| self.course.unreachable == Some(request))
     }
 
-    /// Returns its name; people don't know the slots of a job.
+    /// Returns the replica's name or, for a slot, the name of its job, because users don't know the slots.
     fn name_for_people(&self) -> &str {
         if self.is_slot() { &self.component } else { &self.workload.name }
     }
 
-    /// Returns a sentence about the end of its program, with the time until the next try if there is one.
+    /// Returns a sentence about the end of the replica's program. `next` is the time until the next try, if
+    /// there is one.
     pub(in crate::replica) fn ending(&self, reason: &Reason, next: Option<Span>) -> String {
         let name = self.name_for_people();
         let text = cut(reason.text());
@@ -50,13 +54,17 @@ impl Replica {
                 format!("{name} ended: {text}")
             }
         };
-        next.map_or_else(|| cause.clone(), |next| format!("{cause}; retrying in {}", spoken(next)))
+
+        match next {
+            Some(next) => format!("{cause}; retrying in {}", spoken(next)),
+            None => cause,
+        }
     }
 }
 
 impl Replicas {
     pub(crate) fn restarts(&self) -> u32 {
-        self.iter().fold(0, |sum, it| it.course.restarts.saturating_add(sum))
+        self.iter().fold(0, |sum, replica| replica.course.restarts.saturating_add(sum))
     }
 }
 
@@ -72,16 +80,18 @@ impl ReplicaSet {
             (TargetState::Failed, None) => return Condition::Stopped,
             (TargetState::Live, None) => {}
         }
+
         if replica.silence.is_some() || replica.is_unreachable() {
             return Condition::Silent;
         }
         if replica.lacks_data() {
             return Condition::Waiting;
         }
-        // A slot goes on after the end of each task.
+        // Ignore the status of a slot, which only describes its latest task. The slot goes on after each task.
         if replica.is_slot() && works {
             return if replica.on().is_some() { Condition::Running } else { Condition::Waiting };
         }
+
         let on_its_way = match trouble {
             Some(Trouble::Ended(_)) => Condition::Restarting,
             Some(Trouble::Refused(_) | Trouble::Data(_)) => Condition::Waiting,
@@ -101,59 +111,84 @@ impl ReplicaSet {
 }
 
 impl Placer {
-    /// Returns the state of a replica; `works` says whether the intent's job has begun.
+    /// Returns the condition of a replica, together with its problem and its number of restarts.
     pub(crate) fn standing_of(&self, set: &ReplicaSet, replica: &Replica, works: bool) -> Standing {
         let condition = set.condition_of(replica, works);
         let problem = self.problem_of(set, replica, condition);
         Standing { condition, restarts: replica.course.restarts, problem, ..Standing::default() }
     }
 
+    /// Returns a sentence about what keeps a replica in this condition from running, if anything does.
     fn problem_of(&self, set: &ReplicaSet, replica: &Replica, condition: Condition) -> Option<String> {
         match condition {
             Condition::Deleted | Condition::Stopped | Condition::Done | Condition::Running => return None,
             Condition::Silent => return Some(format!("the provider of {} is not responding", replica.workload.name)),
             Condition::Starting | Condition::Waiting | Condition::Restarting | Condition::Failed => {}
         }
-        let run = if let State::Deployed { run, .. } = &replica.state { Some(&run.status) } else { None };
-        match (replica.exit.as_ref().map(|exit| &exit.status).or(run), replica.course.trouble.as_ref()) {
-            _ if replica.lacks_data() => Some(format!("{} {DATA_GONE}. {EMPTY_START}", replica.workload.name)),
-            (Some(Status::Failed { reason }), _) => Some(replica.ending(reason, None)),
-            (Some(Status::BackingOff { reason, delay }), _) => Some(replica.ending(reason, Some(*delay))),
-            (_, Some(trouble @ Trouble::Refused(_))) if condition == Condition::Failed => {
-                let limit =
-                    Some(self.queue.wait_limit(set)).filter(|limit| *limit > Span::ZERO && set.contract.is_none());
-                let end = limit.map_or_else(String::new, |limit| format!("; gave up after {}", spoken(limit)));
-                Some(self.sentence(set, replica, trouble) + &end)
+        if replica.lacks_data() {
+            return Some(format!("{} {DATA_GONE}. {EMPTY_START}", replica.workload.name));
+        }
+
+        match replica.latest_status() {
+            Some(Status::Failed { reason }) => return Some(replica.ending(reason, None)),
+            Some(Status::BackingOff { reason, delay }) => return Some(replica.ending(reason, Some(*delay))),
+            Some(Status::Starting | Status::Running | Status::Succeeded | Status::Stopped) | None => {}
+        }
+
+        let Some(trouble) = &replica.course.trouble else {
+            let wait = set.replicas.order_wait(&set.intent, replica)?;
+            return Some(format!("{} {wait}", replica.workload.name));
+        };
+        let sentence = self.sentence(set, replica, trouble);
+        if !matches!(trouble, Trouble::Refused(_)) {
+            return Some(sentence);
+        }
+
+        // The replica has found no place. Add how long it has waited, or what runs in the meantime.
+        if condition == Condition::Failed {
+            let limit = self.queue.wait_limit(set);
+            if limit > Span::ZERO && set.contract.is_none() {
+                return Some(format!("{sentence}; gave up after {}", spoken(limit)));
             }
-            (_, Some(trouble @ Trouble::Refused(_)))
-                if let Some(old) =
-                    set.old_copies.iter().find(|it| it.origin == replica.origin && it.left.is_none()) =>
-            {
-                let meanwhile = if old.has_notice {
-                    "it keeps running until the provider's notice period ends"
-                } else {
-                    "its previous version is still running"
-                };
-                Some(format!("{}; {meanwhile}", self.sentence(set, replica, trouble)))
-            }
-            (_, Some(trouble)) => Some(self.sentence(set, replica, trouble)),
-            (_, None) => {
-                set.replicas.order_wait(&set.intent, replica).map(|wait| format!("{} {wait}", replica.workload.name))
-            }
+        } else if let Some(old) =
+            set.old_copies.iter().find(|copy| copy.origin == replica.origin && copy.left.is_none())
+        {
+            let meanwhile = if old.has_notice {
+                "it keeps running until the provider's notice period ends"
+            } else {
+                "its previous version is still running"
+            };
+            return Some(format!("{sentence}; {meanwhile}"));
+        }
+        Some(sentence)
+    }
+
+    /// Returns a sentence about a replica's trouble.
+    pub(crate) fn sentence(&self, set: &ReplicaSet, replica: &Replica, trouble: &Trouble) -> String {
+        let name = replica.name_for_people();
+        match trouble {
+            Trouble::Ended(reason) => replica.ending(reason, None),
+            Trouble::Lost(why) => format!("{name} lost its provider: {}", cut(why)),
+            Trouble::Data(text) => format!("{name} {text}"),
+            Trouble::Port(_, text) => text.clone(),
+            Trouble::Refused(refusal) => self.refusal_sentence(set, replica, refusal),
         }
     }
 
-    pub(crate) fn sentence(&self, set: &ReplicaSet, replica: &Replica, trouble: &Trouble) -> String {
+    /// Returns a sentence about why a replica has found no place.
+    fn refusal_sentence(&self, set: &ReplicaSet, replica: &Replica, refusal: &Refusal) -> String {
         let name = replica.name_for_people();
-        if let (Trouble::Refused(_), Some(limit)) = (trouble, &replica.course.exceeded_limit) {
+        if let Some(limit) = &replica.course.exceeded_limit {
             return format!("{name} would exceed {limit}");
         }
-        if let Trouble::Refused(refusal) = trouble
-            && refusal.is_eviction()
-        {
+        if refusal.is_eviction() {
             return format!("{name} was {}; it is waiting for another machine", refusal.text());
         }
-        if let (Trouble::Refused(_), Some(_), Some(survey)) = (trouble, &replica.slot, self.queue.survey())
+
+        // For a slot, a survey of all providers says more than a single refusal, unless a provider is already
+        // making room.
+        if replica.slot.is_some()
+            && let Some(survey) = self.queue.survey()
             && !replica.stands_by()
         {
             match survey {
@@ -162,38 +197,36 @@ impl Placer {
                 None => {}
             }
         }
-        match trouble {
-            Trouble::Ended(reason) => replica.ending(reason, None),
-            Trouble::Lost(why) => format!("{name} lost its provider: {}", cut(why)),
-            Trouble::Data(text) => format!("{name} {text}"),
-            Trouble::Port(_, text) => text.clone(),
-            Trouble::Refused(refusal) if replica.course.outlook.is_some() => {
-                format!("no room for {name} yet: {}", cut(&refusal.text()))
-            }
-            Trouble::Refused(refusal) if replica.is_service() || set.contract.is_some() => cut(&refusal.text()),
-            Trouble::Refused(refusal) => match refusal.code() {
-                Code::Unavailable => match self.unsuitable(set, replica) {
-                    Some(diagnosis) => format!("no provider can run {name}: {diagnosis}"),
-                    None => shortage(set, replica),
-                },
-                Code::PriceTooLow if set.replicas.loan_ceiling(&set.intent, replica).is_some() => {
-                    format!("{name} was running free of charge, but only paid offers are left: {PAYING_REMEDY}")
-                }
-                Code::PriceTooLow => {
-                    format!("the offers for {name} cost more than its maximum price: {}", cut(&refusal.text()))
-                }
-                // A survey is about to name the lender and the resource.
-                Code::QuotaExceeded
-                    if replica.is_slot() && self.queue.is_queued_job(set) && self.queue.survey().is_none() =>
-                {
-                    format!("the quota at the provider doesn't have {} left", amounts(&replica.workload.resources))
-                }
-                Code::QuotaExceeded => {
-                    format!("the quota at the provider is used up, so {name} can't be placed: {}", cut(&refusal.text()))
-                }
-                Code::Timeout => format!("the providers that have room for {name} are not responding"),
-                code => format!("{name} can't be placed: {}", code.sentence()),
+
+        if replica.course.outlook.is_some() {
+            return format!("no room for {name} yet: {}", cut(&refusal.text()));
+        }
+        if replica.is_service() || set.contract.is_some() {
+            return cut(&refusal.text());
+        }
+
+        match refusal.code() {
+            Code::Unavailable => match self.unsuitable(set, replica) {
+                Some(diagnosis) => format!("no provider can run {name}: {diagnosis}"),
+                None => shortage(set, replica),
             },
+            Code::PriceTooLow if set.replicas.loan_ceiling(&set.intent, replica).is_some() => {
+                format!("{name} was running free of charge, but only paid offers are left: {PAYING_REMEDY}")
+            }
+            Code::PriceTooLow => {
+                format!("the offers for {name} cost more than its maximum price: {}", cut(&refusal.text()))
+            }
+            // Keep this short, because a survey is about to name the lender and the resource.
+            Code::QuotaExceeded
+                if replica.is_slot() && self.queue.is_queued_job(set) && self.queue.survey().is_none() =>
+            {
+                format!("the quota at the provider doesn't have {} left", amounts(&replica.workload.resources))
+            }
+            Code::QuotaExceeded => {
+                format!("the quota at the provider is used up, so {name} can't be placed: {}", cut(&refusal.text()))
+            }
+            Code::Timeout => format!("the providers that have room for {name} are not responding"),
+            code => format!("{name} can't be placed: {}", code.sentence()),
         }
     }
 
@@ -204,32 +237,43 @@ impl Placer {
         found.iter().find(|(need, _)| *need == selector).map(|(_, diagnosis)| diagnosis)
     }
 
-    /// Returns the most urgent problem of the replicas.
+    /// Returns the most urgent problem of the replicas. Of equally urgent problems, that of the first replica wins.
     pub(crate) fn problem(&self, set: &ReplicaSet, works: bool) -> Option<String> {
-        // One that has failed by itself explains more than one that was stopped for it.
-        let is_cause = |it: &Replica| it.exit.as_ref().is_none_or(|exit| exit.status.cause() != Some(Cause::Lost));
-        let problems = set.replicas.iter().rev().filter_map(|replica| {
+        let mut problems = Vec::new();
+        // `max_by_key` takes the last of several equal elements, so go backwards.
+        for replica in set.replicas.iter().rev() {
             let condition = set.condition_of(replica, works);
-            let is_spare = replica.is_slot() && works && condition == Condition::Waiting;
+            // A job that already runs tasks has no problem if a further slot has to wait.
+            if replica.is_slot() && works && condition == Condition::Waiting {
+                continue;
+            }
+            let Some(problem) = self.problem_of(set, replica, condition) else { continue };
+
+            // A replica that only suffers from the preemption of a dependency ranks last.
             let is_symptom = matches!(condition, Condition::Starting | Condition::Restarting)
                 && set.replicas.lacks_dependency(&set.intent, replica);
-            let rank = (!is_symptom, condition, replica.exit.is_some(), is_cause(replica));
-            Some((rank, self.problem_of(set, replica, condition).filter(|_| !is_spare)?))
-        });
-        problems.max_by_key(|(rank, _)| *rank).map(|(_, problem)| problem)
+            // A replica that has failed by itself explains more than a replica that was stopped because of that
+            // failure.
+            let urgency = (!is_symptom, condition, replica.exit.is_some(), !replica.has_ended_as_lost());
+            problems.push((urgency, problem));
+        }
+        problems.into_iter().max_by_key(|(urgency, _)| *urgency).map(|(_, problem)| problem)
     }
 
     /// Notes the cause for which a replica has no place.
     pub(in crate::replica) fn note_trouble(&self, set: &mut ReplicaSet, now: Time, index: usize, trouble: Trouble) {
         let replica = &set[index];
-        // It has left a provider that could not start it, which explains more than the search for another one.
+        // If the replica has left a provider that could not start it, keep that cause. It explains more than the
+        // search for another provider does.
         if replica.unprepared > 0 && matches!(replica.course.trouble, Some(Trouble::Ended(_))) {
             return;
         }
+
         let text = self.sentence(set, replica, &trouble);
         let change = if matches!(trouble, Trouble::Lost(_)) { Change::Lost(text) } else { Change::Waiting(text) };
         if replica.course.outlook.is_some_and(|(_, outlook)| matches!(outlook, Outlook::Closed { .. })) {
-            // The text counts the minutes down, which would displace all other events.
+            // The text counts down the minutes until the lender opens. Replace the previous wait, or the changing
+            // texts would displace all other events.
             set.events.drop_wait(&set.replicas[index].workload.name);
         }
         set[index].course.trouble = Some(trouble);
@@ -237,24 +281,33 @@ impl Placer {
     }
 }
 
-/// Says that a search has found no offer. It names all that the replica needs, since any of it may be the cause.
+/// Returns a sentence which says that a search has found no offer. It names everything that the replica needs, since
+/// any of that may be the cause.
 fn shortage(set: &ReplicaSet, replica: &Replica) -> String {
-    let (name, need) = (replica.name_for_people(), amounts(&replica.workload.resources));
+    let name = replica.name_for_people();
+    let need = amounts(&replica.workload.resources);
     if let Some(build) = set.intent.local_build(&replica.component) {
         return build.explain(format!("this node has no suitable offer with {need} free for {name}"));
     }
-    let kind = if replica.workload.has_containers() { " for containers" } else { "" };
+
+    let mut conditions = Vec::new();
     let abilities = special_abilities(&set.intent.selector(&replica.component, &replica.workload));
-    let abilities = (!abilities.is_empty()).then(|| format!("can {}", abilities.join(" and ")));
-    let place = (set.intent.place != Constraints::default()).then(|| "fits `where`".to_owned());
-    let home = set.home().map(|home| match home {
-        Home::Machines => "has Docker or Podman, like the nodes that run the other services,".to_owned(),
-        Home::Cluster(_) => "is in the same cluster as the other services".to_owned(),
-    });
-    let conditions = match Vec::from_iter(abilities.into_iter().chain(place).chain(home)).join(" and ") {
-        none if none.is_empty() => none,
-        conditions => format!(" that {conditions}"),
-    };
+    if !abilities.is_empty() {
+        conditions.push(format!("can {}", abilities.join(" and ")));
+    }
+    if set.intent.place != Constraints::default() {
+        conditions.push("fits `where`".to_owned());
+    }
+    if let Some(home) = set.home() {
+        conditions.push(match home {
+            Home::Machines => "has Docker or Podman, like the nodes that run the other services,".to_owned(),
+            Home::Cluster(_) => "is in the same cluster as the other services".to_owned(),
+        });
+    }
+    let conditions = conditions.join(" and ");
+    let conditions = if conditions.is_empty() { conditions } else { format!(" that {conditions}") };
+
+    let kind = if replica.workload.has_containers() { " for containers" } else { "" };
     let image = match set.intent.architectures(&replica.component) {
         [] => String::new(),
         needed => format!(", whose image needs {}", needed.join(" or ")),
@@ -279,8 +332,13 @@ fn spoken(span: Span) -> String {
 
 /// Returns the resources of a replica as a part of a sentence.
 fn amounts(need: &Resources) -> String {
-    let all = [Resource::Gpu, Resource::Cpu, Resource::Memory, Resource::Storage].into_iter();
-    let parts: Vec<_> = all.filter(|it| !need.of(*it).is_zero()).map(|it| amount(it, need.of(it))).collect();
+    let mut parts = Vec::new();
+    for resource in [Resource::Gpu, Resource::Cpu, Resource::Memory, Resource::Storage] {
+        if !need.of(resource).is_zero() {
+            parts.push(amount(resource, need.of(resource)));
+        }
+    }
+
     match parts.split_last() {
         None => "a place".to_owned(),
         Some((last, [])) => last.clone(),

@@ -1,11 +1,14 @@
-//! Changes a replica that has volumes or other files. It keeps its contract if it can: without one, its provider may sell the capacity.
+//! Changes a replica that has volumes or other files. The replica keeps its contract if it can, because its provider
+//! could otherwise sell the capacity to somebody else.
 //!
 //! ```text
 //!  old version ── Undeploy, with its data ──► the provider confirms the stop ── Deploy ──► on trial ── steady ──► as any other
 //!                    ▲                                                                        │
 //!                    └──────── it has ended, this node has restarted, or another change ◄─────┘
 //! ```
-//! The row lists a replica on trial among the unstarted ones. After a restart, either version may run, so it is stopped again.
+//!
+//! The new version is *on trial* until it has run steadily. The row lists a replica on trial among the unstarted
+//! replicas. After a restart of this node, either version may be running, so the replica is stopped again.
 
 use kernel::Span;
 use manager_messages::Deployment;
@@ -26,7 +29,7 @@ const STOP_PAUSE: Span = Span::secs(1);
 impl Replicas {
     /// Sets the timers of the replicas on trial again, after a change of the intent has cancelled them.
     pub(super) fn resume_trials(&self, cx: &mut Context<'_>) {
-        for (index, replica) in self.iter().enumerate().filter(|(_, it)| it.is_changing) {
+        for (index, replica) in self.iter().enumerate().filter(|(_, replica)| replica.is_changing) {
             match replica.state {
                 State::Deployed { run: Run { status: Status::Running, since: Some(since), .. }, .. } => {
                     cx.set_timer(TimerKind::Stable(index), since + cx.config.steady_after);
@@ -39,7 +42,8 @@ impl Replicas {
 }
 
 impl ReplicaSet {
-    /// Returns whether a replica goes on, and may have written to persistent volumes. A pod that is not ready writes, too.
+    /// Returns whether a replica hasn't ended, and may have written to persistent volumes. This doesn't depend on
+    /// whether it has become ready, because a pod that isn't ready writes too.
     pub(crate) fn may_have_volumes(&self, index: usize) -> bool {
         let replica = &self.replicas[index];
 
@@ -53,7 +57,7 @@ impl ReplicaSet {
         self.replicas[index].silence.is_some() || self.old_copies.silent(index).is_some()
     }
 
-    /// Gives a replica its new version, and stops the old one.
+    /// Gives a replica its new version, and stops the old version.
     pub(super) fn change_in_place(&mut self, cx: &mut Context<'_>, index: usize, workload: Deployment) {
         let replica = &mut self.replicas[index];
         replica.workload = workload;
@@ -67,7 +71,7 @@ impl ReplicaSet {
         self.redeploy(cx, index);
     }
 
-    /// Returns whether a replica keeps its place after a failure, so that its owner can go back.
+    /// Returns whether a replica keeps its place after a failure, so that its owner can return to the earlier version.
     pub(crate) fn stays_in_place(&self, index: usize) -> bool {
         let replica = &self.replicas[index];
 
@@ -91,6 +95,7 @@ impl ReplicaSet {
         let Some(replica) = self.replicas.get_mut(index).filter(|replica| replica.is_changing) else { return };
         match &replica.state {
             State::Deployed { run, .. } if run.status.is_final() => {}
+            // `redeploy` ignores a replica that is already restarting, so take a step back.
             State::Restarting { request, place } => {
                 replica.state = State::Placed { request: *request, place: place.clone(), fresh: false };
             }

@@ -1,4 +1,7 @@
 //! Hands the replicas over to a changed intent.
+//!
+//! A replica's *successor* is the replica of the new version that takes its place. The maps named `successors` lead
+//! from the index of an old replica to the index of its successor.
 
 use std::collections::BTreeMap;
 
@@ -19,43 +22,77 @@ use crate::{
         stop_order::stop_order,
     },
     story::Steps,
+    view::Change,
 };
 
 /// What an update does with a replica that has a successor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fate {
     Unchanged,
-    /// It gets its new version under the same contract.
+    /// The replica gets its new version under the same contract.
     ChangedInPlace,
-    /// The same, but only once a sibling can serve in its place.
+    /// The replica is changed in its place, but only once a sibling can serve while it restarts.
     Postponed,
+    /// The successor looks for a place of its own.
     Replaced,
 }
 
 /// What a new replica takes over from an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Claim {
-    /// Its volumes, or its account.
+    /// The volumes, or the account.
     Data,
-    /// Those, or else the files of its stopped containers.
+    /// The volumes or the account if there are any, and otherwise the files of the stopped containers.
     DataOrFiles,
 }
 
+impl Replica {
+    /// Returns whether an update has just added the replica, so that it has yet to look for a place.
+    fn is_new(&self) -> bool {
+        matches!(self.state, State::Empty) && self.exit.is_none() && !self.is_slot()
+    }
+
+    /// Moves the replica's request to its new index, and sets the timers again that `prepare_update` has cancelled.
+    fn renumber(&mut self, cx: &mut Context<'_>, index: usize) {
+        if let Some(request) = self.request() {
+            cx.requests.move_to(request, index);
+        }
+
+        match &self.state {
+            // A replica that waits in the line leaves it, because its need may have changed.
+            State::Waiting { until: Time::MAX } if self.needed_data().is_none() => self.state = State::Empty,
+            State::Waiting { until } => cx.set_timer(TimerKind::Replica(index), *until),
+            State::Deployed { run: Run { since: Some(since), restart_reason: Some(_), .. }, .. } => {
+                cx.set_timer(TimerKind::Stable(index), *since + cx.config.steady_after);
+            }
+            _ => {}
+        }
+    }
+}
+
 impl ReplicaSet {
-    /// Gives the replicas the rules of their workloads, without a restart.
+    /// Applies the intent's policies, stop order and burstable containers to the replicas, without restarting them.
     pub(crate) fn apply_rules(&mut self, cx: &mut Context<'_>) {
         for index in 0..self.replicas.len() {
             let policy = self.intent.policy(&self[index].component);
+
+            // The owner has made the workload ephemeral, so the replica stops waiting for its files and starts
+            // elsewhere.
             if self[index].waits_for_files() && self[index].awaits_data() && !policy.data.keeps_files() {
                 self.stop_for_good(cx, index, Stop::Removal);
                 self.events.note_fresh_start(cx, &self.replicas[index], "it wrote at its previous provider");
                 self.wait(cx, index, Span::ZERO);
             }
+
             let replica = &mut self.replicas[index];
             let order = stop_order(self.id, &self.intent, &replica.component);
-            let has_new_order = std::mem::replace(&mut replica.course.stop_order, order) != order;
-            let has_new_rules = std::mem::replace(&mut replica.policy, policy).data != policy.data;
+            let has_new_order = replica.course.stop_order != order;
+            let has_new_rules = replica.policy.data != policy.data;
+            replica.course.stop_order = order;
+            replica.policy = policy;
             let has_new_limits = replica.update_burstable(&self.intent);
+
+            // Deploying the same workload again only updates its options at the provider.
             if (has_new_rules || has_new_order || has_new_limits)
                 && let State::Deployed { request, place, .. } = &replica.state
             {
@@ -81,7 +118,9 @@ impl ReplicaSet {
         self.stop_removed(cx);
     }
 
-    /// Takes the intent and the replicas of `new`, except for the replicas that continue.
+    /// Takes the intent and the replicas of `new`, except where an old replica continues in place of its successor.
+    ///
+    /// `fates` says what becomes of each old replica, by its old index.
     pub(crate) fn adopt(
         &mut self,
         cx: &mut Context<'_>,
@@ -102,53 +141,51 @@ impl ReplicaSet {
                 self[before].course.postponed = None;
             }
         }
-        let mut in_place = Vec::new();
-        let mut moved = Vec::new();
+
+        let mut changed_in_place = Vec::new();
+        let mut losing_files = Vec::new();
         for (before, mut replica) in self.replicas.take().into_iter().enumerate() {
-            let Some((&index, fate)) = successors.get(&before).zip(fates.get(&before)) else { continue };
+            let Some(&index) = successors.get(&before) else { continue };
+            let Some(fate) = fates.get(&before) else { continue };
             let next = &mut new.replicas[index];
             match fate {
                 Fate::Unchanged | Fate::Postponed => {}
                 Fate::ChangedInPlace => {
-                    in_place.push((index, next.workload.clone()));
+                    changed_in_place.push((index, next.workload.clone()));
                     replica.renews_images |= renews_images;
                 }
                 Fate::Replaced => {
                     let moves = self.intent.place.moves(&new.intent.place, !next.workload.resources.gpu.is_zero());
-                    moved.extend(
-                        (moves && self.timeline.has_run() && replica.policy.data.keeps_files()).then_some(index),
-                    );
+                    if moves && self.timeline.has_run() && replica.policy.data.keeps_files() {
+                        losing_files.push(index);
+                    }
                     next.last_ports = replica.last_ports;
                     continue;
                 }
             }
-            if let Some(request) = replica.request() {
-                cx.requests.move_to(request, index);
-            }
-            match &replica.state {
-                // It leaves the queue, because its need may have changed.
-                State::Waiting { until: Time::MAX } if replica.needed_data().is_none() => replica.state = State::Empty,
-                State::Waiting { until } => cx.set_timer(TimerKind::Replica(index), *until),
-                State::Deployed { run: Run { since: Some(since), restart_reason: Some(_), .. }, .. } => {
-                    cx.set_timer(TimerKind::Stable(index), *since + cx.config.steady_after);
-                }
-                _ => {}
-            }
+
+            // The old replica continues, and only takes from its successor what follows from the new intent.
+            replica.renumber(cx, index);
             let awaits_others = if self.was_placed { replica.awaits_others } else { next.awaits_others };
             *next = Replica { is_pod: next.is_pod, has_siblings: next.has_siblings, awaits_others, ..replica };
         }
+
         self.replicas = new.replicas;
         self.replicas.resume_trials(cx);
-        in_place.into_iter().for_each(|(index, workload)| self.change_in_place(cx, index, workload));
+        for (index, workload) in changed_in_place {
+            self.change_in_place(cx, index, workload);
+        }
+
         self.intent = new.intent;
         self.stopped = new.stopped;
         self.restart_relieved(cx);
         self.apply_rules(cx);
+
         self.steps = Steps::default();
-        self.events.add(cx.now, None, crate::view::Change::Changed);
-        moved
-            .into_iter()
-            .for_each(|index| self.events.note_fresh_start(cx, &self.replicas[index], "it wrote outside volumes"));
+        self.events.add(cx.now, None, Change::Changed);
+        for index in losing_files {
+            self.events.note_fresh_start(cx, &self.replicas[index], "it wrote outside volumes");
+        }
         self.replicas.mark_exits_unsaved();
         self.reasons.clear();
         self.reasons.update_restart(&self.replicas);
@@ -157,13 +194,15 @@ impl ReplicaSet {
 }
 
 impl Placer {
-    /// Requests capacity for the replicas that an update has added or replaced.
+    /// Requests capacity for the replicas that an update has added or replaced. `claims` says which idle data each of
+    /// them may take over.
     pub(crate) fn start_new(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, claims: &BTreeMap<usize, Claim>) {
         self.queue.forget_need();
         self.wait_anew(set, cx.now);
-        let is_new = |it: &Replica| matches!(it.state, State::Empty) && it.exit.is_none() && !it.is_slot();
+
+        // Make all claims before any search, since new replicas have to yield to those that return to their data.
         for (&index, &claim) in claims {
-            if is_new(&set[index]) {
+            if set[index].is_new() {
                 set.custody.claim(cx, DataKind::Volumes, index, &mut set.replicas, &mut set.releases);
                 set[index].course.is_returning = set.releases.awaits_stop(index, &set[index]);
                 if claim == Claim::DataOrFiles {
@@ -172,10 +211,11 @@ impl Placer {
             }
         }
         for index in 0..set.replicas.len() {
-            if is_new(&set[index]) {
+            if set[index].is_new() {
                 self.request_capacity(cx, set, index);
             }
         }
+
         set.give_up_unawaited();
         self.end_services(cx, set);
         self.advance(cx, set);

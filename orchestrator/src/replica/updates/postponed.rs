@@ -19,24 +19,29 @@ const PATIENCE: Span = Span::secs(150);
 impl Replicas {
     fn runs_of_siblings(&self, index: usize) -> impl Iterator<Item = &Run> {
         let own = &self[index];
-        self.iter().filter(|it| it.component == own.component && it.number != own.number).filter_map(Replica::run)
+        self.iter()
+            .filter(|other| other.component == own.component && other.number != own.number)
+            .filter_map(Replica::run)
     }
 }
 
 impl ReplicaSet {
-    /// Returns the name whose address a replica has, if it has all ports.
+    /// Returns the name whose address a replica has; `None` unless the replica is reachable on all ports.
     pub(crate) fn address_name(&self, index: usize) -> Option<String> {
         let replica = &self[index];
         match &replica.course.postponed {
             Some(postponed) => postponed.address_name.clone(),
             None => {
-                let component = self.intent.component(&replica.component).filter(|it| it.workload.all_ports)?;
+                let component =
+                    self.intent.component(&replica.component).filter(|component| component.workload.all_ports)?;
                 Some(component.replica_name(replica.number))
             }
         }
     }
 
-    /// Lets a replica run on as it is. Call this before the intent changes.
+    /// Lets a replica run on as it is, and remembers the `workload` that it will get later.
+    ///
+    /// Call this before the intent changes, since the replica keeps its present address until it restarts.
     pub(super) fn postpone(&mut self, cx: &mut Context<'_>, index: usize, workload: Deployment) {
         self[index].course.postponed =
             Some(Box::new(Postponed { workload, address_name: self.address_name(index), has_seen_sibling: false }));
@@ -52,12 +57,16 @@ impl ReplicaSet {
         }
     }
 
-    /// Restarts the replicas whose siblings have been unready since the last check. These may be waiting for that restart.
+    /// Restarts the replicas whose siblings have been unready since the last check. The siblings may be waiting
+    /// for that restart.
     pub(crate) fn restart_overdue(&mut self, cx: &mut Context<'_>) {
         for index in self.postponed() {
             let has_sibling = self.replicas.runs_of_siblings(index).next().is_some();
             let Some(postponed) = &mut self[index].course.postponed else { continue };
-            if std::mem::replace(&mut postponed.has_seen_sibling, has_sibling) && has_sibling {
+            let had_sibling = postponed.has_seen_sibling;
+            postponed.has_seen_sibling = has_sibling;
+
+            if had_sibling && has_sibling {
                 self.end_postponement(cx, index);
             } else {
                 cx.set_timer(TimerKind::Postponed, cx.now + PATIENCE);
@@ -77,7 +86,11 @@ impl ReplicaSet {
         cx.mark_changed();
     }
 
+    /// Returns the indexes of the replicas with a postponed change. There are none once the intent is ending.
     fn postponed(&self) -> Vec<usize> {
-        (0..self.replicas.len()).filter(|index| self[*index].course.postponed.is_some() && self.is_live()).collect()
+        if !self.is_live() {
+            return Vec::new();
+        }
+        (0..self.replicas.len()).filter(|index| self[*index].course.postponed.is_some()).collect()
     }
 }
