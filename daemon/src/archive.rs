@@ -46,7 +46,8 @@ impl ArchiveFile {
     /// # Errors
     /// Returns the archive with its mere name if none has it.
     pub(crate) fn find(record: &ArchiveRecord, folders: &[PathBuf]) -> Result<Self, Self> {
-        let (name, contracts) = (file_name(record), record.contracts);
+        let name = file_name(record);
+        let contracts = record.contracts;
         match folders.iter().map(|folder| folder.join(&name)).find(|file| file.exists()) {
             Some(file) => Ok(Self { file, contracts }),
             None => Err(Self { file: name.into(), contracts }),
@@ -74,7 +75,8 @@ pub(crate) fn read_tables(ledger: &Path, wanted: &[Table]) -> anyhow::Result<Tab
 
 /// Returns the archives that the ledger of a data directory names, but that are not in that directory.
 pub(crate) fn elsewhere(dir: &Path) -> anyhow::Result<Vec<ArchiveFile>> {
-    let (tables, folders) = (read_tables(&dir.join(LEDGER), &[Table::Starts])?, [dir.join(ARCHIVES)]);
+    let tables = read_tables(&dir.join(LEDGER), &[Table::Starts])?;
+    let folders = [dir.join(ARCHIVES)];
     let records = tables.all().filter_map(|(_, key, value)| ArchiveRecord::of(Table::Starts, key, value));
     Ok(records.filter_map(|record| ArchiveFile::find(&record, &folders).err()).collect())
 }
@@ -175,7 +177,8 @@ impl StoppedNode {
         }
         let (ledger, _) = Ledger::open(data.path(), storage::patient_options())?;
         // The tables tell whether the ledger is an older copy. Their other errors don't matter, since they are written anew.
-        let (applied, last) = (Store::open(data.path()).and_then(|store| store.applied()), ledger.last_seq());
+        let applied = Store::open(data.path()).and_then(|store| store.applied());
+        let last = ledger.last_seq();
         if let Some(applied) = applied.ok().filter(|applied| *applied > last) {
             return Err(StoreError::Ahead { dir: data.path().join(TABLES), applied, ledger: last }.into());
         }

@@ -78,7 +78,8 @@ pub fn audit(path: &Path, against: Option<&Path>) -> anyhow::Result<Report> {
 pub fn audit_with(path: &Path, against: Option<&Path>, folders: &[PathBuf]) -> anyhow::Result<Report> {
     let report = verify(path).with_context(|| format!("cannot audit {}", path.display()))?;
     let own = WithArchives::read(path, folders)?;
-    let (mut problems, mut absent_archives) = ([report.problems, own.problems].concat(), own.absent);
+    let mut problems = [report.problems, own.problems].concat();
+    let mut absent_archives = own.absent;
     let found = contract::audit::verify(&own.rows, None);
     problems.extend(found.problems.iter().map(ToString::to_string));
     let mut compared = Comparison::default();

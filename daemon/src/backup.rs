@@ -78,7 +78,8 @@ pub struct CopyReport {
 /// # Errors
 /// When there is no node, the directory holds other files, or the system refuses.
 pub fn backup(data: &DataDir, to: &Path, extras: Extras) -> anyhow::Result<CopyReport> {
-    let (secret, target) = (data.node_secret()?, DataDir::new(to));
+    let secret = data.node_secret()?;
+    let target = DataDir::new(to);
     if has_entries(to) && !target.has_staged_key()? {
         bail!("{} is not empty: choose a directory that does not exist yet; nothing was changed", to.display());
     }
@@ -124,7 +125,8 @@ pub fn restore(from: &Path, data: &DataDir) -> anyhow::Result<CopyReport> {
         "{} is not a complete copy of a node: it must contain `ledger` and `node.key`",
         from.display()
     );
-    let (secret, id) = (source.node_secret()?, source.signer()?.id());
+    let secret = source.node_secret()?;
+    let id = source.signer()?.id();
     let report = verify_sound(&ledger)?;
     let mut problems = Vec::new();
     let bearer = federation::owner(&audit::read(&ledger, &mut problems)?);
@@ -178,7 +180,8 @@ fn remove_directory(path: &Path) -> anyhow::Result<()> {
 
 impl CopyReport {
     fn of(node: NodeId, dir: &Path) -> Self {
-        let (node, dir) = (node.to_string(), dir.to_owned());
+        let node = node.to_string();
+        let dir = dir.to_owned();
         Self {
             node,
             dir,
@@ -197,7 +200,8 @@ impl CopyReport {
     /// Copies the files that a node can start without. After the ledger, that includes all archives that it names.
     fn settings(&mut self, from: &DataDir, to: &DataDir) -> anyhow::Result<()> {
         for entry in ENTRIES.iter().filter(|entry| entry.is_backed_up) {
-            let (from, to) = (from.path().join(entry.name), to.path().join(entry.name));
+            let from = from.path().join(entry.name);
+            let to = to.path().join(entry.name);
             if entry.shape.is_folder() == Some(true) {
                 self.folder(&from, &to)?;
             } else {
@@ -234,7 +238,8 @@ impl CopyReport {
         let jobs = fs::read_dir(from.results()).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         let jobs = jobs.with_context(|| format!("cannot read {}", from.results().display()))?;
         for job in jobs.iter().filter(|job| job.path().is_dir()) {
-            let (from, to) = (job.path(), to.results().join(job.file_name()));
+            let from = job.path();
+            let to = to.results().join(job.file_name());
             fs::create_dir_all(&to).with_context(|| format!("cannot create {}", to.display()))?;
             // The journal comes first, so that all the archives that it names are there.
             self.file(&from.join("journal"), &to.join("journal"))?;
@@ -256,7 +261,8 @@ impl CopyReport {
         let mut new = Vec::new();
         for entry in entries {
             let name = entry.with_context(|| format!("cannot read {}", from.display()))?.file_name();
-            let (source, target) = (from.join(&name), to.join(&name));
+            let source = from.join(&name);
+            let target = to.join(&name);
             if !name.to_string_lossy().ends_with(UNFINISHED) && !source.is_dir() && !exists(&target)? {
                 self.file(&source, &target)?;
                 // It may have been removed meanwhile.
@@ -337,7 +343,8 @@ mod tests {
 
     #[test]
     fn a_copy_has_the_certificate_of_the_gateway_and_the_authorities_of_partners() {
-        let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let from = tempfile::tempdir().unwrap();
+        let to = tempfile::tempdir().unwrap();
         let names = ["gateway.pem", "authorities.pem"];
         names.iter().for_each(|name| fs::write(from.path().join(name), name).unwrap());
         let mut copied = CopyReport::of(NodeId([1; 32]), to.path());
@@ -348,7 +355,8 @@ mod tests {
     #[test]
     fn an_interrupted_copy_leaves_no_file() {
         let dir = tempfile::tempdir().unwrap();
-        let (from, to) = (dir.path().join("from"), dir.path().join("to"));
+        let from = dir.path().join("from");
+        let to = dir.path().join("to");
         let mut copied = CopyReport::of(NodeId([1; 32]), dir.path());
         // A directory can be opened like a file, but reading it fails.
         fs::create_dir(&from).unwrap();

@@ -140,7 +140,8 @@ impl Provider {
 
     /// Returns where the pods of a node's contracts run.
     pub(crate) fn places(&self, node: NodeId) -> Places {
-        let (is_isolated, sources) = (self.is_isolated.subscribe(), self.sources.clone());
+        let is_isolated = self.is_isolated.subscribe();
+        let sources = self.sources.clone();
         Places { cluster: Arc::clone(&self.cluster), template: self.template.name.clone(), node, is_isolated, sources }
     }
 }

@@ -162,7 +162,8 @@ pub(crate) async fn open(
     if !config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME) {
         return Ok(PodRuntime::default());
     }
-    let (owner, clock) = (signer.id().to_string(), Arc::clone(clock));
+    let owner = signer.id().to_string();
+    let clock = Arc::clone(clock);
     let clock: runtime::Clock = Arc::new(move || clock.read().0);
     let unusable = "this node is configured to run containers; to run without them, remove \"oci\" from vfabric.runtimes and from the offers";
     if !::system::IS_LINUX {

@@ -106,7 +106,9 @@ impl Daemon {
             };
             serve_api(listener, api::State::new(parts), &config, &node).await?;
             data.write_api_address(&format!("http://{api}\n"))?;
-            let (id, addresses, agent_handle) = (node.id, node.addresses.clone(), node.agent_handle.clone());
+            let id = node.id;
+            let addresses = node.addresses.clone();
+            let agent_handle = node.agent_handle.clone();
             Ok(Self { id, addresses, api, agent_handle, node, listings, address_file: data.api_address(), repaired })
         })
     }
@@ -147,7 +149,8 @@ async fn start_gateway(data: &DataDir, config: &Config, node: &RunningNode) -> a
 async fn start_tasks(data: &DataDir, config: &Config, node: &RunningNode, machine: &Machine) -> anyhow::Result<()> {
     let agent = || node.agent_handle.clone();
     let pinning = node.library.clone().map(|library| (library, Arc::clone(&machine.cache)));
-    let (bundles, clock) = (Arc::clone(&machine.bundles), Arc::clone(&machine.clock));
+    let bundles = Arc::clone(&machine.bundles);
+    let clock = Arc::clone(&machine.clock);
     let buyer = daemon_virtual_nodes::Buyer::new(config, agent())?;
     let seller = daemon_fluidos::start(config, node.fluidos.clone(), node.id, &node.domain.name, buyer.clone()).await?;
     let virtual_nodes =
@@ -174,7 +177,8 @@ async fn start_tasks(data: &DataDir, config: &Config, node: &RunningNode, machin
     node.spawn(node.jobs.clone().clean());
     node.spawn(Arc::clone(&machine.bundles).clean_regularly(agent()));
     if let Some(library) = node.library.clone() {
-        let (kept_share, least_allowance) = (config.library.kept_share, config.library.least_allowance.to_units());
+        let kept_share = config.library.kept_share;
+        let least_allowance = config.library.least_allowance.to_units();
         let limits = daemon_library::FileLimits { least_allowance, kept_share };
         machine.workload_library.connect(library.clone(), node.tunnels.clone(), limits);
         let (listener, login) =

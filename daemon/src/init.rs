@@ -118,7 +118,8 @@ pub fn init<'a>(
                     Some(signer) => signer,
                     None => data.make_key(&data.domain_key())?.0,
                 };
-                let (shared, now) = (DomainSecret(rand::random()), clock::wall());
+                let shared = DomainSecret(rand::random());
+                let now = clock::wall();
                 let role = role.unwrap_or(Role::Node);
                 let rows = genesis::found(&name, &domain_signer, &signer, role, now, &config.federation, shared);
                 (rows, DomainName { key: DomainKey(domain_signer.id().0), name }, true)
@@ -309,7 +310,8 @@ fn silence(addresses: &[String]) -> String {
     let reach = addresses.iter().map(|address| Reach::of_address(address)).max().unwrap_or(Reach::Machine);
     let place = |address: &String| {
         let mut parts = address.split('/');
-        let (host, port) = (parts.nth(2)?, parts.nth(1)?);
+        let host = parts.nth(2)?;
+        let port = parts.nth(1)?;
         Some(if ip_of(address).is_some_and(|ip| ip.is_ipv6()) {
             format!("[{host}]:{port}")
         } else {

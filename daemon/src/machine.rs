@@ -73,7 +73,8 @@ pub(crate) async fn open(
     let library = blob_store::Store::open(data.library(), library_limits).context("cannot open the library")?;
 
     let (events, reports) = mpsc::channel(DRIVER_QUEUE);
-    let (network, workload_library) = (WorkloadNetwork::default(), WorkloadLibrary::default());
+    let network = WorkloadNetwork::default();
+    let workload_library = WorkloadLibrary::default();
     let (cache, components) = open_components(data, config, &run.clock, events.clone())?;
     let buyers = Buyers::default();
     let components = components.with_network(Arc::new(network.clone())).with_customers(Arc::new(buyers.clone()));

@@ -157,8 +157,10 @@ impl WorkloadExecutor {
             Program::Container(_) | Program::Pod(_) | Program::InvalidPod(_) | Program::Account { .. } => {
                 match pod::pod(&instance, workload, within, abroad, &self.policy, host_name) {
                     Ok(mut pod) => {
-                        let (bundles, places) = (Arc::clone(&self.bundles), self.places.clone());
-                        let (agent, allocation) = (self.agent.clone(), instance.allocation);
+                        let bundles = Arc::clone(&self.bundles);
+                        let places = self.places.clone();
+                        let agent = self.agent.clone();
+                        let allocation = instance.allocation;
                         self.start_with(instance, needed, async move |backends| {
                             if let Some(places) = places {
                                 places.check_isolation(abroad).await.map_err(StartError::Invalid)?;
@@ -197,7 +199,8 @@ impl WorkloadExecutor {
     ) where
         F: Future<Output = Result<(), StartError>> + Send,
     {
-        let (backends, agent) = (Arc::clone(&self.backends), self.agent.clone());
+        let backends = Arc::clone(&self.backends);
+        let agent = self.agent.clone();
         self.enqueue(instance.clone(), async move {
             let event = match (start(backends).await, module) {
                 (Ok(()), _) => return,
@@ -228,7 +231,8 @@ impl WorkloadExecutor {
 
     /// Changes the options of an instance.
     pub fn adjust(&mut self, instance: Instance, options: DataOptions) {
-        let (backends, id) = (Arc::clone(&self.backends), instance.to_string());
+        let backends = Arc::clone(&self.backends);
+        let id = instance.to_string();
         self.enqueue(instance, async move { backends.for_pods().adjust(&id, options).await });
     }
 
@@ -250,13 +254,15 @@ impl WorkloadExecutor {
 
     /// Stops an instance, and reports when only the parts in `keep` are left.
     pub fn stop(&mut self, instance: Instance, grace: Span, keep: Keep) {
-        let (backends, agent) = (Arc::clone(&self.backends), self.agent.clone());
+        let backends = Arc::clone(&self.backends);
+        let agent = self.agent.clone();
         let hold = self.holds.remove(&instance);
         self.enqueue(instance.clone(), async move {
             let Some(halted) = data::stop(&backends, &agent, &instance, grace, keep).await else { return };
             drop(hold);
             if keep == Keep::All {
-                let (instance, lines) = (instance.clone(), halted.log.into_iter().map(line_of).collect());
+                let instance = instance.clone();
+                let lines = halted.log.into_iter().map(line_of).collect();
                 let _ = agent.send_event(Event::Runtime(RuntimeEvent::LastLines { instance, lines })).await;
             }
             let _ = agent.send_event(Event::Runtime(RuntimeEvent::Gone { instance, data: halted.data })).await;
@@ -265,7 +271,8 @@ impl WorkloadExecutor {
 
     /// Reads lines of a log; waits a while for the first one if there is none yet.
     pub fn read_logs(&self, inquiry: u64, instance: Instance, from: u64, wait: Span) {
-        let (backends, agent) = (Arc::clone(&self.backends), self.agent.clone());
+        let backends = Arc::clone(&self.backends);
+        let agent = self.agent.clone();
         self.tasks.spawn(async move {
             let id = instance.to_string();
             let mut chunk = backends.read_log(&id, from);
@@ -290,7 +297,8 @@ impl WorkloadExecutor {
     /// Stops all instances that are not in `keep`; later orders wait for this.
     pub fn sweep(&mut self, keep: &[Instance]) {
         let keep = keep.iter().map(ToString::to_string).collect();
-        let (backends, agent) = (Arc::clone(&self.backends), self.agent.clone());
+        let backends = Arc::clone(&self.backends);
+        let agent = self.agent.clone();
         let before: Vec<_> = std::mem::take(&mut self.last).into_values().chain([self.swept.clone()]).collect();
         self.tasks.spawn(data::report_stored(Arc::clone(&backends), agent.clone()));
         self.swept = self.spawn(async move {
@@ -298,7 +306,9 @@ impl WorkloadExecutor {
             join_all(backends.all().map(|backend| backend.sweep(&keep))).await;
             remove_leftovers(&backends, &agent).await;
         });
-        let (backends, agent, swept) = (Arc::clone(&self.backends), self.agent.clone(), self.swept.clone());
+        let backends = Arc::clone(&self.backends);
+        let agent = self.agent.clone();
+        let swept = self.swept.clone();
         self.tasks.spawn(async move {
             swept.await;
             loop {

@@ -297,7 +297,8 @@ async fn start(data: &DataDir, stopped: u64) -> (RunningNode, SocketAddr) {
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let api = listener.local_addr().unwrap();
-    let (agent, domain) = (body.agent_handle.clone(), body.domain.key);
+    let agent = body.agent_handle.clone();
+    let domain = body.domain.key;
     let tokens = api::Tokens::open(TOKEN.to_owned(), data.api_tokens(), Arc::new(kernel::Time::default)).unwrap();
     let bare = api::Parts::bare(agent, cache, bundles, tokens);
     let state = api::State::new(api::Parts { id: body.id, domain, starts: number, stop: body.stop(), ..bare });

@@ -123,7 +123,8 @@ fn response_fits_its_frame() {
 
 #[test]
 fn the_offer_with_the_data_comes_first_even_if_it_is_sold_out() {
-    let (mut world, sold) = (stocked(), at_epoch(offer(1, 1, 0, 8), 2));
+    let mut world = stocked();
+    let sold = at_epoch(offer(1, 1, 0, 8), 2);
     world.own(sold.clone());
     for (query, name) in [(1, sold.origin), (2, sold.id)] {
         let mut list = list(query, "cpu>=1", 2);
@@ -134,7 +135,8 @@ fn the_offer_with_the_data_comes_first_even_if_it_is_sold_out() {
 
 #[test]
 fn a_query_for_data_reaches_the_partners_and_shows_no_hidden_offer() {
-    let (mut world, own) = (supernode(Config::default()), offer(1, 1, 4, 8));
+    let mut world = supernode(Config::default());
+    let own = offer(1, 1, 4, 8);
     world.own(own.clone());
     world.up_partner(5, BETA);
     let naming = |query, name| {

@@ -90,7 +90,8 @@ fn exposed_offers_are_signed_and_published_for_each_partner() {
 
 #[test]
 fn offers_for_partners_have_only_the_outer_addresses() {
-    let (mut net, outer) = (world(), vec!["/dns/edge.example/tcp/7401".to_owned()]);
+    let mut net = world();
+    let outer = vec!["/dns/edge.example/tcp/7401".to_owned()];
     net.handle(SP, Input::OuterAddresses(outer.clone()));
     own(&mut net, SP, 1, 1);
     own(&mut net, P, 2, 1);
@@ -313,7 +314,8 @@ fn late_refresh_restores_an_expired_offer() {
 }
 
 fn subscribe(text: &str, within: u64) -> Request {
-    let (selector, within) = (text.parse().unwrap(), Span::secs(within));
+    let selector = text.parse().unwrap();
+    let within = Span::secs(within);
     Request::Subscribe(rear_proto::message::Subscribe { selector, within, extensions: Extensions::new() })
 }
 

@@ -70,7 +70,8 @@ fn seen(net: &mut Net, n: usize) -> Vec<u64> {
 fn forged_and_copied_offers_are_not_stored() {
     let mut net = bare(Config::default());
     let now = net.now;
-    let (mine, other) = (net.nodes[1].signer.clone(), net.nodes[2].signer.clone());
+    let mine = net.nodes[1].signer.clone();
+    let other = net.nodes[2].signer.clone();
     let genuine = good(&net, 2, 1, 3, 1, now);
     let flavour = offer(&net.nodes[1], 2, 8, 1);
     let wrong = vec![
@@ -124,8 +125,10 @@ fn altered_offer_is_not_stored() {
 #[test]
 fn newest_signature_is_kept_in_any_order_of_arrival() {
     let mut net = bare(Config::default());
-    let (early, late) = (net.now, net.now + SECOND);
-    let (old, new) = (good(&net, 1, 1, 3, 1, early), good(&net, 1, 1, 3, 2, late));
+    let early = net.now;
+    let late = net.now + SECOND;
+    let old = good(&net, 1, 1, 3, 1, early);
+    let new = good(&net, 1, 1, 3, 2, late);
     net.pass(Span::secs(2));
     tell(&mut net, 1, 1, vec![new]);
     more(&mut net, 1, 1, 1, vec![old.clone()]);

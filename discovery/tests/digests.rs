@@ -284,7 +284,8 @@ fn digest_contains_only_visible_offers_and_prices() {
     let rule = Expose { partners: vec!["alpha".to_owned()], what: "arch=amd64".parse().unwrap(), resale: false };
     let config = Config { expose: vec![rule], digests: true, margin: "10%".parse().unwrap(), ..Config::default() };
     let mut net = world_with(config);
-    let (seen, mut hidden) = (offer(&net.nodes[P], 1, 4, 1), offer(&net.nodes[P], 2, 8, 1));
+    let seen = offer(&net.nodes[P], 1, 4, 1);
+    let mut hidden = offer(&net.nodes[P], 2, 8, 1);
     let Kind::K8Slice(slice) = &mut hidden.kind else { panic!("expected a slice") };
     slice.architecture = "arm64".to_owned();
     net.own(P, seen);
@@ -319,7 +320,8 @@ fn suspended_partner_gets_no_digest() {
 #[test]
 fn suspending_a_partner_does_not_affect_others_with_equal_rules() {
     for off in [1, 3] {
-        let (mut net, other) = (world(), if off == 1 { SG } else { SC });
+        let mut net = world();
+        let other = if off == 1 { SG } else { SC };
         offers(&mut net, 4, 1);
         settle(&mut net);
         net.off.insert((domain(2), domain(off)));

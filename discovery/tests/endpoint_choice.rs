@@ -278,7 +278,8 @@ fn catalogue_offers_need_a_valid_signature() {
 #[test]
 fn offers_for_other_roles_are_no_fault_of_a_catalogue() {
     let signed = |by: u8, flavour: Flavour| {
-        let (at, extensions) = (Time(990_000), Extensions::new());
+        let at = Time(990_000);
+        let extensions = Extensions::new();
         Signed::new(Published { by: node(by), viewer: ALPHA, at, flavour, extensions }, &signer(by))
     };
     for (mut world, usable) in [(world(), 3), (supernode(Config::default()), 4)] {
@@ -301,7 +302,9 @@ fn reconnected_node_gets_the_query_again() {
     let mut world = world();
     world.up(2);
     let first = requests(&world.discover(1, "cpu>=2", 5));
-    let (party, role, realm) = (party(2), Role::Node, Realm::Own);
+    let party = party(2);
+    let role = Role::Node;
+    let realm = Realm::Own;
     let again = requests(&world.handle(Input::Manager(ToDiscovery::EndpointUp { party, role, realm })));
     assert_eq!(
         (again.len(), again[0].1, again[0].2.query),

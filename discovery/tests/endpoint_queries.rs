@@ -221,7 +221,8 @@ fn offers_missing_in_a_complete_response_are_dropped() {
 
 #[test]
 fn full_offer_is_dropped_when_a_query_without_filters_misses_it() {
-    let (mut world, mut full) = (world(), offer(2, 1, 8, 1));
+    let mut world = world();
+    let mut full = offer(2, 1, 8, 1);
     full.available = kernel::Resources::default();
     world.up(2);
     world.receive_offers(2, vec![full]);

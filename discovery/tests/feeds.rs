@@ -247,7 +247,8 @@ fn permanent_gaps_cause_back_off_between_snapshots() {
     net.node(domain(1), Role::Node, Config::default());
     own(&mut net, 1, 1);
     net.link(0, 1);
-    let (mut requests, end) = (0, net.now + Span::secs(600));
+    let mut requests = 0;
+    let end = net.now + Span::secs(600);
     while let Some(asked) = net.answer_all(1, net.now.until(end), &Response::Taken(FeedAck { next: 77 })) {
         requests += asked;
     }

@@ -55,7 +55,9 @@ impl Ring {
             ring.feed(200 + n, Input::Manager(ToDiscovery::Secret(DomainSecret([n; 32]))));
             ring.feed(200 + n, Input::Manager(ToDiscovery::Partners(others.iter().map(named).collect())));
             for m in others {
-                let (party, role, realm) = (party(200 + m), Role::Supernode, Realm::Partner(key(m)));
+                let party = party(200 + m);
+                let role = Role::Supernode;
+                let realm = Realm::Partner(key(m));
                 ring.feed(200 + n, Input::Manager(ToDiscovery::EndpointUp { party, role, realm }));
             }
             ring.feed(
@@ -79,7 +81,8 @@ impl Ring {
 
     /// Sends a query from a member of domain `n` to its supernode.
     fn request_id(&mut self, ticket: u64, n: u8, list: List) {
-        let (ticket, trace) = (Ticket(ticket), Trace::Served(ticket));
+        let trace = Trace::Served(ticket);
+        let ticket = Ticket(ticket);
         self.visits.push((list.query, node(200 + n), false));
         let input =
             Input::PeerRequest { ticket, from: node(5), caller: MEMBER, request: Box::new(Request::List(list)), trace };
@@ -219,7 +222,10 @@ fn order_is_resolved_hop_by_hop() {
     ring.request_id(1, 0, List { limit: 64, scope: Scope::Partners, ..wide(1, "cpu>=2", 8) });
     ring.run();
     let far = ring.answer(1).into_iter().find(|flavour| origins(std::slice::from_ref(flavour)) == [3]).unwrap();
-    let (mut at, mut id, mut caller, mut passed) = (node(200), far.id, MEMBER, Vec::new());
+    let mut at = node(200);
+    let mut id = far.id;
+    let mut caller = MEMBER;
+    let mut passed = Vec::new();
     loop {
         passed.push(number(&at));
         let allocation = kernel::AllocationId([1; 16]);

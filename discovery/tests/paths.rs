@@ -32,7 +32,8 @@ fn advertise(world: &mut World, feed: u64, ips: &[&str]) {
     let provider = Party { node: node(PROVIDER), addresses: ips.iter().map(|ip| address(ip)).collect() };
     let offers = vec![FeedOffer::Direct(Box::new(Flavour { provider, ..at_epoch(offer(PROVIDER, 2, 4, 8), feed) }))];
     let message = Advertise { feed, number: 0, offers, more: false, extensions: Extensions::new() };
-    let (request, from) = (Box::new(Request::Advertise(message)), node(PROVIDER));
+    let request = Box::new(Request::Advertise(message));
+    let from = node(PROVIDER);
     world.handle(Input::PeerRequest { ticket: Ticket(feed), from, caller: MEMBER, request, trace: Trace::None });
 }
 
@@ -125,7 +126,8 @@ fn consumer(seller: u8) -> World {
 }
 
 fn sellers(world: &mut World) -> Vec<u8> {
-    let (pick, max_age) = (OfferQuery::Matching(selector("cpu>=1")), Span::secs(3600));
+    let pick = OfferQuery::Matching(selector("cpu>=1"));
+    let max_age = Span::secs(3600);
     match &world.handle(Input::Manager(ToDiscovery::Find { request: RequestId(1), pick, k: 8, max_age }))[..] {
         [Effect::Rear(ToRear::Found { candidates, .. })] => {
             candidates.iter().map(|it| number(&it.flavour.provider.node)).collect()

@@ -120,7 +120,8 @@ fn too_old_candidates_do_not_prevent_querying_skipped_partners() {
     net.discover(SC, "cpu>=8");
     net.pass(Span::secs(40));
     offers(&mut net, 8, 2);
-    let (request, selector): (_, Selector) = (RequestId(1), "cpu>=8".parse().unwrap());
+    let request = RequestId(1);
+    let selector: Selector = "cpu>=8".parse().unwrap();
     let is_gammas = |packet: &Packet| packet.to == SG;
     let find = Input::Manager(ToDiscovery::Find {
         request,
@@ -226,7 +227,8 @@ fn explanation_names_partners_without_a_match() {
     offers(&mut net, 2, 1);
     settle(&mut net);
     let selector: Selector = "cpu>=8".parse().unwrap();
-    let (now, mut out) = (net.now, Vec::new());
+    let now = net.now;
+    let mut out = Vec::new();
     let explain = Input::Discover { ticket: Ticket(1), selector, k: 9, explain: true };
     net.nodes[SC].manager.handle(now, explain, &mut out);
     // An explanation requests all offers, so a partner with any offers is queried first, and the others after all.

@@ -52,7 +52,8 @@ fn settle(net: &mut Net) {
 }
 
 fn subscribe(text: &str, within: u64) -> Request {
-    let (selector, within) = (text.parse().unwrap(), Span::secs(within));
+    let selector = text.parse().unwrap();
+    let within = Span::secs(within);
     Request::Subscribe(message::Subscribe { selector, within, extensions: Extensions::new() })
 }
 
@@ -299,7 +300,8 @@ fn subscription_needs_a_supernode_and_a_known_domain() {
 #[test]
 fn subscriber_rejects_offers_that_are_not_the_partners() {
     let mut net = world("");
-    let (mine, inner) = (offer(&net.nodes[SP], 1, 8, 1), offer(&net.nodes[P], 2, 8, 2));
+    let mine = offer(&net.nodes[SP], 1, 8, 1);
+    let inner = offer(&net.nodes[P], 2, 8, 2);
     let offers = [mine, inner].map(|flavour| message::FeedOffer::Direct(Box::new(flavour))).to_vec();
     let message = message::Advertise { feed: u64::MAX, number: 0, offers, more: false, extensions: Extensions::new() };
     net.send_request(SP, SC, Request::Advertise(message));
@@ -335,7 +337,8 @@ fn catalogue_subscriber_gets_published_offers() {
     own(&mut net, 1, 2, 8, 2);
     net.pass(Span::secs(5));
     assert_eq!(changes(&net), [1, 2]);
-    let (sp, k) = (net.nodes[0].id, net.nodes[2].id);
+    let sp = net.nodes[0].id;
+    let k = net.nodes[2].id;
     for seen in net.nodes[3].manager.candidates(net.now) {
         assert_eq!((seen.flavour.provider.node, seen.seen_via), (sp, k));
     }
@@ -360,7 +363,9 @@ fn forged_offers_of_a_catalogue_are_rejected() {
     own(&mut net, 0, 1, 8, 1);
     net.pass(Span::secs(5));
     let flavour = offer(&net.nodes[0], 9, 8, 9);
-    let (by, at, viewer) = (net.nodes[0].id, net.now, domain(1));
+    let by = net.nodes[0].id;
+    let at = net.now;
+    let viewer = domain(1);
     let made_up = rear_proto::published::Published { by, viewer, at, flavour, extensions: Extensions::new() };
     let signed = rear_proto::Signed::new(made_up, &net.nodes[2].signer);
     let offers = vec![message::FeedOffer::Signed(Box::new(signed))];

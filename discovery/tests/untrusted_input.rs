@@ -91,7 +91,8 @@ fn refusal_of_membership_is_final_on_an_older_connection() {
     world.handle(Input::Manager(ToDiscovery::EndpointDown { node: node(20) }));
     world.up_partner(20, BETA);
     let mut open = requests(&world.discover(3, "cpu>=2", 10));
-    let (mut tries, mut effects) = (0, Vec::new());
+    let mut tries = 0;
+    let mut effects = Vec::new();
     while let Some((request_id, to, _)) = open.pop() {
         tries += 1;
         effects.extend(world.answer(request_id, number(&to), Err(no_member())));

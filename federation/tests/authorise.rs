@@ -27,7 +27,9 @@ use rear_proto::{
 /// in the test below.
 fn verbs(credentials: &Credentials) -> Vec<Request> {
     let extensions = Extensions::new;
-    let (now, deadline, key) = (START, Span::secs(2), Key([1; 16]));
+    let now = START;
+    let deadline = Span::secs(2);
+    let key = Key([1; 16]);
     let ceiling: rear_proto::price::Rate = "1EUR/h".parse().unwrap();
     let order = Order {
         key,
@@ -129,7 +131,9 @@ fn verbs(credentials: &Credentials) -> Vec<Request> {
 
 /// Returns ADVERTISE, REFRESH and WITHDRAW of signed or unsigned offers.
 fn tellings(signed: bool) -> Vec<Request> {
-    let (feed, number, extensions) = (1, 0, Extensions::new);
+    let feed = 1;
+    let number = 0;
+    let extensions = Extensions::new;
     let offer = || if signed { published() } else { FeedOffer::Direct(Box::new(flavour())) };
     let viewer = signed.then(|| key("gamma"));
     vec![
@@ -332,7 +336,8 @@ fn access_table_for_all_requests_callers_and_roles() {
             for request in &verbs {
                 let result = manager.authorise(net.now, &id(*caller), request);
                 let is_allowed = may[column].contains(kind(request));
-                let (verb, at) = (request.name(), role.name());
+                let verb = request.name();
+                let at = role.name();
                 assert_eq!(result.is_ok(), is_allowed, "{verb} ({}) by {caller} at a {at}", kind(request));
                 if let Err(refusal) = result {
                     assert_eq!(refusal, Refusal::from(rear_proto::Code::NotAMember), "all refusals must be identical");

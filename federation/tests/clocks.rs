@@ -10,7 +10,8 @@ fn short_clock_jump_expires_nothing() {
     net.remove(1, 4).unwrap();
     net.advance(Span::secs(1));
     assert_eq!(net.live(2), [1, 3]);
-    let (right, moment) = (net.now, Span::secs(1));
+    let right = net.now;
+    let moment = Span::secs(1);
     let wrong = right + DAY.times(100);
     let manager = &mut net.nodes.get_mut(&2).unwrap().manager;
     let mut out = Vec::new();

@@ -278,7 +278,8 @@ fn contradicting_decisions_are_kept_and_resolved_alike() {
 #[test]
 fn decision_needs_its_parents_and_its_federation() {
     let begin = federation(Policy::Majority, &[1, 2, 3]);
-    let (mut here, mut there) = (begin.clone(), begin.clone());
+    let mut here = begin.clone();
+    let mut there = begin.clone();
     let add = decide(
         1,
         &proposal(1, Change::AddMember { member: called(4) }, Some(&here)),
@@ -334,7 +335,8 @@ fn teller_can_not_change_past_electorates() {
         let purpose = Change::ChangePolicy { statute: statute(policy) };
         Proposal { opened, ..proposal(by, purpose, Some(&begin)) }
     };
-    let (all, majority) = (policy(1, Policy::All, START), policy(2, Policy::Majority, START + Span::secs(1)));
+    let all = policy(1, Policy::All, START);
+    let majority = policy(2, Policy::Majority, START + Span::secs(1));
     let at = |seconds| START + Span::secs(seconds);
     let before = decide(1, &all, &yes(&[1, 2]), Outcome::Passed, at(100));
     let other = decide(2, &majority, &yes(&[1, 2]), Outcome::Passed, at(200));

@@ -222,7 +222,8 @@ fn non_electors_create_no_evidence() {
         let digest = proposal.digest();
         let mut votes = [true, false].map(|yes| world.forge(2, digest, yes, ""));
         votes.sort_by_key(Signed::digest);
-        let ([first, second], list) = (votes, world.domains[2].list.clone());
+        let [first, second] = votes;
+        let list = world.domains[2].list.clone();
         world.receive(
             0,
             vec![GovernanceMessage::Contradicted(Box::new(ConflictingVotes { proposal, first, second, list }))],
@@ -277,7 +278,8 @@ fn conflicting_creation_failures_converge() {
 
 /// Lets the last domain propose to dissolve a federation after a short time for votes.
 fn soon(world: &mut World, id: FederationId) -> Digest {
-    let (purpose, lasts) = (Change::DissolveFederation, Span::secs(20));
+    let purpose = Change::DissolveFederation;
+    let lasts = Span::secs(20);
     world
         .apply(3, |governance, now, by, changed| {
             governance.propose(now, by, Some(id), purpose, lasts, [1; 16], changed)
@@ -410,7 +412,8 @@ fn foreign_federations_do_not_displace_own() {
     let founders = |world: &World, who: &[usize]| {
         let mut members: Vec<Domain> = who.iter().map(|n| world.domains[*n].domain.clone()).collect();
         members.sort_by_key(|domain| domain.key);
-        let (name, description) = ("archipelago".to_owned(), String::new());
+        let name = "archipelago".to_owned();
+        let description = String::new();
         Change::CreateFederation { name, description, statute: statute(Policy::Majority), members }
     };
     let own = world.federation(Policy::Majority, 2);

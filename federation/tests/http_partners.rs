@@ -16,7 +16,8 @@ use rear_proto::{
 const PLATFORM: DomainKey = DomainKey([7; 32]);
 
 fn plan(address: &str) -> OperatorCommand {
-    let (address, id) = (address.to_owned(), "platform".to_owned());
+    let address = address.to_owned();
+    let id = "platform".to_owned();
     let web = HttpPartner::new(address, [7; 32], id, String::new());
     OperatorCommand::PlanHttp { name: "platform".to_owned(), domain: PLATFORM, web }
 }
@@ -104,7 +105,8 @@ fn another_address_is_tried_at_once_and_after_a_restart() {
 
 /// Returns a certificate whose chain has the greatest size, and so needs several extensions.
 fn certificate(number: u8) -> PresentedCertificate {
-    let (content, key) = ([number; 32], [number; 32]);
+    let content = [number; 32];
+    let key = [number; 32];
     let facts = CertificateFacts { content, names: [0; 32], key, starts: Time(0), expires: Time(u64::MAX) };
     PresentedCertificate { fingerprint: [number; 32], facts, chain: vec![vec![number; 12 << 10]] }
 }
@@ -140,7 +142,8 @@ fn requests_are_bounded_and_replace_only_rejected_ones() {
     let mut net = net();
     net.found_as(1, "alpha", Role::Supernode, Config { requests: true, ..Config::default() });
     let ask = |net: &mut Net, number: u8| {
-        let (name, address) = (format!("p{number}"), "https://192.0.2.1".to_owned());
+        let name = format!("p{number}");
+        let address = "https://192.0.2.1".to_owned();
         let source = Some([192, 0, 2, number / 100].into());
         let request = HttpRequest {
             id: name.clone(),
@@ -217,7 +220,8 @@ fn a_refused_caller_hides_no_trouble_and_is_shown_for_a_day() {
 fn the_planned_description_survives_a_restart() {
     let mut net = planned();
     let description = Box::new(Description { operator: Some("Gamma".to_owned()), ..Description::default() });
-    let (partner, expected) = ("platform".to_owned(), description.clone());
+    let partner = "platform".to_owned();
+    let expected = description.clone();
     net.done(1, OperatorCommand::SetPlannedDescription { partner, description });
     net.restart(1);
     assert_eq!(net.nodes[&1].manager.interconnect().link(&PLATFORM).unwrap().planned_description(), Some(&*expected));
@@ -235,7 +239,9 @@ fn a_request_cannot_claim_the_id_of_a_fellow_member_of_a_federation() {
     net.advance(Span::secs(2));
     founded(&mut net, 3, statute(Policy::All));
     assert!(net.nodes[&1].manager.interconnect().link(&key("gamma")).is_none());
-    let (name, address, id) = ("stranger".to_owned(), "https://192.0.2.1".to_owned(), key("gamma").to_string());
+    let name = "stranger".to_owned();
+    let address = "https://192.0.2.1".to_owned();
+    let id = key("gamma").to_string();
     let request = HttpRequest {
         id,
         name: name.clone(),

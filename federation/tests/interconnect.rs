@@ -93,8 +93,10 @@ impl Two {
     }
 
     fn deliver(&mut self, to: usize, statement: Statement, acknowledged: bool) {
-        let (from, number) = (1 - to, statement.number);
-        let (used, zones) = (&self.running[to], self.sides[to].clone());
+        let from = 1 - to;
+        let number = statement.number;
+        let used = &self.running[to];
+        let zones = self.sides[to].clone();
         let decide = |zone: &ZoneId| {
             assert!(zones.zones().any(|(known, _)| known == zone));
             grant(zone)
@@ -457,7 +459,8 @@ proptest! {
             for z in 1..4 {
                 prop_assert_eq!(two.registration(n, Role::Consumer, z), two.registration(other, Role::Provider, z));
             }
-            let (here, there) = (two.sides[n].link(&KEYS[other]).unwrap(), two.sides[other].link(&KEYS[n]).unwrap());
+            let here = two.sides[n].link(&KEYS[other]).unwrap();
+            let there = two.sides[other].link(&KEYS[n]).unwrap();
             prop_assert_eq!(here.federator(), two.sides[other].federator());
             let shared: Vec<_> = two.sides[other].zones().filter(|(zone, _)| there.is_visible(zone)).collect();
             prop_assert!(shared.iter().all(|(zone, _)| here.granted(zone).is_some()));
@@ -467,7 +470,8 @@ proptest! {
         for n in [0, 1] {
             for other in [n, 1 - n] {
                 for obstacle in two.sides[other].removal_blockers(&KEYS[1 - other], &none).unwrap() {
-                    let (side, partner) = (&mut two.sides[other], KEYS[1 - other]);
+                    let side = &mut two.sides[other];
+                    let partner = KEYS[1 - other];
                     match obstacle {
                         Obstacle::Registration { by: Side::Ours, zone, .. } => {
                             side.deregister_zone(&zone, &partner, &none).unwrap();

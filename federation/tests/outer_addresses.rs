@@ -15,7 +15,8 @@ fn outer(n: u8) -> Vec<String> {
 
 /// Beta has two supernodes with outer addresses, and a plain node; alpha is its partner.
 fn partners() -> Net {
-    let (mut net, config) = (net(), |n| Config { outer_addresses: outer(n), ..Config::default() });
+    let mut net = net();
+    let config = |n| Config { outer_addresses: outer(n), ..Config::default() };
     net.found_as(ALPHA, "alpha", Role::Supernode, Config::default());
     net.found_as(BETA, "beta", Role::Supernode, config(BETA));
     net.join(OTHER, BETA, Role::Supernode, config(OTHER));
@@ -70,7 +71,8 @@ fn members_keep_dialling_the_inner_addresses() {
 
 #[test]
 fn a_supernode_tells_partners_no_more_outer_addresses_than_it_tells_issuers() {
-    let (mut net, outer_addresses) = (net(), (0..16).flat_map(outer).collect());
+    let mut net = net();
+    let outer_addresses = (0..16).flat_map(outer).collect();
     net.found_as(BETA, "beta", Role::Supernode, Config { outer_addresses, ..Config::default() });
     assert_eq!(net.partner_invite(BETA, "alpha", Span::secs(60)).unwrap().inviter.addresses.len(), 15);
 }

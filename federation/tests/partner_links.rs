@@ -79,7 +79,8 @@ impl Orders for Net {
             free: None,
             returns: false,
         };
-        let (order, route) = (AllocationId([number; 16]), Ok(OrderRoute::Here(kernel::FlavourId([1; 16]))));
+        let order = AllocationId([number; 16]);
+        let route = Ok(OrderRoute::Here(kernel::FlavourId([1; 16])));
         self.input(BETA, Input::Manager(ToFederation::TakeQuota { order, quota_order: Box::new(quota_order), route }));
         self.quota_results.pop().unwrap().2
     }
@@ -145,7 +146,8 @@ fn an_order_that_returns_to_data_may_exceed_only_the_quota_of_storage() {
             free: None,
             returns,
         });
-        let (order, route) = (AllocationId([number; 16]), Ok(OrderRoute::Here(kernel::FlavourId([1; 16]))));
+        let order = AllocationId([number; 16]);
+        let route = Ok(OrderRoute::Here(kernel::FlavourId([1; 16])));
         net.input(BETA, Input::Manager(ToFederation::TakeQuota { order, quota_order, route }));
         assert_eq!(net.quota_results.pop().unwrap().2.is_ok(), passes, "{number}");
     }
@@ -168,7 +170,8 @@ fn quota_is_enforced_and_returned() {
     // of these is new.
     net.restart(BETA);
     let mut out = Vec::new();
-    let (now, orders) = (net.now, [2, 4].map(|n| AllocationId([n; 16])));
+    let now = net.now;
+    let orders = [2, 4].map(|n| AllocationId([n; 16]));
     net.nodes.get_mut(&BETA).unwrap().manager.reconcile(now, orders.into_iter(), &mut out);
     assert_eq!(net.nodes[&BETA].manager.zones().taken(&key("alpha"), &zone_id(1)).cpu, Quantity::units(2));
     // A zone that is not registered has no quota.
@@ -198,7 +201,8 @@ fn guaranteed_capacity_is_kept_for_its_partner() {
             free,
             returns: false,
         };
-        let (order, route) = (AllocationId([number; 16]), Ok(OrderRoute::Here(kernel::FlavourId([1; 16]))));
+        let order = AllocationId([number; 16]);
+        let route = Ok(OrderRoute::Here(kernel::FlavourId([1; 16])));
         net.input(BETA, Input::Manager(ToFederation::TakeQuota { order, quota_order: Box::new(quota_order), route }));
         net.quota_results.pop().unwrap().2.map_err(|refusal| refusal.code())
     };
@@ -387,7 +391,8 @@ fn both_sides_agree_after_crash_at_any_step() {
 
 #[track_caller]
 fn assert_sides_agree(net: &Net, when: &str) {
-    let (alpha, beta) = (net.link(ALPHA, "beta"), net.link(BETA, "alpha"));
+    let alpha = net.link(ALPHA, "beta");
+    let beta = net.link(BETA, "alpha");
     for (ours, theirs) in [(alpha, beta), (beta, alpha)] {
         assert!(ours.pending_statement().is_none(), "{when}: the partner has not received everything");
         assert_eq!(ours.federation(Role::Consumer), theirs.federation(Role::Provider), "{when}");
@@ -521,7 +526,8 @@ fn late_answer_does_not_bring_a_removed_domain_back() {
     let secrets = describe_both(&mut net);
     net.done(ALPHA, plan("beta", BETA, secrets[1]));
     net.done(BETA, plan("alpha", ALPHA, secrets[0]));
-    let (now, mut out) = (net.now, Vec::new());
+    let now = net.now;
+    let mut out = Vec::new();
     let verb = Box::new(OperatorCommand::Register("beta".to_owned()));
     let known = CommandContext { uses: Vec::new(), offers: Vec::new() };
     let register = Input::OperatorCommand { ticket: Ticket(u64::MAX), verb, known };

@@ -85,7 +85,8 @@ fn waiting_requests_are_limited_and_rejected_ones_make_room() {
     let ask = |net: &mut Net, n: u8| {
         net.found_as(n, &format!("d{n}"), rear_proto::membership::Role::Supernode, federation::Config::default());
         net.connect(n, BETA);
-        let (node, address) = (party(n).node, [192, 0, 2, n / 200].into());
+        let node = party(n).node;
+        let address = [192, 0, 2, n / 200].into();
         net.input(BETA, federation::Input::PeerFrom { node, address });
         // A refused request is repeated later, so its result says nothing.
         let _ = net.operate(n, request(BETA, "beta"));

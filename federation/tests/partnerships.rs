@@ -260,7 +260,8 @@ fn a_failed_acceptance_names_a_remedy_or_the_inviters_reason() {
     ] {
         let mut net = Net::two();
         let token = net.partner_invite(1, "beta", DAY).unwrap();
-        let (ticket, now) = (kernel::Ticket(900), net.now);
+        let ticket = kernel::Ticket(900);
+        let now = net.now;
         let manager = &mut net.nodes.get_mut(&11).unwrap().manager;
         let mut out = Vec::new();
         let accept = Input::PartnerAccept { ticket, token: Box::new(token), name: "alpha".to_owned() };
@@ -451,7 +452,8 @@ fn a_second_invitation_does_not_undo_a_suspension() {
     let mut net = Net::two();
     net.join(2, 1, Role::Supernode, Config::default());
     net.connect(1, 2);
-    let (first, second) = (net.partner_invite(1, "beta", DAY).unwrap(), net.partner_invite(2, "beta", DAY).unwrap());
+    let first = net.partner_invite(1, "beta", DAY).unwrap();
+    let second = net.partner_invite(2, "beta", DAY).unwrap();
     for n in [1, 2] {
         net.connect(n, 11);
     }

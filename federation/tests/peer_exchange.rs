@@ -98,7 +98,8 @@ fn pending_hello_does_not_suppress_member_names() {
     let mut net = Net::domain(3);
     net.disconnect(1, 2);
     net.advance(Span::secs(60));
-    let (now, mut out) = (net.now, Vec::new());
+    let now = net.now;
+    let mut out = Vec::new();
     let manager = &mut net.nodes.get_mut(&1).unwrap().manager;
     manager.handle(now, Input::PeerUp { party: party(2) }, &mut out);
     manager.handle(now, Input::Addresses(addresses(7)), &mut out);

@@ -169,7 +169,8 @@ fn a_removed_member_loses_its_zones_and_contracts_but_stays_a_partner() {
     campus.net.order(1, 1, 1).unwrap();
     campus.net.order(2, 1, 1).unwrap();
     let made = |number| {
-        let (order, contract) = (AllocationId([number; 16]), ContractId([number + 10; 16]));
+        let order = AllocationId([number; 16]);
+        let contract = ContractId([number + 10; 16]);
         Input::Manager(ToFederation::ContractMade { order, contract })
     };
     campus.net.input(BETA, made(1));
@@ -187,7 +188,8 @@ fn a_removed_member_loses_its_zones_and_contracts_but_stays_a_partner() {
     assert_eq!(campus.net.partner_accept(ALPHA, &token, "gamma").unwrap_err().code(), Code::NotAMember);
     campus.admit(DELTA);
     campus.net.advance(MOMENT);
-    let (at, message) = (crate::common::party(DELTA), String::new());
+    let at = crate::common::party(DELTA);
+    let message = String::new();
     let request = OperatorCommand::Request { name: "delta".to_owned(), domain: key("delta"), at, message };
     campus.net.operate(ALPHA, request).unwrap();
     campus.net.advance(Span::secs(60));

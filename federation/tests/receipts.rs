@@ -96,7 +96,8 @@ fn any_change_to_a_receipt_is_noticed() {
     }
 
     let forged = |by: u8, change: fn(&mut federation::receipt::UsageStatement)| {
-        let (mut forged, mut statement) = (receipt.clone(), receipt.0[1].0.claimed().unwrap().clone());
+        let mut forged = receipt.clone();
+        let mut statement = receipt.0[1].0.claimed().unwrap().clone();
         change(&mut statement);
         forged.0[1].0 = Signed::new(statement, &signer(by));
         forged.verify().unwrap_err()

@@ -114,7 +114,8 @@ fn send_issuer_list(net: &mut Net, n: u8, list: Signed<IssuerList>) {
 /// Sends a description to a node, with the proof of membership of any node.
 fn described(net: &mut Net, n: u8, from: u8, proof: Option<u8>, descriptor: Signed<Descriptor>) {
     let credentials = proof.and_then(|n| net.nodes[&n].manager.own_domain().credentials());
-    let (descriptor, extensions) = (Some(descriptor), Extensions::new());
+    let descriptor = Some(descriptor);
+    let extensions = Extensions::new();
     let hello = Hello { credentials, descriptor, addresses: vec![], now: net.now, extensions };
     net.send(from, n, FederationRequest::Hello(Box::new(recoded(&hello))));
 }

@@ -59,7 +59,8 @@ fn every_supernode_knows_who_borrows_a_machine() {
 
     let OperatorCommand::CreateZone(mut zone) = crate::partner_links::zone(2) else { unreachable!() };
     (zone.info.id, zone.nodes) = (federation::loan_zone(&id(12)).parse().unwrap(), Nodes::Listed([id(12)].into()));
-    let (machine, to) = (zone.info.id.clone(), Some("alpha".to_owned()));
+    let machine = zone.info.id.clone();
+    let to = Some("alpha".to_owned());
     net.lend(BETA, OperatorCommand::Lend { zone, to: to.clone(), limit: Vec::new(), ttl: DAY }).unwrap();
     assert_eq!(phases(&mut net), [Some(LoanPhase::Active); 2]);
     net.operate(BETA, OperatorCommand::EndLoan { zone: machine, to }).unwrap();

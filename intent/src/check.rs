@@ -115,7 +115,8 @@ impl Intent {
 
     /// Checks that the names of workloads and replicas are unique, since users refer to them by name.
     fn check_names(&self) -> Checked {
-        let (mut workloads, mut names) = (BTreeSet::new(), BTreeSet::new());
+        let mut workloads = BTreeSet::new();
+        let mut names = BTreeSet::new();
         for (at, component) in self.workloads.iter().enumerate() {
             let name = &component.workload.name;
             if !workloads.insert(name) {
@@ -223,7 +224,8 @@ fn check_resources(path: &str, workload: &Workload) -> Checked {
 
 fn check_ports(path: &str, workload: &Workload) -> Checked {
     most(&format!("{path}.ports"), "ports", workload.ports.len(), MAX_PORTS)?;
-    let (mut names, mut numbers) = (BTreeSet::new(), BTreeSet::new());
+    let mut names = BTreeSet::new();
+    let mut numbers = BTreeSet::new();
     for (at, port) in workload.ports.iter().enumerate() {
         let path = format!("{path}.ports[{at}]");
         label(&format!("{path}.name"), &port.name)?;

@@ -58,7 +58,8 @@ impl Intent {
     }
 
     fn awaits_itself(&self, component: &Component) -> bool {
-        let (mut earlier, mut open) = (BTreeSet::new(), Vec::from_iter(component.after.keys()));
+        let mut earlier = BTreeSet::new();
+        let mut open = Vec::from_iter(component.after.keys());
         while let Some(name) = open.pop() {
             if earlier.insert(name) {
                 open.extend(self.component(name).into_iter().flat_map(|first| first.after.keys()));

@@ -176,7 +176,8 @@ fn read_intent(document: &Node) -> Result<Parsed, ParseError> {
     let spec =
         fields.required("spec")?.map(&["workloads", "where", "price", "term", "wait", "priority", "away", "uses"])?;
     let mut files = BTreeMap::new();
-    let (mut workloads, mut job_files) = (Vec::new(), JobFiles::default());
+    let mut workloads = Vec::new();
+    let mut job_files = JobFiles::default();
     for (at, item) in spec.required("workloads")?.list()?.enumerate() {
         let (component, file) = read_component(&item, &mut job_files)?;
         workloads.push(component);
@@ -185,7 +186,8 @@ fn read_intent(document: &Node) -> Result<Parsed, ParseError> {
     let place = spec.optional("where").map_or_else(|| Ok(Constraints::default()), |at| read_place(&at))?;
     let (ceiling, gpu_ceiling) = spec.optional("price").map_or(Ok((None, None)), |at| read_ceilings(&at))?;
     let term = spec.parsed("term")?.unwrap_or(DEFAULT_TERM);
-    let (wait, away) = (spec.parsed("wait")?, spec.parsed("away")?);
+    let wait = spec.parsed("wait")?;
+    let away = spec.parsed("away")?;
     let intent = Intent {
         name,
         workloads,
@@ -212,13 +214,16 @@ fn read_intent(document: &Node) -> Result<Parsed, ParseError> {
 /// Rejects other kinds of documents first, so that the error doesn't complain about their unknown keys.
 fn check_kind(root: &ValueReader<'_>) -> Result<(), ParseError> {
     let fields = root.open()?;
-    let (version, kind) = (fields.required("apiVersion")?, fields.required("kind")?);
-    let (is_version, is_kind) = (version.text()?, kind.text()?);
+    let version = fields.required("apiVersion")?;
+    let kind = fields.required("kind")?;
+    let is_version = version.text()?;
+    let is_kind = kind.text()?;
     if is_version == API_VERSION && is_kind == KIND {
         return Ok(());
     }
     let only = format!("only {API_VERSION} {KIND} is supported");
-    let (is_version, is_kind) = (reader::excerpt(is_version), reader::excerpt(is_kind));
+    let is_version = reader::excerpt(is_version);
+    let is_kind = reader::excerpt(is_kind);
     if is_kind == KIND {
         return Err(version.fail(format!("unknown version '{is_version}': {only}")));
     }
@@ -346,7 +351,8 @@ fn read_resources(at: &ValueReader<'_>) -> Result<Resources, ParseError> {
     // Both are required; this reports a missing one as missing.
     fields.required("cpu")?;
     fields.required("memory")?;
-    let (cpu, memory) = (amount("cpu")?, amount("memory")?);
+    let cpu = amount("cpu")?;
+    let memory = amount("memory")?;
     if !memory.is_zero() && memory < Quantity::bytes(1 << 10) {
         return Err(fields.required("memory")?.fail("this is less than a KiB: write a unit such as Mi or Gi"));
     }

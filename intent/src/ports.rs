@@ -104,7 +104,8 @@ impl Intent {
     /// Checks that only containers ask for UDP or for all ports, and that the latter have their own names.
     pub(super) fn check_protocols(&self) -> Checked {
         for (at, component) in self.workloads.iter().enumerate() {
-            let (path, workload) = (format!("spec.workloads[{at}]"), &component.workload);
+            let path = format!("spec.workloads[{at}]");
+            let workload = &component.workload;
             let has_udp = workload.ports.iter().any(|port| port.protocol == Protocol::Udp);
             if matches!(workload.image, Image::Wasm { .. }) && (has_udp || workload.all_ports) {
                 return wrong(

@@ -185,7 +185,8 @@ impl Digest {
     /// # Errors
     /// Those of `content`.
     pub fn of_content(mut content: impl Read) -> io::Result<Self> {
-        let (mut hasher, mut block) = (Sha256::new(), vec![0; 1 << 18]);
+        let mut hasher = Sha256::new();
+        let mut block = vec![0; 1 << 18];
         loop {
             match content.read(&mut block) {
                 Ok(0) => return Ok(Self(hasher.finalize().into())),
@@ -323,7 +324,8 @@ mod tests {
 
     #[test]
     fn ids_serialise_as_text_in_json() {
-        let (node, key) = (NodeId([7; 32]), Key([8; 16]));
+        let node = NodeId([7; 32]);
+        let key = Key([8; 16]);
         let text = serde_json::to_string(&(node, key)).unwrap();
         assert_eq!(text, format!("[\"{node}\",\"{key}\"]"));
         assert_eq!(serde_json::from_str::<(NodeId, Key)>(&text).unwrap(), (node, key));

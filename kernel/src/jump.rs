@@ -122,7 +122,8 @@ mod tests {
 
     #[test]
     fn small_steps_back_add_up_to_a_jump() {
-        let (mut watch, last_time) = (watch(), Time(10 * HOUR));
+        let mut watch = watch();
+        let last_time = Time(10 * HOUR);
         for step in 1..=3 {
             assert_eq!(watch.check(Time(last_time.0 - step * 10_000), Span::ZERO, last_time), None);
         }
@@ -170,7 +171,8 @@ mod tests {
 
     #[test]
     fn a_restart_applies_only_large_corrections() {
-        let (last_time, since) = (Time(12 * HOUR), Some(Time(11 * HOUR)));
+        let last_time = Time(12 * HOUR);
+        let since = Some(Time(11 * HOUR));
         for (since, wall, goes_on, moves) in [
             // Two hours back: the clock was wrong, and all times that were taken from it move.
             (since, 10 * HOUR, 9 * HOUR, Some(11 * HOUR)),

@@ -231,7 +231,8 @@ fn exact(mantissa: u128, factor: Factor, places: u32) -> Result<u128, &'static s
         }
         Factor::Two(power) => {
             // 2^p × 10^9 / 10^places: cancel the tens first, so that the product stays small.
-            let (mut mantissa, mut tens) = (mantissa, 9 - places as i32);
+            let mut mantissa = mantissa;
+            let mut tens = 9 - places as i32;
             let mut twos = power;
             while tens < 0 && twos > 0 && mantissa.is_multiple_of(5) {
                 mantissa /= 5;
@@ -285,7 +286,8 @@ impl fmt::Display for Quantity {
         match self.family {
             // Small or fractional amounts are easier to read in decimal, and stay exact.
             Family::Binary if whole && self.nanos >= 1024 * NANO => {
-                let (mut number, mut step) = (self.nanos / NANO, 0);
+                let mut number = self.nanos / NANO;
+                let mut step = 0;
                 while step < 6 && number.is_multiple_of(1024) {
                     (number, step) = (number / 1024, step + 1);
                 }
@@ -295,7 +297,8 @@ impl fmt::Display for Quantity {
                 if self.nanos == 0 {
                     return f.write_str("0");
                 }
-                let (mut number, mut step) = (self.nanos, 0);
+                let mut number = self.nanos;
+                let mut step = 0;
                 while step < 9 && number.is_multiple_of(1000) {
                     (number, step) = (number / 1000, step + 1);
                 }

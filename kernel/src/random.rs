@@ -71,7 +71,8 @@ mod tests {
         let mut rng = Rng::from_number(1);
         let numbers = [rng.number(), rng.number()];
         assert_eq!(numbers, [17_971_643_333_364_160_609, 12_751_046_405_260_142_922]);
-        let (mut a, mut b) = (Rng::from_seed([1; 32]), Rng::from_seed([1; 32]));
+        let mut a = Rng::from_seed([1; 32]);
+        let mut b = Rng::from_seed([1; 32]);
         assert_eq!(a.bytes::<64>(), b.bytes::<64>());
         assert_ne!(a.number(), Rng::from_seed([2; 32]).number());
     }
@@ -102,7 +103,8 @@ mod tests {
         let mut fork = rng.fork();
         assert_ne!(fork.bytes::<16>(), rng.bytes::<16>());
         // Draws from the fork don't change its parent.
-        let (mut drawn, mut idle) = (Rng::from_number(3), Rng::from_number(3));
+        let mut drawn = Rng::from_number(3);
+        let mut idle = Rng::from_number(3);
         drawn.fork().number();
         let _ = idle.fork();
         assert_eq!(drawn.number(), idle.number());

@@ -40,7 +40,8 @@ impl ClockCorrection {
         if at < self.since || at == Time::default() || at == Time::MAX {
             return at;
         }
-        let (back, ahead) = (self.before.since(self.after), self.after.since(self.before));
+        let back = self.before.since(self.after);
+        let ahead = self.after.since(self.before);
         // The wrong clock was far behind. This time was taken from the right clock, before the wrong period.
         if self.before + LONG < at && at < self.since + ahead {
             return at;
@@ -185,10 +186,12 @@ mod tests {
 
     #[test]
     fn correcting_a_clock_that_started_far_behind_keeps_older_times() {
-        let (since, last_time) = (Time(480_000 * HOURS), Time(480_012 * HOURS));
+        let since = Time(480_000 * HOURS);
+        let last_time = Time(480_012 * HOURS);
         // A machine without a battery-backed clock starts in 1970, or at the build date of its system.
         for begin in [Time(10_000), Time(430_000 * HOURS)] {
-            let (minute, lease) = (Span::secs(60), Span::secs(30));
+            let minute = Span::secs(60);
+            let lease = Span::secs(30);
             let back = ClockCorrection { since, before: last_time, after: begin };
             let right =
                 ClockCorrection { since: back.rebased(since), before: begin + minute, after: last_time + minute };

@@ -115,7 +115,8 @@ impl Resources {
     pub fn checked_sub(&self, part: &Self) -> Result<Self, Shortage> {
         let mut left = *self;
         for resource in Resource::ALL {
-            let (available, wanted) = (self.of(resource), part.of(resource));
+            let available = self.of(resource);
+            let wanted = part.of(resource);
             *left.of_mut(resource) = available.checked_sub(wanted).ok_or(Shortage { resource, wanted, available })?;
         }
         Ok(left)

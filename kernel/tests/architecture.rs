@@ -418,7 +418,8 @@ fn each_crate_uses_only_those_of_ours_that_it_may() {
     for package in metadata.workspace_packages() {
         let part = package.name.strip_prefix("daemon-");
         for dependency in package.dependencies.iter().filter(|dependency| ours.contains(&dependency.name)) {
-            let (user, used) = (&package.name, &dependency.name);
+            let user = &package.name;
+            let used = &dependency.name;
             let is_allowed = match used.strip_prefix("daemon-") {
                 Some(used) => part.map_or(user.as_str() == "daemon", |part| parts[part].contains(&used)),
                 None => table[whole(user)].contains(&used.as_str()),

@@ -86,7 +86,8 @@ impl Manager {
 }
 
 fn change(item: &ItemName, name: &RevisionName, revision: &Revision, may_pass_on: bool) -> Option<Change> {
-    let (item, name) = (item.clone(), name.clone());
+    let item = item.clone();
+    let name = name.clone();
     match &revision.state {
         State::Draft => None,
         State::Released(release) => Some(Change::Released { item, release: release.clone(), may_pass_on }),

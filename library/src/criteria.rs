@@ -144,7 +144,8 @@ mod tests {
 
     #[test]
     fn a_revision_must_meet_every_criterion() {
-        let (kinds, with_file) = (vec![Kind::Files], Some("*.onnx".to_owned()));
+        let kinds = vec![Kind::Files];
+        let with_file = Some("*.onnx".to_owned());
         let criteria = Criteria { licences: Vec::new(), kinds, with_file, max_bytes: Some(10) };
         let blobs = |sizes: [u64; 2]| sizes.map(|size| Blob { digest: Digest::of(b""), size });
         assert!(criteria.accept_release(None, &blobs([4, 6])));

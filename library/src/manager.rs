@@ -178,7 +178,10 @@ impl Manager {
             Command::Unshare { item, partner } => self.share(cx, &item, partner, None)?,
             Command::Subscribe { partner, pattern, criteria, every, copies_files, keep } => {
                 criteria.check()?;
-                let (position, asked, failure, criteria) = (Position::default(), None, None, *criteria);
+                let position = Position::default();
+                let asked = None;
+                let failure = None;
+                let criteria = *criteria;
                 let new =
                     Subscription { partner, pattern, every, copies_files, keep, position, asked, failure, criteria };
                 return self.subscriptions.add(cx, new).map(Some);
@@ -222,7 +225,8 @@ impl Manager {
                 let item = copy_name(name, &item)?;
                 let (opened, _) =
                     Release::verify(&release).map_err(|error| Refusal::new(Code::Malformed, error.to_string()))?;
-                let (revision, blobs) = (opened.revision.clone(), opened.blobs.clone());
+                let revision = opened.revision.clone();
+                let blobs = opened.blobs.clone();
                 self.may_create(&item, &revision)?;
                 if let Some(known) = self.items.get(&item).and_then(|item| item.revisions.get(&revision)) {
                     // The sender can't replace a release by another one.
@@ -269,7 +273,8 @@ impl Manager {
             let known = self.items.get(item).and_then(|item| item.revisions.get(revision));
             // Removed copies stay away, and those that this domain has released never change.
             if known.is_none_or(|known| is_copy(known) && known.blobs != *blobs) {
-                let (state, from) = (State::Draft, Some(partner));
+                let state = State::Draft;
+                let from = Some(partner);
                 let new = Revision { blobs: blobs.clone(), state, from, may_pass_on: false, change: 0 };
                 self.put(cx, item.clone(), revision.clone(), new);
             }

@@ -22,7 +22,8 @@ struct Library {
 impl Library {
     fn new(seed: u8) -> Self {
         let signer = Signer::from_secret(&[seed; 32]);
-        let (node, key) = (signer.id(), DomainKey(signer.id().0));
+        let node = signer.id();
+        let key = DomainKey(signer.id().0);
         let domain = Domain { name: format!("domain-{seed}"), key };
         let expires = NOW + Span::secs(3600);
         let list = IssuerList { domain, issuers: vec![node], number: 1, expires, extensions: Default::default() };
@@ -69,7 +70,9 @@ impl Library {
     }
 
     fn subscribe(&mut self) -> SubscriptionId {
-        let (partner, pattern, every) = (DomainKey([9; 32]), "*".to_owned(), Span::secs(3600));
+        let partner = DomainKey([9; 32]);
+        let pattern = "*".to_owned();
+        let every = Span::secs(3600);
         let criteria = Box::default();
         let subscribe = Command::Subscribe { partner, pattern, criteria, every, copies_files: true, keep: 2 };
         self.run(subscribe).unwrap().unwrap()
@@ -78,8 +81,10 @@ impl Library {
     /// Stores and releases a revision of `heart`.
     fn release(&mut self, revision: &str) {
         self.store(revision).unwrap();
-        let (item, revision) = ("heart".parse().unwrap(), revision.parse().unwrap());
-        let (licence, description) = ("MIT".to_owned(), String::new());
+        let item = "heart".parse().unwrap();
+        let revision = revision.parse().unwrap();
+        let licence = "MIT".to_owned();
+        let description = String::new();
         self.run(Command::Release { item, revision, licence, description }).unwrap();
     }
 
@@ -122,7 +127,9 @@ fn words(change: &Change) -> String {
 
 #[test]
 fn partner_sees_released_revisions_of_shared_items_only() {
-    let (mut alpha, beta, gamma) = (Library::new(1), Library::new(2), Library::new(3));
+    let mut alpha = Library::new(1);
+    let beta = Library::new(2);
+    let gamma = Library::new(3);
     alpha.release("1");
     alpha.store("2").unwrap();
     assert_eq!(alpha.changes(&beta.key(), Position::default()).0, [""; 0]);
@@ -130,11 +137,13 @@ fn partner_sees_released_revisions_of_shared_items_only() {
     let (changes, position) = alpha.changes(&beta.key(), Position::default());
     assert_eq!(changes, ["heart:1 released"]);
     alpha.release("3");
-    let (item, revision) = ("heart".parse().unwrap(), "1".parse().unwrap());
+    let item = "heart".parse().unwrap();
+    let revision = "1".parse().unwrap();
     alpha.run(Command::Withdraw { item, revision, reason: "it is wrong".to_owned() }).unwrap();
     let (changes, position) = alpha.changes(&beta.key(), position);
     assert_eq!(changes, ["heart:3 released", "heart:1 withdrawn: it is wrong"]);
-    let (digest, heart) = (Digest::of(b"3"), "heart".parse().unwrap());
+    let digest = Digest::of(b"3");
+    let heart = "heart".parse().unwrap();
     assert_eq!(alpha.manager.shared_blob(&beta.key(), &heart, &digest), Some(7));
     assert_eq!(alpha.manager.shared_blob(&beta.key(), &heart, &Digest::of(b"2")), None, "a draft");
     assert_eq!(alpha.manager.shared_blob(&gamma.key(), &heart, &digest), None, "a stranger who knows the digest");
@@ -146,7 +155,8 @@ fn partner_sees_released_revisions_of_shared_items_only() {
 
 #[test]
 fn library_survives_a_restart() {
-    let (mut alpha, beta) = (Library::new(1), Library::new(2));
+    let mut alpha = Library::new(1);
+    let beta = Library::new(2);
     alpha.release("1");
     alpha.share(beta.key(), false);
     let (_, position) = alpha.changes(&beta.key(), Position::default());
@@ -163,12 +173,14 @@ fn library_survives_a_restart() {
 
 #[test]
 fn removed_draft_leaves_no_trace_and_a_removed_release_keeps_its_name() {
-    let (mut alpha, beta) = (Library::new(1), Library::new(2));
+    let mut alpha = Library::new(1);
+    let beta = Library::new(2);
     alpha.release("1");
     alpha.store("2").unwrap();
     alpha.share(beta.key(), false);
     let remove = |revision: &str| {
-        let (item, revision) = ("heart".parse().unwrap(), revision.parse().unwrap());
+        let item = "heart".parse().unwrap();
+        let revision = revision.parse().unwrap();
         Command::Remove { item, revision }
     };
     alpha.run(remove("2")).unwrap();
@@ -181,11 +193,15 @@ fn removed_draft_leaves_no_trace_and_a_removed_release_keeps_its_name() {
 
 #[test]
 fn subscriber_gets_copies_with_their_origin() {
-    let (mut alpha, mut beta, gamma) = (Library::new(1), Library::new(2), Library::new(3));
+    let mut alpha = Library::new(1);
+    let mut beta = Library::new(2);
+    let gamma = Library::new(3);
     ["1", "2", "3"].into_iter().for_each(|revision| alpha.release(revision));
     alpha.share(beta.key(), false);
-    let (partner, pattern) = (alpha.key(), "he*".to_owned());
-    let (criteria, every) = (Box::default(), Span::secs(3600));
+    let partner = alpha.key();
+    let pattern = "he*".to_owned();
+    let criteria = Box::default();
+    let every = Span::secs(3600);
     let subscribe = Command::Subscribe { partner, pattern, criteria, every, copies_files: true, keep: 2 };
     let subscription = beta.run(subscribe).unwrap().unwrap();
     let LibraryAnswer::Changes { changes, next, .. } = alpha.manager.changes(&beta.key(), Position::default(), "he*")
@@ -217,9 +233,12 @@ fn subscriber_gets_copies_with_their_origin() {
 
 #[test]
 fn copies_from_a_registry_follow_its_tags_until_they_are_released_or_removed() {
-    let (mut beta, gamma) = (Library::new(2), Library::new(3));
-    let (partner, pattern) = (gamma.key(), "*".to_owned());
-    let (criteria, every) = (Box::default(), Span::secs(3600));
+    let mut beta = Library::new(2);
+    let gamma = Library::new(3);
+    let partner = gamma.key();
+    let pattern = "*".to_owned();
+    let criteria = Box::default();
+    let every = Span::secs(3600);
     let subscribe = Command::Subscribe { partner, pattern, criteria, every, copies_files: true, keep: 2 };
     let subscription = beta.run(subscribe).unwrap().unwrap();
     let find = |revisions: &[(&str, &str)]| {
@@ -243,8 +262,10 @@ fn copies_from_a_registry_follow_its_tags_until_they_are_released_or_removed() {
         Command::Share { item: "gamma/app".parse().unwrap(), partner: Library::new(1).key(), may_pass_on: false };
     assert_eq!(beta.run(share).unwrap_err().code(), Code::NotShared, "gamma has not permitted it");
 
-    let (item, revision) = (|| "gamma/app".parse().unwrap(), |name: &str| name.parse().unwrap());
-    let (licence, description) = ("MIT".to_owned(), String::new());
+    let item = || "gamma/app".parse().unwrap();
+    let revision = |name: &str| name.parse().unwrap();
+    let licence = "MIT".to_owned();
+    let description = String::new();
     beta.run(Command::Release { item: item(), revision: revision("2"), licence, description }).unwrap();
     beta.run(Command::Remove { item: item(), revision: revision("latest") }).unwrap();
     beta.run(find(&[("2", "c"), ("latest", "c")])).unwrap();
@@ -351,7 +372,9 @@ fn a_new_subscription_gets_no_answer_for_an_ended_one() {
 
 #[test]
 fn a_subscription_that_was_stored_without_criteria_selects_everything() {
-    let (position, asked, failure) = (Position { run: 3, change: 7 }, Some(NOW), Some("no answer".to_owned()));
+    let position = Position { run: 3, change: 7 };
+    let asked = Some(NOW);
+    let failure = Some("no answer".to_owned());
     let fields = (DomainKey([9; 32]), "he*", Span::secs(60), true, 5_u32, position, asked, &failure);
     let value = [&1_u16.to_le_bytes()[..], &rear_proto::wire::codec::encode(&fields)].concat();
     let mut library = Library::new(1);
@@ -369,7 +392,8 @@ fn main_is_the_newest_release_and_a_draft_only_without_any_release() {
         item.find(&Target::Revision(name.parse().unwrap())).map(|(name, _)| name.to_string())
     };
     let withdraw = |library: &mut Library, revision: &str| {
-        let (item, revision) = ("heart".parse().unwrap(), revision.parse().unwrap());
+        let item = "heart".parse().unwrap();
+        let revision = revision.parse().unwrap();
         library.run(Command::Withdraw { item, revision, reason: String::new() }).unwrap();
     };
     library.store("b").unwrap();

@@ -320,7 +320,8 @@ proptest! {
     #[test]
     fn tunnel_and_router_table_agree(steps in prop::collection::vec((0u8..7, 0u8..4, 0u8..4), 0..60)) {
         let mut manager = Manager::new(Config::default(), signer());
-        let (mut admitted, mut joined) = (BTreeSet::new(), BTreeMap::new());
+        let mut admitted = BTreeSet::new();
+        let mut joined = BTreeMap::new();
         for (what, which, other) in steps {
             let contract = ContractId([which; 16]);
             let input = match what {
@@ -349,7 +350,8 @@ proptest! {
                     other => panic!("message for another manager: {other:?}"),
                 }
             }
-            let (mut ends, mut relays) = (BTreeSet::new(), BTreeMap::new());
+            let mut ends = BTreeSet::new();
+            let mut relays = BTreeMap::new();
             for RouterView { contract, backed_by, .. } in manager.routers() {
                 match backed_by {
                     None => { ends.insert(contract); }

@@ -249,7 +249,8 @@ fn users(users: &[ZoneUser]) -> String {
 
 /// Says since when a provider has been silent, and when its workload moves.
 pub(crate) fn silence(Silent { node, since, until }: &Silent) -> String {
-    let (now, node) = (clock::wall(), short_node_id(node));
+    let now = clock::wall();
+    let node = short_node_id(node);
     let lasts = now.since(*since).rounded();
     let until = until.map(|until| format!("; the workload moves in {}", now.until(until).rounded()));
     format!("unreachable: {node} has not responded for {lasts}{}", until.unwrap_or_default())
@@ -324,7 +325,8 @@ pub(crate) fn places_of_kept(Intent { kept, .. }: &Intent) -> Vec<String> {
     let now = clock::wall();
     let place = |KeptData { workload, node, until, becomes_overdue }: &KeptData| {
         let left = now.until(*until).rounded();
-        let (workload, node) = (workload.cell(), short_node_id(node));
+        let workload = workload.cell();
+        let node = short_node_id(node);
         match (becomes_overdue, *until <= now) {
             (true, true) => format!(
                 "the retention period for the data of {workload} on {node} has ended: its provider \

@@ -47,7 +47,8 @@ pub(crate) fn end_of(id: &str) -> String {
 
 /// Adds the end of the id to names that several nodes have.
 fn distinct(names: BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let (mut seen, mut shared) = (BTreeSet::new(), BTreeSet::new());
+    let mut seen = BTreeSet::new();
+    let mut shared = BTreeSet::new();
     for name in names.values() {
         if !seen.insert(name.clone()) {
             shared.insert(name.clone());

@@ -193,7 +193,8 @@ async fn one_bad_intent_stops_the_whole_submission() {
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_partition_and_unknown_flavour_are_refused() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let (consumer, before) = (&pair.consumer, available(&pair.provider).await);
+    let consumer = &pair.consumer;
+    let before = available(&pair.provider).await;
     let found = consumer.json(&["discover", "cpu>=1"]).await.unwrap();
     let flavour = text(&found["candidates"][0], "id").to_owned();
     let cases = [

@@ -280,7 +280,8 @@ async fn wait_for_offer(supernode: &Node, node: &Node) {
 async fn chain(parties: &[&Node]) {
     let mut behind = Value::Null;
     for (hop, pair) in parties.windows(2).enumerate() {
-        let (buyer, seller) = (pair[0], pair[1]);
+        let buyer = pair[0];
+        let seller = pair[1];
         let at_buyer = between(buyer, buyer.id(), seller.id()).await;
         let at_seller = between(seller, buyer.id(), seller.id()).await;
         for field in ["id", "digest", "partition", "price", "start", "end", "backedBy"] {

@@ -54,7 +54,8 @@ async fn a_large_component_delays_no_other_customer_and_its_compiler_ends_with_w
     let program = Path::new(env!("CARGO_BIN_EXE_tombolo"));
     let installed = tempfile::tempdir_in(program.parent().unwrap()).unwrap();
     fs::hard_link(program, installed.path().join("tombolo")).unwrap();
-    let (own, sandbox) = (Sandbox::new(installed.path().join("tombolo")).unwrap(), sandbox());
+    let own = Sandbox::new(installed.path().join("tombolo")).unwrap();
+    let sandbox = sandbox();
     // A process that stays would run for longer than this test waits.
     let settings = format!("{FAST}[runtime]\ncompile-memory-mib = 8192\n{}", offer("4", "4Gi", 8));
     let mut provider = own.create_domain("provider", "test", &settings).await.unwrap();

@@ -88,7 +88,8 @@ async fn a_folder_stands_for_one_project_inside_it() {
     let node = sandbox.node("node");
     let text: &[u8] = b"services:\n  web: { image: nginx }\n";
     let folder = project(&sandbox, &["dev.yaml", "live.yaml", "a/compose.yaml", "b/compose.yaml"].map(|it| (it, text)));
-    let (a, b) = (folder.join("a"), folder.join("b"));
+    let a = folder.join("a");
+    let b = folder.join("b");
     let submit = async |words: &[&str]| node.command(&[&["submit", "--dry-run"], words].concat()).await.unwrap();
     refused(&submit(&[word(&folder)]).await, 1, &["has no compose.yaml"]);
     refused(&submit(&[word(&a), word(&b)]).await, 1, &["submit it separately"]);

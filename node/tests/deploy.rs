@@ -26,7 +26,8 @@ fn rights_in(file: &str, kind: &str, name: &str) -> Vec<String> {
     let rules = role["rules"].as_array().unwrap().iter();
     let mut rights: Vec<_> = rules
         .flat_map(|rule| {
-            let (verbs, names) = (words(&rule["verbs"]).join(" "), words(&rule["resourceNames"]).join(" "));
+            let verbs = words(&rule["verbs"]).join(" ");
+            let names = words(&rule["resourceNames"]).join(" ");
             let of = move |resource: String| format!("{resource} {names}: {verbs}").replace(" :", ":");
             words(&rule["resources"]).into_iter().map(of)
         })

@@ -64,7 +64,8 @@ async fn faults_of_a_machine_are_found_without_a_daemon() {
     assert!(has(&node, "ledger", "tombolo audit"));
     fs::write(&ledger, intact).unwrap();
 
-    let (dir, key) = (node.dir().to_owned(), node.dir().join("node.key"));
+    let dir = node.dir().to_owned();
+    let key = node.dir().join("node.key");
     let set = |path: &std::path::Path, mode| fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
     set(&dir, 0o755);
     set(&key, 0o644);

@@ -123,7 +123,8 @@ impl Small {
             return None;
         }
         let sandbox = support::sandbox();
-        let (root, config) = (sandbox.path().join("engine"), sandbox.path().join("engine.json"));
+        let root = sandbox.path().join("engine");
+        let config = sandbox.path().join("engine.json");
         let address = format!("unix://{}/socket", sandbox.path().display());
         let disk = PrivateDisk::new(&root, DISK_MIB).await.ok()?;
         fs::write(&config, "{}").unwrap();
@@ -149,11 +150,12 @@ impl Small {
     /// Puts an image with a file of so many MiB into the node's library, and returns its reference.
     async fn publish(&self, name: &str, mib: u64) -> String {
         let login = self.node.json(&["library", "login"]).await.unwrap();
-        let (registry, config) = (text(&login, "registry"), self.sandbox.path().join("docker"));
+        let registry = text(&login, "registry");
+        let config = self.sandbox.path().join("docker");
         let client = |args: &[&str]| docker(&[&["--config", config.to_str().unwrap()], args].concat()).unwrap();
         client(&["login", registry, "--username", text(&login, "user"), "--password", text(&login, "token")]);
-        let (image, script) =
-            (format!("{registry}/{name}:1"), format!("busybox dd if=/dev/zero of=/{name} bs=1M count={mib}"));
+        let image = format!("{registry}/{name}:1");
+        let script = format!("busybox dd if=/dev/zero of=/{name} bs=1M count={mib}");
         let container = client(&["create", "--network", "none", IMAGE, "/bin/sh", "-c", &script]);
         for args in [&["start", "--attach", &container][..], &["commit", &container, &image], &["rm", &container]] {
             client(args);
@@ -183,7 +185,9 @@ async fn below_its_floor_an_engine_sells_nothing_frees_images_then_stops_a_pod_a
     small.node.use_loopback().unwrap();
     small.node.configure(&format!("[vfabric]\ngrace = \"1s\"\n[runtime]\nengine-floor-mib = {FLOOR_MIB}")).unwrap();
     small.node.start().await.unwrap();
-    let (node, sandbox, disk) = (&small.node, &small.sandbox, small.node.disk().unwrap());
+    let node = &small.node;
+    let sandbox = &small.sandbox;
+    let disk = small.node.disk().unwrap();
     assert_eq!(flavour(node).await["characteristics"]["storage"], "128Mi");
 
     let large = submit(node, &pod(sandbox, "large", &small.publish("large", 150).await, ":", "")).await;

@@ -29,7 +29,8 @@ fn relay(socket: &Path, ignored: Option<&'static str>) -> JoinSet<()> {
 
 async fn forward(mut client: UnixStream, ignored: Option<&str>) -> io::Result<()> {
     let mut engine = UnixStream::connect(runtime::find_engine().unwrap()).await?;
-    let ((mut requests, mut to_client), (mut responses, mut to_engine)) = (client.split(), engine.split());
+    let (mut requests, mut to_client) = client.split();
+    let (mut responses, mut to_engine) = engine.split();
     let asking = async {
         let mut bytes = Vec::with_capacity(1 << 16);
         while requests.read_buf(&mut bytes).await? > 0 {

@@ -19,7 +19,9 @@ const CASES: [(&str, &str, &str); 9] = [
 ];
 
 fn spec(line: &str) -> String {
-    let (mut resources, mut replicas, mut line) = ("cpu: 500m, memory: 512Mi", "replicas: 1", line);
+    let mut resources = "cpu: 500m, memory: 512Mi";
+    let mut replicas = "replicas: 1";
+    let mut line = line;
     if line.starts_with("cpu") {
         resources = std::mem::take(&mut line);
     } else if line.starts_with("replicas") {

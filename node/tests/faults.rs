@@ -97,7 +97,8 @@ async fn runs_again(pair: &Pair, id: &str, moment: Moment) {
             let intent = pair.consumer.follow(id, has_result).await.unwrap();
             assert_eq!(intent["phase"], "Running", "{moment:?}: {intent:#}\n{}", pair.consumer.log());
             let page = fetch(&intent).await;
-            let (ours, theirs) = (live_contracts(&pair.consumer).await, live_contracts(&pair.provider).await);
+            let ours = live_contracts(&pair.consumer).await;
+            let theirs = live_contracts(&pair.provider).await;
             seen = format!("page {page:?}, consumer {ours:?}, provider {theirs:?}, intent {intent:#}");
             if page.is_ok_and(|page| page.contains(pair.provider.id())) && ours.len() == 1 && ours == theirs {
                 return;

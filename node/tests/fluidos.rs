@@ -116,7 +116,8 @@ async fn start_cluster() -> (Arc<ApiServer>, String) {
     let endpoints = json!({"apiVersion": "v1", "kind": "Endpoints", "subsets": [{"addresses": [{"ip": "127.0.0.1"}]}]});
     cluster.create("/api/v1/namespaces/default/endpoints/kubernetes", endpoints).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (url, served) = (format!("http://{}", listener.local_addr().unwrap()), Arc::clone(&cluster));
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let served = Arc::clone(&cluster);
     tokio::spawn(async move {
         while let Ok((connection, _)) = listener.accept().await {
             tokio::spawn(Arc::clone(&served).serve(connection));
@@ -128,7 +129,8 @@ async fn start_cluster() -> (Arc<ApiServer>, String) {
 /// Returns the status, and the body as JSON or else as text.
 async fn send(request: RequestBuilder) -> (u16, Value) {
     let response = request.timeout(DEADLINE).send().await.unwrap();
-    let (status, body) = (response.status().as_u16(), response.text().await.unwrap());
+    let status = response.status().as_u16();
+    let body = response.text().await.unwrap();
     (status, serde_json::from_str(&body).unwrap_or(Value::String(body)))
 }
 
@@ -238,7 +240,8 @@ async fn concurrent_buyers_get_no_more_than_the_limits_allow() {
 #[tokio::test]
 async fn purchase_counts_the_nodes_again() {
     let mut market = Market::new("nodes = 2").await;
-    let (first, second) = (ok(market.reserve("200m").await), ok(market.reserve("200m").await));
+    let first = ok(market.reserve("200m").await);
+    let second = ok(market.reserve("200m").await);
     // A node for pods would take the second place in the same way.
     market.seller.stop().await.unwrap();
     market.seller.configure("[virtual-nodes]\nnodes = 1").unwrap();

@@ -38,11 +38,13 @@ impl Partner {
     async fn open() -> Self {
         let (acceptor, fingerprint) = support::https::acceptor();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (port, state) = (listener.local_addr().unwrap().port(), Arc::new(GatewayState::default()));
+        let port = listener.local_addr().unwrap().port();
+        let state = Arc::new(GatewayState::default());
         let shared_state = Arc::clone(&state);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (acceptor, state) = (acceptor.clone(), Arc::clone(&shared_state));
+                let acceptor = acceptor.clone();
+                let state = Arc::clone(&shared_state);
                 tokio::spawn(async move {
                     let Ok(stream) = acceptor.accept(stream).await else { return };
                     state.names.lock().unwrap().push(stream.get_ref().1.server_name().map(str::to_owned));
@@ -108,7 +110,8 @@ async fn plan(alpha: &Node, address: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn refusal_by_a_partner_is_shown_with_its_reason() {
     let sandbox = support::sandbox();
-    let (alpha, gamma) = (alpha(&sandbox).await, Partner::open().await);
+    let alpha = alpha(&sandbox).await;
+    let gamma = Partner::open().await;
     plan(&alpha, &gamma.address(&gamma.fingerprint)).await;
     gamma.refuses(Some((401, "wrong API key")));
     let response = alpha.json(&["partner", "register", "gamma"]).await.unwrap();
@@ -161,7 +164,8 @@ async fn refusal_by_a_partner_is_shown_with_its_reason() {
 #[tokio::test(flavor = "multi_thread")]
 async fn unreachable_and_wrong_partner_are_reported() {
     let sandbox = support::sandbox();
-    let (alpha, gamma) = (alpha(&sandbox).await, Partner::open().await);
+    let alpha = alpha(&sandbox).await;
+    let gamma = Partner::open().await;
     plan(&alpha, &gamma.address(&"ab".repeat(32))).await;
     let response = alpha.json(&["partner", "register", "gamma"]).await.unwrap();
     let expected = [gamma.fingerprint.as_str(), "expected"];

@@ -59,7 +59,8 @@ async fn every_refusal_is_a_problem_document() {
         (Method::POST, "/v1/release", 422),
     ] {
         let response = build_request(&node, method.clone(), path).bearer_auth(token(&node)).send().await.unwrap();
-        let (code, headers) = (response.status().as_u16(), response.headers().clone());
+        let code = response.status().as_u16();
+        let headers = response.headers().clone();
         let problem: Value = response.json().await.unwrap_or_else(|error| panic!("{method} {path}: {error}"));
         assert_eq!((code, &problem["status"]), (status, &status.into()), "{method} {path}: {problem}");
         assert_eq!(headers[header::CONTENT_TYPE], "application/problem+json", "{method} {path}");
@@ -155,7 +156,8 @@ async fn reads_include_all_earlier_writes() {
     let node = sandbox.create_domain("node", "test", &offer("4", "4Gi", 8)).await.unwrap();
     let pollers: Vec<_> = (0..8)
         .map(|number| {
-            let (path, token) = (["/v1/status", "/v1/intents"][number % 2], token(&node));
+            let path = ["/v1/status", "/v1/intents"][number % 2];
+            let token = token(&node);
             let request = build_request(&node, Method::GET, path).bearer_auth(token);
             tokio::spawn(async move {
                 while let Some(retry) = request.try_clone()

@@ -17,10 +17,12 @@ async fn call(node: &tombolo::sandbox::Node, method: Method, path: &str, body: V
 #[tokio::test(flavor = "multi_thread")]
 async fn empty_names_are_refused() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let (consumer, provider) = (&pair.consumer, &pair.provider);
+    let consumer = &pair.consumer;
+    let provider = &pair.provider;
     let id = submit(consumer, &page(&pair.sandbox, "hello")).await;
     running(consumer, &id).await;
-    let (contracts, ours) = (support::live_contracts(consumer).await, flavour(provider).await);
+    let contracts = support::live_contracts(consumer).await;
+    let ours = flavour(provider).await;
     let file = page(&pair.sandbox, "other");
     for empty in ["", " "] {
         for args in [
@@ -58,7 +60,8 @@ async fn empty_names_are_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_command_takes_the_ids_that_tables_print() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let (consumer, provider) = (&pair.consumer, &pair.provider);
+    let consumer = &pair.consumer;
+    let provider = &pair.provider;
     let id = submit(consumer, &page(&pair.sandbox, "hello")).await;
     running(consumer, &id).await;
 

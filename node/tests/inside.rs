@@ -53,7 +53,8 @@ async fn commands_work(_: &Pair, node: &Node) {
     let mut program = node.program();
     program.args(["exec", "box", "--", "cat"]).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut cat = program.spawn().unwrap();
-    let (mut input, sent) = (cat.stdin.take().unwrap(), bytes.clone());
+    let mut input = cat.stdin.take().unwrap();
+    let sent = bytes.clone();
     tokio::spawn(async move { input.write_all(&sent).await.unwrap() });
     let output = cat.wait_with_output().await.unwrap();
     assert!(output.status.success() && output.stdout == bytes, "{}: {} bytes", output.status, output.stdout.len());

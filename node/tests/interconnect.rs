@@ -76,7 +76,8 @@ async fn a_script_of_the_interconnect_works_from_planning_to_tear_down() {
     let one = sandbox.create_domain_as("one", "alpha", "supernode", FAST).await.unwrap();
     let two = sandbox.create_domain_as("two", "beta", "supernode", FAST).await.unwrap();
     let cloudlet = sandbox.join("cloudlet", &two, &format!("{FAST}\n{}", offer("2", "512Mi", 10))).await.unwrap();
-    let (op1, op2) = (created(&one, "op1", "IT").await, created(&two, "op2", "FR").await);
+    let op1 = created(&one, "op1", "IT").await;
+    let op2 = created(&two, "op2", "FR").await;
     let zone =
         |name: &str| json!({ "zoneid": name, "operatorid": "op2", "countrycode": "FR", "cloudlets": [cloudlet.id()] });
     let on = |name: &str, partner: &str| json!({ "zoneid": name, "selfoperatorid": "op2", "federationname": partner });
@@ -118,8 +119,8 @@ async fn a_script_of_the_interconnect_works_from_planning_to_tear_down() {
     assert!(rows(&offered).len() == 2 && rows(&offered).iter().all(|zone| zone["Registered"] == false), "{offered}");
     op1.refused("/auth/federator/partner/zone/register", zones(&["edge-zone-9"]), &["edge-zone-9"]).await;
     op1.done("/auth/federator/partner/zone/register", zones(&["edge-zone-1", "edge-zone-2"])).await;
-    let (ours, theirs) =
-        (op1.fetch("/auth/federation/partner/zone/show").await, op2.fetch("/auth/federation/self/zone/show").await);
+    let ours = op1.fetch("/auth/federation/partner/zone/show").await;
+    let theirs = op2.fetch("/auth/federation/self/zone/show").await;
     for (consumer, provider) in rows(&ours).iter().zip(rows(&theirs)) {
         assert_eq!((&consumer["Registered"], &provider["Registered"]), (&json!(true), &json!(true)));
         assert_eq!(consumer["revision"], provider["revision"], "both sides show the same request number");
@@ -279,7 +280,9 @@ async fn operators_that_speak_http_deal_with_each_other_over_their_gateways() {
         operator.known["federationaddr"] = node.get("/v1/federator").await.unwrap()["gateway"].clone();
         operators.push(operator);
     }
-    let (op1, op2, op3) = (&operators[0], &operators[1], &operators[2]);
+    let op1 = &operators[0];
+    let op2 = &operators[1];
+    let op3 = &operators[2];
     op1.done("/auth/federation/create", planned(op1, op2, "fed2")).await;
     op2.done("/auth/federation/create", planned(op2, op1, "fed1")).await;
     op3.done("/auth/federation/create", planned(op3, op2, "fed2")).await;
@@ -324,7 +327,9 @@ async fn operators_that_speak_http_deal_with_each_other_over_their_gateways() {
 /// Returns the arguments of `partner add` for an operator, as another one would type them.
 fn added<'a>(other: &'a Operator<'_>, name: &'a str) -> Vec<&'a str> {
     let of = |field| text(&other.known, field);
-    let (id, address, secret) = (of("federationid"), of("federationaddr"), of("apikey"));
+    let id = of("federationid");
+    let address = of("federationaddr");
+    let secret = of("apikey");
     vec!["partner", "add", name, "--id", id, "--address", address, "--secret", secret]
 }
 
@@ -333,7 +338,8 @@ async fn each_operator_adds_the_other_in_one_call() {
     let sandbox = support::sandbox();
     let one = sandbox.create_domain_as("one", "alpha", "supernode", FAST).await.unwrap();
     let two = sandbox.create_domain_as("two", "beta", "supernode", FAST).await.unwrap();
-    let (op1, op2) = (created(&one, "op1", "IT").await, created(&two, "op2", "FR").await);
+    let op1 = created(&one, "op1", "IT").await;
+    let op2 = created(&two, "op2", "FR").await;
     let waits = one.expect(&added(&op2, "beta")).await.unwrap();
     assert!(waits.contains("not confirmed yet") && waits.contains("has not added your domain yet"), "{waits}");
     two.expect(&["zone", "create", "turin-edge", "--node", two.id()]).await.unwrap();
@@ -357,7 +363,8 @@ async fn a_partner_with_a_new_certificate_is_accepted_in_one_command() {
     let settings = format!("gateway = [\"127.0.0.1:0\"]\n{FAST}");
     let one = sandbox.create_domain_as("one", "alpha", "supernode", &settings).await.unwrap();
     let mut two = sandbox.create_domain_as("two", "beta", "supernode", &settings).await.unwrap();
-    let (mut op1, mut op2) = (created(&one, "op1", "IT").await, created(&two, "op2", "FR").await);
+    let mut op1 = created(&one, "op1", "IT").await;
+    let mut op2 = created(&two, "op2", "FR").await;
     for operator in [&mut op1, &mut op2] {
         operator.known["federationaddr"] = operator.node.get("/v1/federator").await.unwrap()["gateway"].clone();
     }

@@ -60,7 +60,8 @@ async fn input_that_changes_after_it_was_listed_is_named_unless_it_is_the_comman
     lab.write("index", "old");
     let mut command = lab.run("--stdin --in .", "true");
     let mut job = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let (mut stderr, mut said) = (BufReader::new(job.stderr.take().unwrap()), String::new());
+    let mut stderr = BufReader::new(job.stderr.take().unwrap());
+    let mut said = String::new();
     // The command lists the files, and then waits for the end of its standard input.
     while !said.contains("sending 1 file") {
         assert_ne!(stderr.read_line(&mut said).await.unwrap(), 0, "{said}");

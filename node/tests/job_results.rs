@@ -21,8 +21,8 @@ async fn lost_result_is_an_error_until_a_retry_computes_it_again() {
     finish(lab.program(&["backup", "--results", "--library", "../copy"])).await;
 
     // Task 1 loses its entry in the journal, and task 2 its archive.
-    let (copy, only) =
-        (lab.folder.join("../copy"), |folder| fs::read_dir(folder).unwrap().next().unwrap().unwrap().path());
+    let copy = lab.folder.join("../copy");
+    let only = |folder| fs::read_dir(folder).unwrap().next().unwrap().unwrap().path();
     let job = only(copy.join("results"));
     for file in [job.join("journal"), only(job.join("archives"))] {
         let mut bytes = fs::read(&file).unwrap();

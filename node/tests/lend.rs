@@ -79,7 +79,8 @@ async fn two_labs_get_from_nothing_to_a_container_at_the_other_one() {
         return;
     }
     let sandbox = support::sandbox();
-    let (ben, mira) = (Machine::new(&sandbox, "ben"), Machine::new(&sandbox, "mira"));
+    let ben = Machine::new(&sandbox, "ben");
+    let mira = Machine::new(&sandbox, "mira");
     let (token, terms) = ben.first(&["lend", "--limit", "cpu=1,memory=256Mi"]).await;
     for part in
         ["cpu 1, memory 256", "free of charge", "docker.io", "borrower's library", "no host", "node stop", "--stop"]
@@ -91,9 +92,12 @@ async fn two_labs_get_from_nothing_to_a_container_at_the_other_one() {
         assert!(joined.contains(part), "{part}: {joined}");
     }
 
-    let (login, config) = (mira.0.json(&["library", "login"]).await.unwrap(), sandbox.path().join("docker"));
+    let login = mira.0.json(&["library", "login"]).await.unwrap();
+    let config = sandbox.path().join("docker");
     let client = |args: &[&str]| docker(&[&["--config", config.to_str().unwrap()], args].concat()).unwrap();
-    let (registry, user, token) = (text(&login, "registry"), text(&login, "user"), text(&login, "token"));
+    let registry = text(&login, "registry");
+    let user = text(&login, "user");
+    let token = text(&login, "token");
     let image = format!("{registry}/lent:1");
     import(&image, "page of a borrower\n");
     client(&["login", registry, "--username", user, "--password", token]);
@@ -128,14 +132,15 @@ async fn two_labs_get_from_nothing_to_a_container_at_the_other_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_running_plain_node_without_offers_becomes_a_lender_and_remembers_its_loan() {
     let sandbox = support::sandbox();
-    let (mut ben, mira) = (Machine::new(&sandbox, "ben"), Machine::new(&sandbox, "mira"));
+    let mut ben = Machine::new(&sandbox, "ben");
+    let mira = Machine::new(&sandbox, "mira");
     ben.run(&["init", "--role", "node", "--no-offer", "--runtime", "wasm"]).await;
     ben.0.use_loopback().unwrap();
     ben.0.configure("name = \"lab-of-ben\"").unwrap();
     ben.0.start().await.unwrap();
     let lost = ben.run(&["lend", "--to", "mira", "--limit", "cpu=1", "--price", "2EUR/d", "--reach", "a.test"]).await;
-    let (config, starts) =
-        (ben.0.dir().join("config.toml"), async || ben.0.json(&["status"]).await.unwrap()[0]["starts"].clone());
+    let config = ben.0.dir().join("config.toml");
+    let starts = async || ben.0.json(&["status"]).await.unwrap()[0]["starts"].clone();
     let before = (fs::read_to_string(&config).unwrap(), starts().await);
     let again = ben.0.command(&["lend", "--price", "2EUR/d", "--reach", "a.test"]).await.unwrap();
     assert!(["cpu 1,", "2 EUR/day", "a.test"].iter().all(|part| again.stderr.contains(part)), "{again:?}");
@@ -186,7 +191,8 @@ async fn a_member_gets_the_command_with_which_its_supernode_lends_it() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_terms_are_those_of_the_running_daemon_and_name_all_ways_to_the_machine() {
     let sandbox = support::sandbox();
-    let (ben, mira) = (Machine::new(&sandbox, "ben"), Machine::new(&sandbox, "mira"));
+    let ben = Machine::new(&sandbox, "ben");
+    let mira = Machine::new(&sandbox, "mira");
     let (token, terms) = ben.first(&["lend", "--to", "mira", "--reach", "*"]).await;
     assert!(terms.contains("the whole web") && !terms.contains("and more"), "{terms}");
     mira.first(&["join", &token]).await;
@@ -204,7 +210,8 @@ async fn the_terms_are_those_of_the_running_daemon_and_name_all_ways_to_the_mach
     assert_eq!(terms.contains("own:1"), terms.contains("containers with images"), "{terms}");
     assert_ne!(status().await["starts"], before["starts"]);
 
-    let (config, elsewhere) = (ben.0.dir().join("config.toml"), sandbox.path().join("kept.toml"));
+    let config = ben.0.dir().join("config.toml");
+    let elsewhere = sandbox.path().join("kept.toml");
     fs::rename(&config, &elsewhere).unwrap();
     std::os::unix::fs::symlink(&elsewhere, &config).unwrap();
     ben.run(&["lend", "--reach", "a.test"]).await;
@@ -215,7 +222,8 @@ async fn the_terms_are_those_of_the_running_daemon_and_name_all_ways_to_the_mach
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_daemon_gets_a_signal_and_one_of_node_run_becomes_a_supernode() {
     let sandbox = support::sandbox();
-    let (mut mira, ben) = (Machine::new(&sandbox, "mira"), Machine::new(&sandbox, "ben"));
+    let mut mira = Machine::new(&sandbox, "mira");
+    let ben = Machine::new(&sandbox, "ben");
     mira.run(&["init", "--no-offer", "--runtime", "wasm"]).await;
     mira.0.use_loopback().unwrap();
     mira.0.configure("[transport]\nmap-ports = false\nport-443 = false").unwrap();

@@ -17,8 +17,9 @@ fn has_all(library: &Value, item: &str, revision: &str) -> bool {
 async fn partner_gets_released_revisions_and_nobody_else() {
     let sandbox = support::sandbox();
     let create = |name: &'static str| sandbox.create_domain_as(name, name, "supernode", FAST);
-    let (alpha, mut beta, gamma) =
-        (create("alpha").await.unwrap(), create("beta").await.unwrap(), create("gamma").await.unwrap());
+    let alpha = create("alpha").await.unwrap();
+    let mut beta = create("beta").await.unwrap();
+    let gamma = create("gamma").await.unwrap();
     sandbox.make_partners(&alpha, &beta, "beta", "alpha").await.unwrap();
     sandbox.make_partners(&alpha, &gamma, "gamma", "alpha").await.unwrap();
     let model = sandbox.path().join("model");
@@ -70,7 +71,8 @@ async fn partner_gets_released_revisions_and_nobody_else() {
 async fn publish_refuses_names_before_it_copies_a_file() {
     let sandbox = support::sandbox();
     let create = |name: &'static str| sandbox.create_domain_as(name, name, "supernode", FAST);
-    let (alpha, beta) = (create("alpha").await.unwrap(), create("beta").await.unwrap());
+    let alpha = create("alpha").await.unwrap();
+    let beta = create("beta").await.unwrap();
     sandbox.make_partners(&alpha, &beta, "beta", "alpha").await.unwrap();
     let [small, weights] = ["small", "weights"].map(|name| {
         fs::write(sandbox.path().join(name), name).unwrap();
@@ -123,7 +125,8 @@ async fn publish_refuses_files_whose_contents_are_not_stable() {
 async fn a_fetch_that_cannot_write_a_whole_file_keeps_the_older_one() {
     let sandbox = support::sandbox();
     let node = sandbox.create_domain("alpha", "alpha", FAST).await.unwrap();
-    let (weights, copy) = (sandbox.path().join("weights"), sandbox.path().join("copy"));
+    let weights = sandbox.path().join("weights");
+    let copy = sandbox.path().join("copy");
     fs::write(&weights, vec![7; 1 << 20]).unwrap();
     node.expect(&["library", "publish", "heart:1", weights.to_str().unwrap()]).await.unwrap();
     fs::create_dir(&copy).unwrap();
@@ -146,7 +149,9 @@ async fn docker_pushes_drafts_and_pulls_revisions() {
     let sandbox = support::sandbox();
     let node = sandbox.create_domain_as("alpha", "alpha", "node", FAST).await.unwrap();
     let login = node.json(&["library", "login"]).await.unwrap();
-    let (registry, user, token) = (text(&login, "registry"), text(&login, "user"), text(&login, "token"));
+    let registry = text(&login, "registry");
+    let user = text(&login, "user");
+    let token = text(&login, "token");
     // The client's own file of logins stays as it is.
     let config = sandbox.path().join("docker");
     let client = |args: &[&str]| docker(&[&["--config", config.to_str().unwrap()], args].concat());

@@ -15,7 +15,8 @@ fn items(library: &Value, only_whole: bool) -> Vec<&str> {
 async fn a_subscription_copies_only_revisions_that_meet_all_its_criteria() {
     let sandbox = support::sandbox();
     let create = |name: &'static str| sandbox.create_domain_as(name, name, "supernode", FAST);
-    let (alpha, mut beta) = (create("alpha").await.unwrap(), create("beta").await.unwrap());
+    let alpha = create("alpha").await.unwrap();
+    let mut beta = create("beta").await.unwrap();
     sandbox.make_partners(&alpha, &beta, "beta", "alpha").await.unwrap();
     let large = "7".repeat(20_000);
     // Each of the first ones fails a single criterion. Files are copied in the order of the items.

@@ -117,7 +117,8 @@ async fn a_platform_without_tombolo_reads_what_is_shared_with_it() {
     let sandbox = support::sandbox();
     let (alpha, described) = domain(&sandbox, "alpha").await;
     let gateway = gateway(&alpha, &described);
-    let (gamma, stranger) = (Client::with_certificate(), Client::with_certificate());
+    let gamma = Client::with_certificate();
+    let stranger = Client::with_certificate();
     plan(&alpha, "gamma", &"f3".repeat(32), &format!("https://127.0.0.1:1#{}", gamma.fingerprint())).await;
     let file = sandbox.path().join("weights.bin");
     for (item, bytes) in [("team/heart:1", "the weights"), ("secret:1", "a secret")] {
@@ -168,7 +169,8 @@ async fn a_platform_without_tombolo_reads_what_is_shared_with_it() {
         (&format!("/v2/secret/blobs/{secret}"), &format!("/v2/secret/blobs/{unknown}")),
         (&blob(&secret), &blob(&unknown)),
     ] {
-        let (real, random) = (gamma.get(&gateway, real).await, gamma.get(&gateway, random).await);
+        let real = gamma.get(&gateway, real).await;
+        let random = gamma.get(&gateway, random).await;
         let same = |response: &Response| {
             let text = String::from_utf8_lossy(&response.body).replace("secret", "nobody");
             (response.status, text.replace(&secret[7..], &unknown[7..]))

@@ -139,7 +139,8 @@ async fn the_hub_needs_a_token_which_can_only_read() {
     let sandbox = support::sandbox();
     let node = sandbox.create_domain("alpha", "alpha", FAST).await.unwrap();
     release(&sandbox, &node, "heart:1", "MIT", &[("weights", "1")]).await;
-    let (hub, registry) = (Hub::of(&node).await, Registry::of(&node).await);
+    let hub = Hub::of(&node).await;
+    let registry = Registry::of(&node).await;
     assert_eq!(hub.json("/api/whoami-v2").await["auth"]["accessToken"]["role"], "read");
     for path in ["/api/whoami-v2", "/api/models/heart", "/api/models/lung", "/heart/resolve/1/weights"] {
         let plain = || Client::new().get(format!("{}{path}", hub.endpoint));
@@ -161,7 +162,8 @@ async fn the_hub_needs_a_token_which_can_only_read() {
 async fn a_partners_files_arrive_on_demand_also_at_a_plain_node() {
     let sandbox = support::sandbox();
     let create = |name: &'static str| sandbox.create_domain_as(name, name, "supernode", FAST);
-    let (mut alpha, beta) = (create("alpha").await.unwrap(), create("beta").await.unwrap());
+    let mut alpha = create("alpha").await.unwrap();
+    let beta = create("beta").await.unwrap();
     sandbox.make_partners(&alpha, &beta, "beta", "alpha").await.unwrap();
     let server = sandbox.join("server", &beta, FAST).await.unwrap();
     server.wait_for_peer(&beta).await.unwrap();
@@ -170,7 +172,8 @@ async fn a_partners_files_arrive_on_demand_also_at_a_plain_node() {
     beta.expect(&["library", "subscribe", "alpha"]).await.unwrap();
     beta.until("/v1/library", |table| !rows(table).is_empty()).await.unwrap();
 
-    let (hub, at_server) = (Hub::of(&beta).await, Hub::of(&server).await);
+    let hub = Hub::of(&beta).await;
+    let at_server = Hub::of(&server).await;
     assert_eq!(hub.text("/alpha/team___heart/resolve/main/one").await, "1");
     let info = at_server.json("/api/models/alpha/team___heart").await;
     assert_eq!(at_server.text(&format!("/alpha/team___heart/resolve/{}/two", text(&info, "sha"))).await, "22");

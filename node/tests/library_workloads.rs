@@ -24,7 +24,9 @@ async fn another_domain_runs_an_image_with_files_that_no_registry_has() {
     let settings =
         settings.replace("[rear]\nsettle = \"1s\"\n", "").replace("[vfabric]", "[rear]\nsettle = \"1s\"\n[vfabric]");
     let mut domains = TwoDomains::new(&container_offer("2", 4), &settings).await;
-    let (customer, provider, folder) = (&domains.c, &domains.p, domains.sandbox.path());
+    let customer = &domains.c;
+    let provider = &domains.p;
+    let folder = domains.sandbox.path();
     let before = available(provider).await;
 
     // An interrupted run of this test leaves its image.
@@ -33,7 +35,8 @@ async fn another_domain_runs_an_image_with_files_that_no_registry_has() {
         docker(&["rmi", image]);
     }
     let login = customer.json(&["library", "login"]).await.unwrap();
-    let (registry, config) = (text(&login, "registry"), folder.join("docker"));
+    let registry = text(&login, "registry");
+    let config = folder.join("docker");
     let client = |args: &[&str]| docker(&[&["--config", config.to_str().unwrap()], args].concat()).unwrap();
     client(&["login", registry, "--username", text(&login, "user"), "--password", text(&login, "token")]);
     let image = format!("{registry}/pages:1");
@@ -97,7 +100,8 @@ async fn another_domain_runs_an_image_with_files_that_no_registry_has() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_component_in_another_domain_reads_files_and_cannot_change_them() {
     let domains = TwoDomains::new(&offer("4", "4Gi", 8), FAST).await;
-    let (customer, folder) = (&domains.c, domains.sandbox.path());
+    let customer = &domains.c;
+    let folder = domains.sandbox.path();
     fs::write(folder.join("batch.wasm"), BATCH).unwrap();
     fs::write(folder.join("words.txt"), "model 1\n").unwrap();
     for (name, file) in [("batch:1", "batch.wasm"), ("heart:1", "words.txt")] {
@@ -128,7 +132,8 @@ async fn a_component_in_another_domain_reads_files_and_cannot_change_them() {
     assert!(log.contains("/models/words.txt: "), "{log}");
 
     // The provider has the same file in its own library. But the customer only knows its digest: somebody has removed the file.
-    let (file, secret) = (folder.join("words.txt"), "the provider's model\n");
+    let file = folder.join("words.txt");
+    let secret = "the provider's model\n";
     fs::write(&file, secret).unwrap();
     for node in [customer, &domains.p] {
         node.expect(&["library", "publish", "secret:1", file.to_str().unwrap()]).await.unwrap();
@@ -145,7 +150,8 @@ async fn a_component_in_another_domain_reads_files_and_cannot_change_them() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_files_of_a_customer_leave_room_for_the_provider_and_go_when_it_needs_more() {
     let pair = Pair::new(&offer("4", "4Gi", 8), &format!("{FAST}[library]\nsize = \"1Mi\"\n")).await;
-    let (customer, provider) = (&pair.consumer, &pair.provider);
+    let customer = &pair.consumer;
+    let provider = &pair.provider;
     let publish = async |node: &Node, name: &str, kibibytes: usize| {
         let file = pair.sandbox.path().join(name);
         fs::write(&file, &name.repeat(kibibytes << 10).as_bytes()[..kibibytes << 10]).unwrap();

@@ -61,7 +61,8 @@ impl Service {
 
     /// Runs a command of Docker on the provider's containers whose names end with `suffix`.
     fn docker(&self, command: &str, suffix: &str) -> String {
-        let (label, name) = (format!("label=io.tombolo.node={}", self.pair.provider.id()), format!("name={suffix}$"));
+        let label = format!("label=io.tombolo.node={}", self.pair.provider.id());
+        let name = format!("name={suffix}$");
         let ids = docker(&["ps", "--all", "--quiet", "--filter", &label, "--filter", &name]).unwrap();
         docker(&command.split(' ').chain(ids.lines()).collect::<Vec<_>>()).unwrap()
     }

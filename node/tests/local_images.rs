@@ -28,7 +28,8 @@ async fn built_image_runs_in_another_domain_and_a_rebuild_keeps_the_volume() {
     let settings = FAST.replace("[vfabric]", "[runtime]\nregistries = []\n[vfabric]\nruntimes = [\"wasm\", \"oci\"]");
     let offer = container_offer("2", 4).replace("architecture", "storage = \"1Gi\", architecture");
     let domains = TwoDomains::new(&offer, &settings).await;
-    let (user, folder) = (&domains.c, domains.sandbox.path().join("project"));
+    let user = &domains.c;
+    let folder = domains.sandbox.path().join("project");
     fs::create_dir(&folder).unwrap();
     fs::write(folder.join("compose.yaml"), PROJECT).unwrap();
     fs::write(folder.join("Dockerfile"), format!("FROM {IMAGE}\nCOPY version /")).unwrap();
@@ -69,7 +70,8 @@ async fn image_still_runs_if_another_import_takes_its_tag_before_the_submission(
     let sandbox = support::sandbox();
     let offer = container_offer("2", 4).replace("architecture", "storage = \"1Gi\", architecture");
     let node = sandbox.create_domain("node", "test", &format!("{SETTINGS}\n{offer}")).await.unwrap();
-    let (name, mut digests) = ("tombolo-namesake:1", Vec::new());
+    let name = "tombolo-namesake:1";
+    let mut digests = Vec::new();
     for page in ["first", "second"] {
         import(name, page);
         node.expect(&["library", "import", name, "--as", "imported/namesake:1"]).await.unwrap();

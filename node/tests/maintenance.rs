@@ -55,7 +55,8 @@ async fn a_copy_of_a_running_node_continues_from_its_state() {
     let mut node = sandbox.create_domain("node", "test", &format!("{FAST}\n{}", offer("4", "4Gi", 8))).await.unwrap();
     let intent = submit(&node, &page(&sandbox, "page")).await;
     running(&node, &intent).await;
-    let (copy, model) = (sandbox.path().join("copies/today"), sandbox.path().join("model"));
+    let copy = sandbox.path().join("copies/today");
+    let model = sandbox.path().join("model");
     fs::write(&model, "model 1").unwrap();
     node.expect(&["library", "publish", "heart:1", path(&model)]).await.unwrap();
     let copied = node.json(&["backup", path(&copy), "--library"]).await.unwrap();
@@ -174,7 +175,8 @@ async fn failed_join_keeps_the_token_valid() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_domain_gets_only_a_name_that_its_nodes_can_read() {
     let sandbox = support::sandbox();
-    let (long, longest) = ("x".repeat(257), "x".repeat(256));
+    let long = "x".repeat(257);
+    let longest = "x".repeat(256);
     for name in ["", "two\nlines", &long] {
         let node = sandbox.node("refused");
         let output = node.command(&["init", "--domain", name]).await.unwrap();
@@ -277,7 +279,8 @@ async fn an_audit_accepts_an_older_ledger_and_reports_a_cut_one() {
     let whole = fs::read(&ledger).unwrap();
     fs::write(&ledger, &whole[..whole.len() - 7]).unwrap();
     let report = pair.provider.json(&["audit"]).await.unwrap();
-    let (offset, bytes) = (report["cutOff"]["offset"].as_u64().unwrap(), report["cutOff"]["bytes"].as_u64().unwrap());
+    let offset = report["cutOff"]["offset"].as_u64().unwrap();
+    let bytes = report["cutOff"]["bytes"].as_u64().unwrap();
     assert_eq!(offset + bytes, whole.len() as u64 - 7, "{report:#}");
     assert!(pair.provider.expect(&["audit"]).await.unwrap().contains("incomplete"));
 }

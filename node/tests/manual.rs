@@ -25,7 +25,8 @@ async fn contract(node: &tombolo::sandbox::Node, id: &str) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn discover_lists_matches_and_explains_mismatches() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let (consumer, provider) = (&pair.consumer, &pair.provider);
+    let consumer = &pair.consumer;
+    let provider = &pair.provider;
     let ours = flavour(provider).await;
 
     let found =
@@ -58,7 +59,8 @@ async fn discover_lists_matches_and_explains_mismatches() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hold_takes_capacity_and_its_purchase_is_a_contract_that_carries_an_intent() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let (consumer, provider) = (&pair.consumer, &pair.provider);
+    let consumer = &pair.consumer;
+    let provider = &pair.provider;
     let before = available(provider).await;
     let found = consumer.json(&["discover"]).await.unwrap();
     let id = text(&found["candidates"][0], "id");
@@ -117,7 +119,8 @@ async fn a_hold_takes_capacity_and_its_purchase_is_a_contract_that_carries_an_in
 #[tokio::test(flavor = "multi_thread")]
 async fn a_released_hold_and_a_lapsed_one_give_everything_back() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "[contract]\npurchase-within = \"3s\"").await;
-    let (consumer, provider) = (&pair.consumer, &pair.provider);
+    let consumer = &pair.consumer;
+    let provider = &pair.provider;
     let before = available(provider).await;
     let found = consumer.json(&["discover"]).await.unwrap();
     let id = text(&found["candidates"][0], "id");
@@ -156,7 +159,8 @@ async fn a_contract_that_nothing_uses_lapses() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_offer_of_a_file_is_found_and_a_withdrawn_one_is_not() {
     let pair = Pair::new("", "").await;
-    let (consumer, provider) = (&pair.consumer, &pair.provider);
+    let consumer = &pair.consumer;
+    let provider = &pair.provider;
     assert!(rows(&consumer.json(&["discover"]).await.unwrap()["candidates"]).is_empty());
     let file = pair.sandbox.path().join("offer.yaml");
     let text_of = "name: spare\ncharacteristics: { architecture: amd64, cpu: 2, memory: 1Gi, pods: 4 }\n\
@@ -187,7 +191,8 @@ async fn an_offer_of_a_file_is_found_and_a_withdrawn_one_is_not() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_removed_member_is_refused_and_its_contracts_end() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let (consumer, provider) = (&pair.consumer, &pair.provider);
+    let consumer = &pair.consumer;
+    let provider = &pair.provider;
     let before = available(provider).await;
     let members = provider.json(&["domain", "members"]).await.unwrap();
     assert!(rows(&members).iter().any(|member| text(member, "node") == consumer.id()), "{members:#}");

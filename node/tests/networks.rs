@@ -71,7 +71,8 @@ async fn outcome(node: &Node, id: &str) -> String {
 
 #[tokio::test]
 async fn workers_of_two_members_reach_a_trainer_that_a_fourth_member_cannot_find() {
-    let (sandbox, spare) = (sandbox(), offer("2", "1Gi", 8));
+    let sandbox = sandbox();
+    let spare = offer("2", "1Gi", 8);
     let (mut alpha, beta, gamma, delta) = tokio::join!(
         domain(&sandbox, "alpha", &spare),
         domain(&sandbox, "beta", &spare),
@@ -80,7 +81,8 @@ async fn workers_of_two_members_reach_a_trainer_that_a_fourth_member_cannot_find
     );
     // The intents of these two run at their supernodes, under contracts.
     let (alpha_1, beta_1) = tokio::join!(sandbox.join("alpha-1", &alpha, FAST), sandbox.join("beta-1", &beta, FAST));
-    let (mut alpha_1, beta_1) = (alpha_1.unwrap(), beta_1.unwrap());
+    let mut alpha_1 = alpha_1.unwrap();
+    let beta_1 = beta_1.unwrap();
     found(&sandbox, &alpha, &[&beta, &gamma, &delta], 3).await;
     decide(&alpha, &["network", "lab", "--members", "alpha,beta,gamma"], &[&beta, &gamma]).await;
     decide(&delta, &["network", "ward", "--members", "alpha"], &[&alpha]).await;
@@ -131,7 +133,8 @@ async fn running_container_finds_a_new_name_and_loses_it_when_its_domain_leaves(
     if !create_image() {
         return;
     }
-    let (sandbox, spare) = (sandbox(), container_offer("2", 8));
+    let sandbox = sandbox();
+    let spare = container_offer("2", 8);
     let settings = format!("{SETTINGS}\n{spare}");
     let create = async |name| sandbox.create_domain_as(name, name, "supernode", &settings).await.unwrap();
     let (alpha, beta) = tokio::join!(create("alpha"), create("beta"));
@@ -170,7 +173,8 @@ async fn open_connections_end_when_an_intent_stops_using_or_sharing() {
     if !create_image() {
         return;
     }
-    let (sandbox, spare) = (sandbox(), container_offer("2", 8));
+    let sandbox = sandbox();
+    let spare = container_offer("2", 8);
     let settings = format!("{SETTINGS}\n{spare}");
     let create = async |name| sandbox.create_domain_as(name, name, "supernode", &settings).await.unwrap();
     let (alpha, beta) = tokio::join!(create("alpha"), create("beta"));
@@ -212,7 +216,8 @@ async fn open_connections_end_when_an_intent_stops_using_or_sharing() {
 
 #[tokio::test]
 async fn later_member_runs_in_a_zone_that_is_shared_with_the_federation() {
-    let (sandbox, spare) = (sandbox(), offer("2", "1Gi", 8));
+    let sandbox = sandbox();
+    let spare = offer("2", "1Gi", 8);
     let (alpha, beta, gamma) =
         tokio::join!(domain(&sandbox, "alpha", &spare), domain(&sandbox, "beta", ""), domain(&sandbox, "gamma", ""));
     found(&sandbox, &alpha, &[&beta, &gamma], 1).await;

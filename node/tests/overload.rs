@@ -27,7 +27,8 @@ async fn twenty_intents_for_seven_places_do_not_oversell() {
     let intents: Vec<_> = first.iter().map(|id| (&one, id)).chain(second.iter().map(|id| (&two, id))).collect();
     assert_eq!(intents.len(), 20);
 
-    let (mut running, mut failed) = (Vec::new(), 0);
+    let mut running = Vec::new();
+    let mut failed = 0;
     let waiting = async {
         for (node, id) in intents {
             let intent = node.follow(id, has_result).await.unwrap();

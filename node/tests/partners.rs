@@ -172,7 +172,8 @@ async fn an_explanation_names_the_partners_that_have_nothing_that_fits() {
 async fn peers_have_the_name_that_this_domain_gives_a_partner() {
     let sandbox = support::sandbox();
     let create = |name: &'static str| sandbox.create_domain_as(name, "home", "supernode", FAST);
-    let (sa, sb) = (create("sa").await.unwrap(), create("sb").await.unwrap());
+    let sa = create("sa").await.unwrap();
+    let sb = create("sb").await.unwrap();
     sandbox.make_partners(&sa, &sb, "ben", "mira").await.unwrap();
     let peers = sa.until("/v1/peers", |peers| !rows(peers).is_empty()).await.unwrap();
     assert_eq!(text(&peers[0], "domain"), "ben");

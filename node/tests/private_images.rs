@@ -26,10 +26,12 @@ async fn provider_only_runs_images_with_a_shared_login_and_its_own_architecture(
         return;
     }
     let pair = Pair::new(&container_offer("2", 8), SETTINGS).await;
-    let (provider, consumer) = (&pair.provider, &pair.consumer);
+    let provider = &pair.provider;
+    let consumer = &pair.consumer;
     let login = consumer.json(&["library", "login"]).await.unwrap();
-    let (registry, token, config) =
-        (text(&login, "registry"), text(&login, "token"), pair.sandbox.path().join("docker"));
+    let registry = text(&login, "registry");
+    let token = text(&login, "token");
+    let config = pair.sandbox.path().join("docker");
     let client = |args: &[&str]| docker(&[&["--config", config.to_str().unwrap()], args].concat()).unwrap();
     client(&["login", registry, "--username", text(&login, "user"), "--password", token]);
     let [private, foreign] = ["private", "foreign"].map(|name| format!("{registry}/{name}:1"));

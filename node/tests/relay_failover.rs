@@ -38,7 +38,8 @@ async fn intent_fails_over_to_the_other_supernode() {
         supernode.until("/v1/candidates", is_offered).await.unwrap();
     }
     let base = available(&p).await;
-    let (mut consumer_side, mut provider_side) = ([sc, sc2], [sp, sp2]);
+    let mut consumer_side = [sc, sc2];
+    let mut provider_side = [sp, sp2];
 
     let id = submit(&c, &page(&sandbox, "page")).await;
     running(&c, &id).await;

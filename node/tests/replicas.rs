@@ -34,7 +34,8 @@ fn address(intent: &Value) -> String {
 /// Returns the node that serves a new connection.
 async fn visit(url: &str) -> String {
     let response = reqwest::get(url).await.unwrap();
-    let (status, page) = (response.status(), response.text().await.unwrap());
+    let status = response.status();
+    let page = response.text().await.unwrap();
     assert!(status.is_success(), "{status}: {page}");
     page.trim().strip_prefix("hello from ").unwrap().to_owned()
 }
@@ -66,7 +67,8 @@ async fn address_and_first_replica_stay_while_a_workload_is_scaled() {
     let mut lab = Lab::new("").await;
     let id = submit(&lab.consumer, &page(&lab.sandbox, "page")).await;
     let single = running(&lab.consumer, &id).await;
-    let (url, first) = (address(&single), &single["workloads"][0]);
+    let url = address(&single);
+    let first = &single["workloads"][0];
     assert_eq!(first["endpoints"][0]["url"], url);
     assert_eq!((&single["addresses"][0]["workload"], &single["addresses"][0]["name"]), (&json!("web"), &json!("http")));
 
@@ -139,7 +141,8 @@ async fn chosen_port_at_the_configured_address_serves_several_replicas_once_it_i
 #[tokio::test(flavor = "multi_thread")]
 async fn scale_and_delete_refuse_mistakes_before_they_change_anything() {
     let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
-    let (node, mut ids) = (&pair.consumer, Vec::new());
+    let node = &pair.consumer;
+    let mut ids = Vec::new();
     for name in ["one", "two"] {
         ids.push(submit(node, &page(&pair.sandbox, name)).await);
     }

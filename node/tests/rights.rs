@@ -29,12 +29,14 @@ async fn limited_tokens_get_no_secret_and_no_file_of_the_daemon() {
     running(&node, &id).await;
 
     let admin = fs::read_to_string(node.dir().join("api.token")).unwrap();
-    let (login, invited) =
-        (node.get("/v1/library/login").await.unwrap(), node.json(&["domain", "invite"]).await.unwrap());
+    let login = node.get("/v1/library/login").await.unwrap();
+    let invited = node.json(&["domain", "invite"]).await.unwrap();
     let secrets = [PRIVATE, admin.trim(), text(&login, "token"), text(&login, "hubToken"), text(&invited, "token")];
     // This scope includes `read`.
     let token = node.expect(&["token", "create", "colleague", "--scope", "operate"]).await.unwrap();
-    let (client, api, description) = (Client::new(), node.api().unwrap(), node.get("/openapi.json").await.unwrap());
+    let client = Client::new();
+    let api = node.api().unwrap();
+    let description = node.get("/openapi.json").await.unwrap();
     let paths = description["paths"].as_object().unwrap();
     let mut answered = 0;
     // The stream of events has no end.

@@ -69,7 +69,8 @@ impl Rich {
         let spec = "  workloads: [{ name: large, wasm: ./batch.wasm, resources: { cpu: 64, memory: 64Mi } }]\n";
         submit(&node, &intent(&sandbox, "waits", spec)).await;
         let reader = node.json(&["token", "create", "reader", "--scope", "read"]).await.unwrap();
-        let (reader, state) = (text(&reader, "token").to_owned(), state(&node).await);
+        let reader = text(&reader, "token").to_owned();
+        let state = state(&node).await;
         node.stop().await.unwrap();
         let bundle = format!("bundles/{}", Digest::of(b"\0values"));
         let dir = node.dir().to_owned();
@@ -97,13 +98,15 @@ impl Rich {
         self.node.start().await.unwrap_or_else(|error| panic!("{done}: {error:#}"));
         let is_needed = |path: &&PathBuf| path.starts_with("modules") || path.starts_with("library/blobs");
         let can_run = paths(&self.whole).iter().filter(is_needed).all(|path| self.is_whole(path.to_str().unwrap()));
-        let (node, told) = (&self.node, repaired(&self.node).await);
+        let node = &self.node;
+        let told = repaired(&self.node).await;
         assert_eq!(state(node).await[..2], self.state[..2], "{done}");
         assert!(self.is_whole("config.toml"), "{done}: the settings have changed");
         assert!(self.is_whole("gateway.pem") || told.contains("gateway.pem"), "{done}: {told}");
 
         let read = |folder: &Path, name| fs::read_to_string(folder.join(name)).unwrap().trim().to_owned();
-        let (admin, former) = (read(node.dir(), "api.token"), read(&self.whole, "api.token"));
+        let admin = read(node.dir(), "api.token");
+        let former = read(&self.whole, "api.token");
         assert!(former.starts_with(&admin) || told.contains("api.token"), "{done}: {told}");
         assert_ne!(read(node.dir(), "library/registry.token"), former, "{done}");
         let get = async |path: &str, token: &str| {
@@ -174,12 +177,16 @@ async fn a_node_starts_after_random_damage_to_all_but_its_ledger_and_keys() {
     let is_known = |path: &&PathBuf| ENTRIES.iter().any(|entry| path.starts_with(entry.name));
     assert_eq!(all.iter().find(|path| !is_known(path)), None, "the inventory must have each file");
     let without = |names: &[&str]| all.iter().filter(|path| !is_among(path, names)).cloned().collect::<Vec<_>>();
-    let (guards, guarded) = (GUARDS.map(|(guard, _)| guard), GUARDS.map(|(_, guarded)| guarded));
-    let (unguarded, not_guarding) = (without(&guarded), without(&guards));
+    let guards = GUARDS.map(|(guard, _)| guard);
+    let guarded = GUARDS.map(|(_, guarded)| guarded);
+    let unguarded = without(&guarded);
+    let not_guarding = without(&guards);
 
-    let (first, mut starts) = (number("TOMBOLO_DAMAGE_SEED", 1), 0);
+    let first = number("TOMBOLO_DAMAGE_SEED", 1);
+    let mut starts = 0;
     for seed in first..first + number("TOMBOLO_DAMAGE_PASSES", 1) {
-        let (mut rng, mut shuffled) = (StdRng::seed_from_u64(seed), not_guarding.clone());
+        let mut rng = StdRng::seed_from_u64(seed);
+        let mut shuffled = not_guarding.clone();
         shuffled.shuffle(&mut rng);
         let guards = guards.map(PathBuf::from);
         for (names, others) in shuffled.chunks(AT_ONCE).map(|it| (it, &not_guarding)).chain([(&guards[..], &unguarded)])
@@ -197,7 +204,8 @@ async fn a_node_starts_after_random_damage_to_all_but_its_ledger_and_keys() {
 async fn status_doctor_and_metrics_tell_the_repairs_and_losses() {
     let sandbox = support::sandbox();
     let mut node = sandbox.create_domain("node", "test", &offer("4", "4Gi", 8)).await.unwrap();
-    let (base, dir) = (available(&node).await, node.dir().to_owned());
+    let base = available(&node).await;
+    let dir = node.dir().to_owned();
     node.expect(&["token", "create", "reader", "--scope", "read"]).await.unwrap();
     node.stop().await.unwrap();
     for name in ["tables/db", "tables/conf", "config.toml"] {
@@ -210,7 +218,8 @@ async fn status_doctor_and_metrics_tell_the_repairs_and_losses() {
     // A restart doesn't end the warning.
     node.kill().await.unwrap();
     node.start().await.unwrap();
-    let (status, doctor) = (node.expect(&["status"]).await.unwrap(), node.command(&["doctor"]).await.unwrap().stdout);
+    let status = node.expect(&["status"]).await.unwrap();
+    let doctor = node.command(&["doctor"]).await.unwrap().stdout;
     for told in ["tables was damaged (rebuilt", "config.toml was damaged", "tokens.json was missing (additional"] {
         assert!(status.contains(told) && doctor.contains(told), "{told}: {status}\n{doctor}");
     }

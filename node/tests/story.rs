@@ -43,7 +43,8 @@ const STORY_ONE: &[(u64, &[(char, &str)])] = &[
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recorded_story_is_the_table_of_story_one_and_all_is_given_back() {
     let pair = Pair::new(&offer("4", "4Gi", 32), "").await;
-    let (consumer, provider) = (&pair.consumer, &pair.provider);
+    let consumer = &pair.consumer;
+    let provider = &pair.provider;
     let before = available(provider).await;
 
     // Submit the project's own example, as a user would.
@@ -125,7 +126,8 @@ fn check_story(intent: &serde_json::Value, consumer: &str, provider: &str) {
     let mut recorded: Vec<(u64, Vec<(char, String)>)> = Vec::new();
     let mut last = 0;
     for step in rows(&intent["steps"]) {
-        let (number, at) = (step["step"].as_u64().unwrap(), step["atMs"].as_u64().unwrap());
+        let number = step["step"].as_u64().unwrap();
+        let at = step["atMs"].as_u64().unwrap();
         assert!(at >= last, "times never decrease: {:#}", intent["steps"]);
         last = at;
         let actor = (role_of(text(step, "node")), text(step, "manager").to_owned());

@@ -235,7 +235,8 @@ async fn users_can_read_evictions_and_the_library_but_not_change_them() {
 async fn users_have_their_own_schedules() {
     let sandbox = support::sandbox();
     let node = node(&sandbox).await;
-    let (ana, ben) = (User::new(&node, "ana").await, User::new(&node, "ben").await);
+    let ana = User::new(&node, "ana").await;
+    let ben = User::new(&node, "ben").await;
     let file = sandbox.path().join("report.yaml");
     let pod =
         json!({ "restartPolicy": "Never", "containers": [{ "name": "report", "image": "example.org/report:1" }] });
@@ -258,7 +259,8 @@ async fn backup_that_the_owner_restores_belongs_to_its_user_again() {
     let offer = container_offer("2", 8).replace("architecture", "storage = \"1Gi\", architecture");
     let pair = Pair::new(&offer, &FAST.replace("[vfabric]\n", SETTINGS)).await;
     let node = &pair.consumer;
-    let (ana, ben) = (User::new(node, "ana").await, User::new(node, "ben").await);
+    let ana = User::new(node, "ana").await;
+    let ben = User::new(node, "ben").await;
     let file = pair.sandbox.path().join("notes.yaml").display().to_string();
     std::fs::write(&file, include_str!("data/notes.yaml")).unwrap();
     // The container runs before its program listens.

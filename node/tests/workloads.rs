@@ -14,7 +14,8 @@ const PRINTED: &[&str] = &["argument 1: red", "argument 2: green", "step 1 of 3"
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_runs_to_its_end_elsewhere_and_its_log_is_read_here() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let (consumer, provider) = (&pair.consumer, &pair.provider);
+    let consumer = &pair.consumer;
+    let provider = &pair.provider;
     let before = available(provider).await;
     let spec = "  workloads:
     - name: batch
@@ -152,7 +153,8 @@ async fn a_followed_log_goes_on_as_the_workload_prints() {
 async fn replicas_run_all_or_none() {
     // Capacity for two replicas of half a core.
     let pair = Pair::new(&offer("1", "4Gi", 8), "").await;
-    let (consumer, provider) = (&pair.consumer, &pair.provider);
+    let consumer = &pair.consumer;
+    let provider = &pair.provider;
     let before = available(provider).await;
 
     let three = submit(consumer, &support::without_wait(pages(&pair.sandbox, "three", 3))).await;
@@ -233,7 +235,8 @@ async fn a_browser_opens_a_page_under_its_own_host_name() {
     let id = submit(&pair.consumer, &pages(&pair.sandbox, "hello", 1)).await;
     let running = running(&pair.consumer, &id).await;
     let endpoint = &running["workloads"][0]["endpoints"][0];
-    let (url, page) = (text(endpoint, "url"), text(endpoint, "page"));
+    let url = text(endpoint, "url");
+    let page = text(endpoint, "page");
     let address: std::net::SocketAddr = url.trim_start_matches("http://").trim_end_matches('/').parse().unwrap();
     assert_eq!(page, format!("http://web.hello.localhost:{}/", address.port()));
     let no_redirects = reqwest::redirect::Policy::none();

@@ -48,7 +48,8 @@ fn checked(text: &str, what: &'static str, length: &std::ops::RangeInclusive<usi
     {
         return Ok(());
     }
-    let (text, length) = (text.chars().take(80).collect(), (*length.start(), *length.end()));
+    let text = text.chars().take(80).collect();
+    let length = (*length.start(), *length.end());
     Err(ParseNameError { text, what, length })
 }
 
@@ -197,7 +198,9 @@ impl Description {
     /// Returns the complete description, if it has an id, a name and a country.
     pub fn whole(&self) -> Option<Federator> {
         let Self { id, operator, country, mcc, mnc, locator } = self.clone();
-        let (id, operator, country) = (id?, operator?, country?);
+        let id = id?;
+        let operator = operator?;
+        let country = country?;
         Some(Federator { id, operator, country, mcc, mnc, locator, extensions: Extensions::new() })
     }
 }

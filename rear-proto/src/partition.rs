@@ -29,7 +29,8 @@ pub fn check(flavour: &Flavour, partition: &Resources) -> Result<(), Refusal> {
         };
     };
     for resource in Resource::ALL {
-        let (amount, whole) = (partition.of(resource), flavour.base.of(resource));
+        let amount = partition.of(resource);
+        let whole = flavour.base.of(resource);
         if amount > whole {
             let text = format!("flavour {}: {resource} {amount} exceeds its total of {whole}", flavour.id);
             return Err(Refusal::new(Code::TooLarge, text));
@@ -45,7 +46,8 @@ fn check_resource(
     resource: Resource,
     amount: Quantity,
 ) -> Result<(), Refusal> {
-    let (min, step) = (rule.min.of(resource), rule.step.of(resource));
+    let min = rule.min.of(resource);
+    let step = rule.step.of(resource);
     let Some(beyond) = amount.checked_sub(min) else {
         let text = format!("flavour {}: {resource} {amount} is below its minimum of {min}", flavour.id);
         return Err(Refusal::new(Code::BelowMinimum, text));
@@ -65,7 +67,8 @@ fn check_resource(
 /// `TooLarge` if the whole base or the largest valid partition doesn't cover the need, with the resource.
 pub fn covering(flavour: &Flavour, need: &Resources) -> Result<Resources, Refusal> {
     smallest(flavour, need).map_err(|resource| {
-        let (wanted, whole) = (need.of(resource), flavour.base.of(resource));
+        let wanted = need.of(resource);
+        let whole = flavour.base.of(resource);
         let text =
             format!("flavour {}: it has {resource} {whole}, and offers no partition of at least {wanted}", flavour.id);
         Refusal::new(Code::TooLarge, text)
@@ -80,7 +83,9 @@ pub(crate) fn smallest(flavour: &Flavour, need: &Resources) -> Result<Resources,
     };
     let mut partition = flavour.base;
     for resource in Resource::ALL {
-        let (min, step, wanted) = (rule.min.of(resource), rule.step.of(resource), need.of(resource));
+        let min = rule.min.of(resource);
+        let step = rule.step.of(resource);
+        let wanted = need.of(resource);
         let amount = match wanted.checked_sub(min) {
             None => Some(min),
             Some(beyond) if beyond.is_zero() || step.is_zero() => Some(wanted),
@@ -102,7 +107,8 @@ pub(crate) fn amounts(flavour: &Flavour, resource: Resource) -> String {
     let whole = flavour.base.of(resource);
     match &flavour.policies.partitionable {
         Some(rule) if !rule.step.of(resource).is_zero() => {
-            let (min, step) = (rule.min.of(resource), rule.step.of(resource));
+            let min = rule.min.of(resource);
+            let step = rule.step.of(resource);
             format!("{resource} {min} plus whole steps of {step}, up to {whole}")
         }
         Some(_) | None => format!("{resource} {whole}"),

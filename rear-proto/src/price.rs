@@ -122,7 +122,8 @@ impl Money {
         }
         // Long multiplication, bit by bit. It is exact in 128 bits because the remainder stays below `whole`, which is
         // a quantity and so far below 2^126.
-        let (mut quotient, mut remainder) = (0u128, 0u128);
+        let mut quotient = 0u128;
+        let mut remainder = 0u128;
         for bit in (0..u64::BITS).rev() {
             quotient = quotient.checked_mul(2)?;
             remainder *= 2;
@@ -225,7 +226,8 @@ impl ParsePriceError {
 
 impl fmt::Display for Money {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (units, micros) = (self.0 / MICROS, self.0 % MICROS);
+        let units = self.0 / MICROS;
+        let micros = self.0 % MICROS;
         if micros == 0 {
             return write!(f, "{units}");
         }

@@ -72,7 +72,8 @@ impl<T: Signable> Signed<T> {
     pub fn new(value: T, signer: &Signer) -> Self {
         let bytes = codec::encode(&value).into_boxed_slice();
         let signature = signer.sign(&message(T::TAG, &bytes));
-        let (value, opened) = (OnceLock::from(Some(Arc::new(value))), OnceLock::from(signer.id()));
+        let value = OnceLock::from(Some(Arc::new(value)));
+        let opened = OnceLock::from(signer.id());
         Self(Arc::new(Inner { bytes, signature, value, opened, failed_for: OnceLock::new(), digest: OnceLock::new() }))
     }
 
@@ -206,7 +207,9 @@ impl<'de, T: Send + Sync + 'static> Deserialize<'de> for Signed<T> {
         let signature =
             signature.into_vec().try_into().map_err(|_| serde::de::Error::custom("a signature must have 64 bytes"))?;
         let bytes = bytes.into_vec().into_boxed_slice();
-        let (value, opened, refused) = (OnceLock::new(), OnceLock::new(), OnceLock::new());
+        let value = OnceLock::new();
+        let opened = OnceLock::new();
+        let refused = OnceLock::new();
         Ok(Self(alike::signed(Arc::new(Inner {
             bytes,
             signature,
@@ -240,7 +243,8 @@ mod tests {
 
     #[test]
     fn a_signed_value_opens_under_its_signers_key_alone() {
-        let (alice, bob) = (Signer::from_secret(&[1; 32]), Signer::from_secret(&[2; 32]));
+        let alice = Signer::from_secret(&[1; 32]);
+        let bob = Signer::from_secret(&[2; 32]);
         let signed = Signed::new(Promise(7), &alice);
         for signed in [signed.clone(), travelled(&signed)] {
             assert_eq!(signed.open(&alice.id()).unwrap(), &Promise(7));
@@ -265,8 +269,10 @@ mod tests {
 
     #[test]
     fn a_cached_check_counts_only_for_the_same_value_and_signer() {
-        let (alice, bob) = (Signer::from_secret(&[1; 32]), Signer::from_secret(&[2; 32]));
-        let (cache, signed) = (VerifiedCache::default(), Signed::new(Promise(7), &alice));
+        let alice = Signer::from_secret(&[1; 32]);
+        let bob = Signer::from_secret(&[2; 32]);
+        let cache = VerifiedCache::default();
+        let signed = Signed::new(Promise(7), &alice);
         let received = || travelled::<Promise, Promise>(&signed);
         assert_eq!(received().open_cached(&alice.id(), &cache).unwrap(), &Promise(7));
         assert_eq!(received().open_cached(&alice.id(), &cache).unwrap(), &Promise(7));
@@ -280,7 +286,8 @@ mod tests {
 
     #[test]
     fn a_failed_check_is_cached() {
-        let (alice, bob) = (Signer::from_secret(&[1; 32]), Signer::from_secret(&[2; 32]));
+        let alice = Signer::from_secret(&[1; 32]);
+        let bob = Signer::from_secret(&[2; 32]);
         let mut signed: Signed<Promise> = travelled(&Signed::new(Promise(7), &alice));
         Arc::get_mut(&mut signed.0).unwrap().bytes[0] ^= 1;
         assert!(signed.open(&alice.id()).is_err());
@@ -295,7 +302,8 @@ mod tests {
 
     #[test]
     fn a_simulated_signature_is_valid_only_in_a_scope() {
-        let (alice, bob) = (cheap::signer(&[1; 32]), cheap::signer(&[2; 32]));
+        let alice = cheap::signer(&[1; 32]);
+        let bob = cheap::signer(&[2; 32]);
         let signed = Signed::new(Promise(7), &alice);
         let travelled: Signed<Promise> = travelled(&signed);
         let both = [signed, travelled];
@@ -317,7 +325,8 @@ mod tests {
 
     #[test]
     fn a_simulated_signature_is_never_valid_for_a_real_key() {
-        let (real, cheap) = (Signer::from_secret(&[1; 32]), cheap::signer(&[1; 32]));
+        let real = Signer::from_secret(&[1; 32]);
+        let cheap = cheap::signer(&[1; 32]);
         let signed: Signed<Promise> = travelled(&Signed::new(Promise(7), &cheap));
         let _scope = cheap::SimulationScope::enter();
         assert!(signed.open(&real.id()).is_err());
@@ -327,7 +336,8 @@ mod tests {
     #[test]
     fn derived_secrets_depend_on_key_purpose_and_parts() {
         for key in [Signer::from_secret, cheap::signer] {
-            let (alice, bob) = (key(&[1; 32]), key(&[2; 32]));
+            let alice = key(&[1; 32]);
+            let bob = key(&[2; 32]);
             let secret = alice.derive("tunnel", &[b"a"]);
             assert_eq!(secret, alice.derive("tunnel", &[b"a"]));
             assert_ne!(secret, bob.derive("tunnel", &[b"a"]));
@@ -340,7 +350,8 @@ mod tests {
     #[test]
     fn public_keys_do_not_depend_on_the_signer() {
         for key in [Signer::from_secret, cheap::signer] {
-            let (alice, bob) = (key(&[1; 32]), key(&[2; 32]));
+            let alice = key(&[1; 32]);
+            let bob = key(&[2; 32]);
             let secret = alice.derive("tunnel", &[b"a"]);
             assert_eq!(alice.public(&secret), bob.public(&secret));
             assert_ne!(alice.public(&secret), secret);

@@ -85,10 +85,12 @@ impl<Pool: PartialEq> UnusedSales<Pool> {
         buyer: Option<NodeId>,
     ) -> Option<Vec<(AllocationId, UnusedSale)>> {
         let lacks = |staying: &Resources, it: Resource| {
-            let (wanted, staying) = (wanted.of(it), staying.of(it));
+            let wanted = wanted.of(it);
+            let staying = staying.of(it);
             !wanted.is_zero() && !staying.is_zero() && wanted.saturating_add(staying) > available.of(it)
         };
-        let (mut staying, mut displaced) = (self.yielding(pool), Vec::new());
+        let mut staying = self.yielding(pool);
+        let mut displaced = Vec::new();
         for (id, entry) in self.0.iter().filter(|(_, entry)| entry.yields && entry.pool == *pool) {
             let helps = Resource::ALL.into_iter().any(|it| lacks(&staying, it) && !entry.part.of(it).is_zero());
             if helps && (buyer.is_none() || entry.sale.buyer != buyer) {

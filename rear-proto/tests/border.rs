@@ -116,7 +116,8 @@ fn forged_endorsements_are_refused() {
 
 #[test]
 fn renamed_ids_depend_on_secret_purpose_and_parts() {
-    let (secret, other) = (DomainSecret([1; 32]), DomainSecret([2; 32]));
+    let secret = DomainSecret([1; 32]);
+    let other = DomainSecret([2; 32]);
     let rename = |secret: &DomainSecret, purpose, parts: &[&[u8]]| secret.rename(purpose, parts);
     let names = [
         rename(&secret, "out", &[b"default", &[6; 16]]),
@@ -195,7 +196,8 @@ fn a_partner_token_reads_back_and_hides_its_secret() {
 
 #[test]
 fn invalid_partner_tokens_are_refused_with_one_sentence() {
-    let (whole, join) = (partner_token().to_string(), token().to_string());
+    let whole = partner_token().to_string();
+    let join = token().to_string();
     let longer = format!("{whole}AAAA");
     let texts = ["", "tombolo-partner-", "tombolo-partner-!!!", "tombolo-partner-AAAA", &whole[1..], &join];
     for text in texts.into_iter().chain([&whole[..whole.len() - 4], &longer]) {
@@ -225,7 +227,9 @@ proptest! {
 
     #[test]
     fn margins_preserve_the_order_of_prices(a in any::<u64>(), b in any::<u64>(), margin in any::<u32>()) {
-        let (margin, low, high) = (Margin(margin), Money(a.min(b)), Money(a.max(b)));
+        let margin = Margin(margin);
+        let low = Money(a.min(b));
+        let high = Money(a.max(b));
         prop_assert!(margin.off(low) <= margin.off(high));
         if let (Some(low), Some(high)) = (margin.on(low), margin.on(high)) {
             prop_assert!(low <= high);

@@ -264,7 +264,8 @@ proptest! {
         let f = Flavour { base, ..with(min.min(&base), step) };
         let smallest = |resource: Resource| -> Option<Quantity> {
             let rule = f.policies.partitionable.unwrap();
-            let (min, step) = (rule.min.of(resource), rule.step.of(resource));
+            let min = rule.min.of(resource);
+            let step = rule.step.of(resource);
             if step.is_zero() {
                 return Some(need.of(resource).max(min)).filter(|least| *least <= base.of(resource));
             }

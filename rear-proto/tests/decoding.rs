@@ -124,7 +124,8 @@ proptest! {
 
     #[test]
     fn two_messages_in_one_are_a_message_or_an_error(a in any::<Index>(), b in any::<Index>(), cut in any::<Index>()) {
-        let (a, b) = (a.get(&SAMPLES), b.get(&SAMPLES));
+        let a = a.get(&SAMPLES);
+        let b = b.get(&SAMPLES);
         let at = cut.index(a.len());
         receive(&[&a[..at], &b[at.min(b.len())..]].concat());
     }

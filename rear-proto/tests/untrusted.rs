@@ -95,7 +95,8 @@ fn check_filter(outcome: &str, filter: Filter) {
 
 #[test]
 fn a_selector_is_bounded_and_could_hold() {
-    let (one, two) = (Quantity::units(1), Quantity::units(2));
+    let one = Quantity::units(1);
+    let two = Quantity::units(2);
     let word = |test| Filter::Word(Field::Tags, test);
     check_filter("ok", Filter::Amount(Resource::Cpu, Bounds::Between(one, one)));
     check_filter("Malformed", Filter::Amount(Resource::Cpu, Bounds::Between(two, one)));

@@ -187,8 +187,10 @@ fn membership(list: IssuerList, certificate: Certificate, by: (&Signer, &Signer)
 
 #[test]
 fn credentials_hold_as_one_chain_for_their_bearer_and_in_time() {
-    let (list, own) = (issuer_list, || certificate(buyer().id()));
-    let (domain, issued) = (domain_signer(), issuer());
+    let list = issuer_list;
+    let own = || certificate(buyer().id());
+    let domain = domain_signer();
+    let issued = issuer();
     let by = (&domain, &issued);
     let check = |list, certificate, by, now, outcome: &str| {
         assert_eq!(membership(list, certificate, by, now), outcome);

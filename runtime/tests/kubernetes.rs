@@ -43,7 +43,8 @@ fn spec(id: &str, script: &str, restart: Restart) -> PodSpec {
     let image = "busybox:1".to_owned();
     let command = ["sh", "-c", script].map(str::to_owned).to_vec();
     let container = Container { name: "main".to_owned(), image, command, ..Container::default() };
-    let (cpu, memory) = (Quantity::millis(100), Quantity::units(32 << 20));
+    let cpu = Quantity::millis(100);
+    let memory = Quantity::units(32 << 20);
     PodSpec {
         id: format!("{id}/web-1"),
         name: "web-1".to_owned(),
@@ -132,7 +133,8 @@ async fn room_of_a_contract_is_kept_for_its_pod() {
         }
     };
     // Together they need more than there is.
-    let (sold, other) = (of("cc", most * 2 / 3), of("dd", most / 2));
+    let sold = of("cc", most * 2 / 3);
+    let other = of("dd", most / 2);
     let placeholder = Placeholder { contract: "cc".to_owned(), resources: sold.within, place: sold.place.clone() };
     driver.hold(vec![placeholder]).await.unwrap();
     driver.start_pod(other.clone()).await.unwrap();

@@ -276,7 +276,8 @@ async fn idle_connections_leave_room_for_others() {
     for _ in 0..64 {
         open.push(bench.driver.connect("web", 80).await.unwrap());
     }
-    let (mut kept, mut closed) = (0, 0);
+    let mut kept = 0;
+    let mut closed = 0;
     for stream in &mut open {
         stream.write_all(b"GET / HTTP/1.1\r\nHost: web\r\n\r\n").await.unwrap();
         let mut head = Vec::new();

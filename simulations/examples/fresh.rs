@@ -26,7 +26,8 @@ fn main() -> ExitCode {
     let stopwatch = Stopwatch::start();
     let threads = processors();
     let at_once = threads as u64;
-    let (mut held, mut failed) = (0, 0);
+    let mut held = 0;
+    let mut failed = 0;
     for round in (0..).take_while(|round| *round == 0 || stopwatch.elapsed() < time) {
         for (scenario, options) in shipped::all_with_options() {
             let trim = Trim {

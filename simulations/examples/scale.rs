@@ -123,12 +123,14 @@ impl Size {
 fn world(size: Size) -> Value {
     let scenario = size.scenario();
     let empty = memory("VmRSS");
-    let (wall, before) = (Stopwatch::start(), processor());
+    let wall = Stopwatch::start();
+    let before = processor();
     let mut world = World::new(&scenario, size.plan(&scenario), size.seed).unwrap();
     let meter = Rc::new(RefCell::new(Meter::new(world.plan())));
     world.add_observer(Box::new(Rc::clone(&meter)));
     while world.run(world.begun(), u64::MAX) {}
-    let (setup_time, events) = (processor(), world.events());
+    let setup_time = processor();
+    let events = world.events();
     let until = world.begun() + Span::secs(LENGTH + QUIET);
     while world.run(until, u64::MAX) {}
     let took = processor() - setup_time;
@@ -259,7 +261,8 @@ fn fit(points: impl Iterator<Item = (f64, f64)>) -> Option<(f64, f64, f64)> {
     if points.len() < 3 {
         return None;
     }
-    let (mx, my) = (points.iter().map(|it| it.0).sum::<f64>() / n, points.iter().map(|it| it.1).sum::<f64>() / n);
+    let mx = points.iter().map(|it| it.0).sum::<f64>() / n;
+    let my = points.iter().map(|it| it.1).sum::<f64>() / n;
     let sxx: f64 = points.iter().map(|(x, _)| (x - mx).powi(2)).sum();
     let sxy: f64 = points.iter().map(|(x, y)| (x - mx) * (y - my)).sum();
     let syy: f64 = points.iter().map(|(_, y)| (y - my).powi(2)).sum();
@@ -347,8 +350,10 @@ fn main() {
     let of_nodes = |few| move |nodes| Size { nodes, few, ..size };
     let of_domains = |digests, partners| move |domains| Size { domains, digests, partners, ..size };
     let least = most("--least", 1);
-    let (most_nodes, most_domains) = (most("--most-nodes", 100_000), most("--most-domains", 1000));
-    let (mut remarks, mut text) = (String::new(), String::new());
+    let most_nodes = most("--most-nodes", 100_000);
+    let most_domains = most("--most-domains", 1000);
+    let mut remarks = String::new();
+    let mut text = String::new();
     let mut part = |name: &str, title: &str, first: &str, sizes: &[u32], most: u32, of: &dyn Fn(u32) -> Size| {
         if !parts.is_empty() && !parts.contains(&name) {
             return;

@@ -27,7 +27,8 @@ fn main() {
         length: number(2).map(Span::secs),
         ..Trim::default()
     };
-    let (mut before, mut next) = ((0, processor()), Span::ZERO);
+    let mut before = (0, processor());
+    let mut next = Span::ZERO;
     let mut tell = |events: u64, age: Span| {
         let now = processor();
         let rate = (events - before.0) as f64 / (now - before.1).max(0.001);

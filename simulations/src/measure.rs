@@ -129,12 +129,14 @@ impl Meter {
     }
 
     fn into_measures(mut self, world: &World) -> (Tally, Measures) {
-        let (now, plan) = (world.age().0, world.plan());
+        let now = world.age().0;
+        let plan = world.plan();
         for submission in self.outcomes.close() {
             self.count_outcome(IntentOutcome::Failed, submission);
         }
         let buckets = self.counts.len();
-        let (base, taken) = (self.base.means(now), self.taken.means(now));
+        let base = self.base.means(now);
+        let taken = self.taken.means(now);
         let share = |(taken, base): (f64, f64)| if base > 0.0 { taken / base } else { 0.0 };
         let utilisation: Vec<f64> = taken.into_iter().zip(base).map(share).collect();
         let count = |of: fn(&Counts) -> u64| self.counts.iter().map(|counts| to_f64(of(counts))).collect::<Vec<_>>();
@@ -154,8 +156,11 @@ impl Meter {
         ];
         let mut domains: Vec<DomainMeasures> = Vec::with_capacity(self.domains.len());
         for (domain, of) in self.domains.iter_mut().zip(&plan.domains) {
-            let (sold, bought) = (domain.sold.seconds(now) / 1000.0, domain.bought.seconds(now) / 1000.0);
-            let (intents, ran, name) = (domain.intents, domain.ran, of.name.clone());
+            let sold = domain.sold.seconds(now) / 1000.0;
+            let bought = domain.bought.seconds(now) / 1000.0;
+            let intents = domain.intents;
+            let ran = domain.ran;
+            let name = of.name.clone();
             domains.push(DomainMeasures { name, nodes: 0, sold, bought, intents, ran });
         }
         for node in &plan.nodes {
@@ -313,7 +318,8 @@ impl Meter {
         if let Some((_, intent)) = self.pending_submission.filter(|(at, _)| *at == node) {
             self.handle_refusal(world, node, intent, batch);
         }
-        let (now, managers) = (world.age().0, world.managers(node));
+        let now = world.age().0;
+        let managers = world.managers(node);
         self.interruptions.end(now, node, managers);
         let mut accounts = false;
         for row in &batch.rows {

@@ -77,7 +77,8 @@ impl Misbehaving {
     /// Returns whether the intents of a node count: it is honest, and so are the supernodes that it depends on.
     pub fn spares(&self, plan: &Plan, node: NodeNo) -> bool {
         let leads = |other: &NodeNo| {
-            let (other, node) = (&plan.nodes[*other as usize], &plan.nodes[node as usize]);
+            let other = &plan.nodes[*other as usize];
+            let node = &plan.nodes[node as usize];
             other.domain == node.domain && other.role == rear_proto::membership::Role::Supernode
         };
         !self.nodes.contains_key(&node) && !self.nodes.keys().any(leads)
@@ -98,7 +99,9 @@ impl Misbehaving {
 }
 
 fn undercutting(model: &Offer, number: u32) -> Offer {
-    let (cpu, memory, pods) = (Quantity::units(CORES), Quantity::bytes(MEMORY), Quantity::units(PODS));
+    let cpu = Quantity::units(CORES);
+    let memory = Quantity::bytes(MEMORY);
+    let pods = Quantity::units(PODS);
     let mut offer = model.clone();
     offer.name = format!("bargain-{number}");
     offer.base = Resources { cpu, memory, pods, ..model.base };

@@ -300,7 +300,10 @@ impl Plan {
     pub fn new(scenario: &Scenario, seed: u64, trim: &Trim) -> Result<Self, PlanError> {
         scenario.check().map_err(|invalid| PlanError(invalid.to_string()))?;
         let mut rng = Rng::from_number(seed);
-        let (nodes, partners, load, faults) = (rng.fork(), rng.fork(), rng.fork(), rng.fork());
+        let nodes = rng.fork();
+        let partners = rng.fork();
+        let load = rng.fork();
+        let faults = rng.fork();
         let whole = full_plan::full_plan(scenario);
         let kept = trim::keep(scenario, &whole, trim.nodes);
         let length = trim.length.map_or(scenario.length, |length| length.min(scenario.length));

@@ -109,7 +109,8 @@ const OUT_OF_REACH: &[(Mutation, &str)] = &[];
 
 /// Calls `make` for each item on all processors; the results are in the order of the items.
 fn each<A: Sync, B: Send>(of: &[A], make: impl Fn(&A) -> B + Sync) -> Vec<B> {
-    let (next, results) = (AtomicUsize::new(0), Mutex::new(BTreeMap::new()));
+    let next = AtomicUsize::new(0);
+    let results = Mutex::new(BTreeMap::new());
     thread::scope(|scope| {
         for _ in 0..processors() {
             scope.spawn(|| {

@@ -29,7 +29,8 @@ fn all_holds(name: &str, nodes: u32, minutes: u64, seeds: u64) {
     let run = |seeds| search_with(&once, seeds, 1, &mut |_| ControlFlow::Continue(())).unwrap();
     let found = run(1..seeds + 1);
     if let Some(failure) = found.failed {
-        let (seed, violation) = (failure.outcome.seed, failure.violation);
+        let seed = failure.outcome.seed;
+        let violation = failure.violation;
         panic!("{violation:#?}\nrepeat: {}", command(name, seed, &trim));
     }
     assert!(found.outcomes[0].events > 1000, "the run must have events");

@@ -37,7 +37,8 @@ fn search_is_deterministic_on_any_number_of_threads() {
     let scenario = city("60ms");
     let trim = Trim::default();
     let found = |threads| search(&scenario, 1..13, &trim, threads, &mut going).unwrap();
-    let (one, many) = (found(1), found(4));
+    let one = found(1);
+    let many = found(4);
     assert_eq!(one.passed, many.passed);
     let hashes = |found: &simulations::search::Found| {
         found.outcomes.iter().map(|outcome| outcome.trace_hash.clone()).collect::<Vec<_>>()

@@ -83,7 +83,8 @@ impl AddressBook {
         source: Source,
         addresses: impl IntoIterator<Item = Multiaddr>,
     ) -> Vec<Multiaddr> {
-        let (limit, mut new) = (self.addresses, Vec::new());
+        let limit = self.addresses;
+        let mut new = Vec::new();
         for address in addresses {
             let Some(entry) = self.entry(peer, source) else { return new };
             let known = entry.source_of(&address);
@@ -242,7 +243,8 @@ mod tests {
 
     #[test]
     fn old_records_do_not_replace_the_current_address() {
-        let (mut book, peer) = (AddressBook::new(3, 2), NodeId([1; 32]));
+        let mut book = AddressBook::new(3, 2);
+        let peer = NodeId([1; 32]);
         let now = address("/ip4/1.1.1.1/tcp/1");
         book.add(peer, Source::Current, [now.clone()]);
         book.add(peer, Source::Recorded, (10..20).map(|port| address(&format!("/ip4/1.1.1.1/tcp/{port}"))));

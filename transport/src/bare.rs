@@ -98,7 +98,8 @@ async fn serve(mut swarm: Bare, answer: usize) {
 /// If listening fails, or a response is missing.
 #[allow(clippy::disallowed_methods, reason = "only measures time; no decision depends on it")]
 pub async fn round_trips(question: usize, answer: usize, count: usize) -> io::Result<Vec<Duration>> {
-    let (mut server, mut client) = (swarm()?, swarm()?);
+    let mut server = swarm()?;
+    let mut client = swarm()?;
     let here: Multiaddr = "/ip4/127.0.0.1/udp/0/quic-v1".parse().map_err(io::Error::other)?;
     server.listen_on(here).map_err(io::Error::other)?;
     let address = loop {

@@ -329,7 +329,8 @@ impl Driver {
                 SwarmEvent::NewListenAddr { listener_id, .. } => starting.retain(|(id, _)| id != listener_id),
                 SwarmEvent::ListenerClosed { listener_id, reason: Err(error), .. } => {
                     if let Some((_, address)) = starting.iter().find(|(id, _)| id == listener_id) {
-                        let (address, reason) = (address.to_string(), listen::root(error));
+                        let address = address.to_string();
+                        let reason = listen::root(error);
                         return Err(StartError::Listen { address, reason });
                     }
                 }

@@ -133,7 +133,8 @@ mod tests {
 
     #[test]
     fn a_relay_refuses_connections_beyond_its_limits() {
-        let (pool, mut places) = (pool(32), Vec::new());
+        let pool = pool(32);
+        let mut places = Vec::new();
         for from in (1..=MAX_RELAYED / MAX_RELAYED_PER_PEER).map(|number| node(number as u8)) {
             places.extend((0..MAX_RELAYED_PER_PEER).map(|_| pool.admit(&from, &node(0)).unwrap()));
             assert_eq!(pool.admit(&from, &node(0)).err(), Some(Refusal::Full));

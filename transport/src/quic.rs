@@ -217,7 +217,8 @@ mod tests {
             for _ in 0..2 {
                 stream.close().await.unwrap();
             }
-            let (mut stream, mut text) = (poll_fn(|cx| inbound.poll_inbound_unpin(cx)).await.unwrap(), String::new());
+            let mut stream = poll_fn(|cx| inbound.poll_inbound_unpin(cx)).await.unwrap();
+            let mut text = String::new();
             stream.read_to_string(&mut text).await.unwrap();
             assert_eq!(text, "hello");
             outbound.close().await.unwrap();
@@ -227,12 +228,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_peer_may_open_streams_up_to_the_limit_also_if_it_alone_keeps_them() {
-        let (mut server, mut client) = (own(&Keypair::generate_ed25519()), own(&Keypair::generate_ed25519()));
+        let mut server = own(&Keypair::generate_ed25519());
+        let mut client = own(&Keypair::generate_ed25519());
         let address = listen(&mut server, ListenerId::next()).await;
         for keeps in [true, false] {
             let dial = tokio::spawn(client.dial(address.clone(), DIAL).unwrap());
             let (_, mut inbound) = next(&mut server).await.into_incoming().unwrap().0.await.unwrap();
-            let ((_, mut outbound), mut open) = (dial.await.unwrap().unwrap(), Vec::new());
+            let (_, mut outbound) = dial.await.unwrap().unwrap();
+            let mut open = Vec::new();
             for _ in 0..crate::network::MAX_STREAMS {
                 let opening = tokio::time::timeout(PATIENCE, poll_fn(|cx| outbound.poll_outbound_unpin(cx)));
                 let mut stream = opening.await.unwrap().unwrap();
@@ -247,7 +250,8 @@ mod tests {
 
     #[tokio::test]
     async fn dials_that_no_listener_can_send_share_one_port() {
-        let (mut server, mut client) = (own(&Keypair::generate_ed25519()), own(&Keypair::generate_ed25519()));
+        let mut server = own(&Keypair::generate_ed25519());
+        let mut client = own(&Keypair::generate_ed25519());
         let address = listen(&mut server, ListenerId::next()).await;
         let mut sources = Vec::new();
         for _ in 0..2 {
@@ -260,7 +264,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_removed_listener_reports_its_end_once() {
-        let (mut server, id) = (own(&Keypair::generate_ed25519()), ListenerId::next());
+        let mut server = own(&Keypair::generate_ed25519());
+        let id = ListenerId::next();
         listen(&mut server, id).await;
         assert!(server.remove_listener(id));
         assert!(matches!(next(&mut server).await, Event::ListenerClosed { listener_id, .. } if listener_id == id));
@@ -269,8 +274,10 @@ mod tests {
 
     #[test]
     fn listeners_on_single_addresses_send_only_dials_that_ask_for_their_port() {
-        let (all, all_of_ip6) = (IpAddr::from(Ipv4Addr::UNSPECIFIED), IpAddr::from(Ipv6Addr::UNSPECIFIED));
-        let (loopback, local) = (IpAddr::from(Ipv4Addr::LOCALHOST), IpAddr::from([192, 168, 0, 2]));
+        let all = IpAddr::from(Ipv4Addr::UNSPECIFIED);
+        let all_of_ip6 = IpAddr::from(Ipv6Addr::UNSPECIFIED);
+        let loopback = IpAddr::from(Ipv4Addr::LOCALHOST);
+        let local = IpAddr::from([192, 168, 0, 2]);
         let to = IpAddr::from([198, 51, 100, 1]);
         assert_eq!(sending_listener(&[all_of_ip6, all], to, PortUse::New), Some(1));
         assert_eq!(sending_listener(&[all, loopback], to, PortUse::New), None);
@@ -281,7 +288,8 @@ mod tests {
 
     #[test]
     fn only_addresses_of_quic_without_further_hops_are_supported() {
-        let (plain, peer) = ("/ip6/::1/udp/7/quic-v1", PeerId::random());
+        let plain = "/ip6/::1/udp/7/quic-v1";
+        let peer = PeerId::random();
         let parsed = |text: &str| socket_address(&text.parse().unwrap());
         assert_eq!(parsed(plain).map(multiaddr), Some(plain.parse().unwrap()));
         assert_eq!(parsed(&format!("{plain}/p2p/{peer}")), parsed(plain));

@@ -120,7 +120,8 @@ mod tests {
     #[tokio::test]
     async fn a_name_leads_only_to_numbers_that_the_peer_may_name_itself() {
         let address = |text: &str| text.parse::<Multiaddr>().unwrap();
-        let (name, number) = (address("/dns4/localhost/tcp/7401"), address("/ip4/127.0.0.1/tcp/7401"));
+        let name = address("/dns4/localhost/tcp/7401");
+        let number = address("/ip4/127.0.0.1/tcp/7401");
         assert!(allowed(name.clone(), &address("/ip4/198.51.100.1/tcp/1")).await.is_empty());
         assert!(allowed(name, &number).await.contains(&number));
     }

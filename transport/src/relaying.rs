@@ -77,7 +77,8 @@ impl Relaying {
         let mut request = [0; 34];
         timeout(self.shared.config.transfer_within.to_std(), tunnel.read_exact(&mut request)).await??;
         let [side, purpose, other @ ..] = request;
-        let (other, pool) = (NodeId(other), &self.shared.pool);
+        let other = NodeId(other);
+        let pool = &self.shared.pool;
         let refusal = match (side, Purpose::from_number(purpose)) {
             (TO, Some(purpose)) => match self.pass_on(peer, purpose, other).await {
                 Ok((place, far)) => {
@@ -117,7 +118,8 @@ const fn refusal(number: u8) -> Refusal {
 
 /// Copies in both directions until one of them ends: Yamux has no use for half a connection.
 async fn join(near: Tunnel, far: Tunnel, place: &Place, pool: &Pool) -> io::Result<()> {
-    let ((from_near, to_near), (from_far, to_far)) = (split(near), split(far));
+    let (from_near, to_near) = split(near);
+    let (from_far, to_far) = split(far);
     tokio::select! {
         biased;
         () = place.revoked() => Ok(()),
@@ -146,7 +148,8 @@ mod tests {
 
     #[test]
     fn a_route_is_no_address_of_a_node() {
-        let (relay, peer) = (NodeId([1; 32]), NodeId([2; 32]));
+        let relay = NodeId([1; 32]);
+        let peer = NodeId([2; 32]);
         for address in [Route::shown(relay), Route { relay, purpose: Purpose::Traffic }.to(&peer)] {
             assert!(crate::listen::parse(&address.to_string()).is_err());
         }

@@ -82,7 +82,8 @@ async fn start_on(
         stopping: CancellationToken::new(),
         stopped: CancellationToken::new(),
     });
-    let (members, relaying) = (Members::default(), Relaying { commands: commands.downgrade(), shared: shared.clone() });
+    let members = Members::default();
+    let relaying = Relaying { commands: commands.downgrade(), shared: shared.clone() };
     let (ends, arrivals) = relaying.ends();
     let swarm = swarm::build(&shared.config, key, network, &members, ends).map_err(failed)?;
     let mut driver = Driver::new(swarm, inbox, outbox, members, relaying, arrivals);

@@ -418,13 +418,15 @@ impl ConnectionHandler for Handler {
         match event {
             ConnectionEvent::FullyNegotiatedInbound(FullyNegotiatedInbound { protocol, .. }) => {
                 let (stream, version) = protocol;
-                let (kind, link) = (version.kind, self.link(version));
+                let kind = version.kind;
+                let link = self.link(version);
                 if self.incoming.len() < WAITING {
                     self.incoming.push_back(Incoming { peer: self.peer, kind, stream: stream.into(), link });
                 }
             }
             ConnectionEvent::FullyNegotiatedOutbound(FullyNegotiatedOutbound { protocol, info }) => {
-                let (stream, link) = (protocol.0.into(), self.link(protocol.1));
+                let stream = protocol.0.into();
+                let link = self.link(protocol.1);
                 let _ = info.response.send(Ok(Outgoing { stream, link, permit: info.permit }));
             }
             ConnectionEvent::RemoteProtocolsChange(ProtocolsChange::Added(mut names)) => {

@@ -38,7 +38,8 @@ async fn nodes_that_dial_each_other_are_connected_once() {
         two.knows(&one).await;
         one.handle.keep(two.id(), true);
         two.handle.keep(one.id(), true);
-        let (first, second) = (one.id(), two.id());
+        let first = one.id();
+        let second = two.id();
         one.until_connected(second).await;
         two.until_connected(first).await;
         one.handle.clone().stop().await;
@@ -62,7 +63,8 @@ async fn nodes_that_dial_each_other_are_connected_once() {
 async fn several_connections_with_one_peer_are_reported_as_one() {
     let mut there = Node::start(config(1, &[TCP, QUIC])).await;
     let here = Node::silent(2).await;
-    let (id, listening) = (here.id(), there.handle.listening().await);
+    let id = here.id();
+    let listening = there.handle.listening().await;
     for address in listening.iter().chain(&listening) {
         soon(here.handle.dial(address)).await.unwrap();
     }
@@ -93,7 +95,8 @@ async fn several_connections_with_one_peer_are_reported_as_one() {
 #[tokio::test]
 async fn a_kept_peer_is_dialled_again_when_it_comes_back() {
     let there = Node::listening(1, TCP).await;
-    let (id, address) = (there.id(), there.handle.listening().await.remove(0));
+    let id = there.id();
+    let address = there.handle.listening().await.remove(0);
     let mut here = Node::silent(2).await;
     here.knows(&there).await;
     here.handle.keep(id, true);
@@ -110,7 +113,8 @@ async fn a_kept_peer_is_dialled_again_when_it_comes_back() {
 async fn a_bootstrap_address_is_dialled_until_reached_and_then_kept() {
     for named in [false, true] {
         let there = Node::listening(1, TCP).await;
-        let (id, address) = (there.id(), there.handle.listening().await.remove(0));
+        let id = there.id();
+        let address = there.handle.listening().await.remove(0);
         there.handle.stop().await;
         let mut early = config(2, &[]);
         early.bootstrap = vec![if named { format!("{address}/p2p/{id}") } else { address.clone() }];
@@ -186,7 +190,8 @@ async fn a_blocked_peer_is_cut_off_and_cannot_come_back_until_unblocked() {
         let mut there = Node::listening(2, address).await;
         there.knows(&here).await;
         here.knows(&there).await;
-        let (inside, outside) = (here.id(), there.id());
+        let inside = here.id();
+        let outside = there.id();
         there.handle.keep(inside, true);
         here.until_connected(outside).await;
         there.until_connected(inside).await;
@@ -308,7 +313,8 @@ async fn ping_reports_round_trip_time() {
 
 #[tokio::test]
 async fn an_idle_connection_is_closed_unless_its_peer_is_kept() {
-    let (kept, other) = (Node::listening(1, TCP).await, Node::listening(3, TCP).await);
+    let kept = Node::listening(1, TCP).await;
+    let other = Node::listening(3, TCP).await;
     let mut impatient = config(2, &[]);
     impatient.idle_timeout = Span::millis(50);
     let mut here = Node::start(impatient).await;
@@ -349,7 +355,8 @@ async fn dead_connections_do_not_lock_out_restarted_peer() {
     let mut narrow = config(1, &[TCP]);
     narrow.limits.connections_per_peer = 4;
     let there = Node::start(narrow).await;
-    let (at, id) = (there.handle.listening().await.remove(0), there.id());
+    let at = there.handle.listening().await.remove(0);
+    let id = there.id();
     let echo = there.echo();
     let mut dead = Vec::new();
     for _ in 0..8 {
@@ -372,7 +379,8 @@ async fn connections_over_the_limit_of_a_peer_are_refused() {
     let there = Node::start(narrow).await;
     let at = there.handle.listening().await.remove(0);
     // Two nodes with the same key, which are one peer to the other side.
-    let (one, two) = (Node::silent(2).await, Node::silent(2).await);
+    let one = Node::silent(2).await;
+    let two = Node::silent(2).await;
     soon(one.handle.dial(&at)).await.unwrap();
     one.handle.keep(there.id(), true);
     two.knows(&there).await;

@@ -31,7 +31,8 @@ async fn below(supernode: &Handle, seed: u8) -> Node {
 #[tokio::test]
 async fn introduced_members_stay_connected_without_their_supernode() {
     let supernode = supernode().await;
-    let (mut one, two) = (below(&supernode, 2).await, below(&supernode, 3).await.echo());
+    let mut one = below(&supernode, 2).await;
+    let two = below(&supernode, 3).await.echo();
     // Only now, so that the first reservations may have been refused.
     supernode.set_membership(one.id(), Some(Membership::Member));
     supernode.set_membership(two.id(), Some(Membership::Member));
@@ -46,8 +47,9 @@ async fn introduced_members_stay_connected_without_their_supernode() {
 #[tokio::test]
 async fn a_supernode_introduces_only_members() {
     let supernode = supernode().await;
-    let (mut wanted, stranger, member) =
-        (below(&supernode, 2).await, below(&supernode, 3).await, below(&supernode, 4).await);
+    let mut wanted = below(&supernode, 2).await;
+    let stranger = below(&supernode, 3).await;
+    let member = below(&supernode, 4).await;
     supernode.set_membership(wanted.id(), Some(Membership::Member));
     stranger.handle.keep(wanted.id(), true);
     supernode.set_membership(member.id(), Some(Membership::Member));

@@ -16,9 +16,11 @@ const ADDRESS: &str = "/dns/node.invalid/tcp/443";
 /// head of the request.
 async fn proxy(status: &'static str, port: u16) -> (String, oneshot::Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, (sender, request)) = (listener.local_addr().unwrap().to_string(), oneshot::channel());
+    let address = listener.local_addr().unwrap().to_string();
+    let (sender, request) = oneshot::channel();
     tokio::spawn(async move {
-        let (mut client, mut head) = (BufReader::new(listener.accept().await.unwrap().0), String::new());
+        let mut client = BufReader::new(listener.accept().await.unwrap().0);
+        let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
             assert_ne!(client.read_line(&mut head).await.unwrap(), 0, "{head}");
         }

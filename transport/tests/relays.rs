@@ -36,7 +36,8 @@ async fn behind(config: Config, relays: &[&Handle]) -> Node {
 /// Returns a relay, and two members that don't listen.
 async fn pool(address: &str) -> (Handle, Node, Node) {
     let relay = Node::listening(1, address).await.echo();
-    let (one, two) = (behind(config(2, &[]), &[&relay]).await, behind(config(3, &[]), &[&relay]).await);
+    let one = behind(config(2, &[]), &[&relay]).await;
+    let two = behind(config(3, &[]), &[&relay]).await;
     form_pool(&[&relay, &two.handle, &one.handle]);
     (relay, one, two)
 }
@@ -96,7 +97,8 @@ async fn a_relay_carries_long_transfers_in_both_directions() {
         let (near, far) = tunnel(&one, &mut two).await;
         let data: Vec<u8> = (0..=250).collect::<Vec<u8>>().repeat(BYTES / 250);
         let exchange = async |tunnel| {
-            let ((mut reader, mut writer), mut read) = (tokio::io::split(tunnel), Vec::new());
+            let (mut reader, mut writer) = tokio::io::split(tunnel);
+            let mut read = Vec::new();
             let writing = async { writer.write_all(&data).await.and(writer.shutdown().await) };
             tokio::try_join!(writing, reader.read_to_end(&mut read)).unwrap();
             assert!(read == data);
@@ -112,7 +114,8 @@ async fn a_relay_carries_long_transfers_in_both_directions() {
 async fn all_three_must_know_the_other_two_as_members() {
     for (doubter, stranger) in [(0, 1), (0, 2), (2, 0), (2, 1), (1, 0)] {
         let relay = Node::listening(1, TCP).await.echo();
-        let (one, two) = (behind(config(2, &[]), &[&relay]).await, behind(config(3, &[]), &[&relay]).await.echo());
+        let one = behind(config(2, &[]), &[&relay]).await;
+        let two = behind(config(3, &[]), &[&relay]).await.echo();
         let all = [&relay, &one.handle.clone(), &two];
         for (number, node) in all.iter().enumerate() {
             let known = (0..3).filter(|other| (number, *other) != (doubter, stranger));
@@ -172,7 +175,8 @@ async fn a_round_finds_the_only_relay_that_reaches_the_peer() {
         relays.push(Node::listening(seed, TCP).await.echo());
     }
     let relays: Vec<_> = relays.iter().collect();
-    let (one, two) = (behind(config(2, &[]), &relays).await, behind(config(3, &[]), &relays[3..4]).await.echo());
+    let one = behind(config(2, &[]), &relays).await;
+    let two = behind(config(3, &[]), &relays[3..4]).await.echo();
     form_pool(&[&relays[..], &[&two, &one.handle]].concat());
     request(&one.handle, two.id()).await.unwrap();
     assert_eq!(one.handle.relayed_peers().get(&two.id()), Some(&relays[3].id()));
@@ -182,7 +186,8 @@ async fn a_round_finds_the_only_relay_that_reaches_the_peer() {
 async fn a_direct_connection_takes_over_and_the_relayed_one_closes_when_idle() {
     let relay = Node::listening(1, TCP).await.echo();
     let quick = |seed, listen| Config { idle_timeout: Span::secs(1), ..config(seed, listen) };
-    let (one, mut two) = (behind(quick(2, &[]), &[&relay]).await, behind(quick(3, &[TCP]), &[&relay]).await);
+    let one = behind(quick(2, &[]), &[&relay]).await;
+    let mut two = behind(quick(3, &[TCP]), &[&relay]).await;
     form_pool(&[&relay, &two.handle, &one.handle]);
     let mut old = tunnel(&one, &mut two).await;
     one.knows(&two).await;
@@ -201,7 +206,8 @@ async fn a_relay_introduces_members_for_hole_punching() {
     let punching =
         |seed| Config { hole_punching: Some(Reach::Machine), ..config(seed, &["/ip4/0.0.0.0/udp/0/quic-v1"]) };
     let relay = Node::start(punching(1)).await.echo();
-    let (mut one, two) = (behind(punching(2), &[&relay]).await, behind(punching(3), &[&relay]).await.echo());
+    let mut one = behind(punching(2), &[&relay]).await;
+    let two = behind(punching(3), &[&relay]).await.echo();
     form_pool(&[&relay, &two, &one.handle]);
     one.until(|event| matches!(event, Event::Punched { peer } if peer == two.id()).then_some(())).await;
     assert!(one.handle.relayed_peers().is_empty());
@@ -233,7 +239,8 @@ async fn a_dead_direct_connection_does_not_hide_a_relayed_one() {
     let patient = |seed, listen| Config { ping_every: Span::secs(3600), ..config(seed, listen) };
     let relay = Node::listening(1, TCP).await.echo();
     let one = behind(patient(2, &[TCP]), &[&relay]).await.echo();
-    let ((freeze, frozen), dead) = (watch::channel(false), Node::start(patient(3, &[])).await);
+    let (freeze, frozen) = watch::channel(false);
+    let dead = Node::start(patient(3, &[])).await;
     soon(dead.handle.dial(&freezable(one.listening().await.remove(0), frozen).await)).await.unwrap();
     request(&dead.handle, one.id()).await.unwrap();
     freeze.send(true).unwrap();

@@ -284,7 +284,8 @@ async fn untrusted_requests_leave_room_for_trusted() {
     narrow.limits.requests = 8;
     let mut responder = Node::start(narrow).await;
     let to = responder.id();
-    let (strangers, member) = ([Node::silent(2).await, Node::silent(3).await], Node::silent(4).await);
+    let strangers = [Node::silent(2).await, Node::silent(3).await];
+    let member = Node::silent(4).await;
     responder.handle.trust(member.id(), true);
     for requester in strangers.iter().chain([&member]) {
         requester.knows(&responder).await;

@@ -132,7 +132,8 @@ async fn stopping_a_node_fails_its_open_requests() {
     let responder = Node::listening(1, TCP).await;
     let requester = Node::silent(2).await;
     requester.knows(&responder).await;
-    let (to, mut events) = (responder.id(), responder.events);
+    let to = responder.id();
+    let mut events = responder.events;
     let (held, holding) = tokio::sync::oneshot::channel();
     tokio::spawn(async move {
         let mut held = Some(held);

@@ -125,7 +125,8 @@ async fn identify_exchanges_no_addresses() {
     let mut node = Node::listening(1, TCP).await;
     let id = raw.local_peer_id().to_string().parse().unwrap();
     raw.dial(node.handle.listening().await[0].parse::<Multiaddr>().unwrap()).unwrap();
-    let (mut received, mut sent) = (false, false);
+    let mut received = false;
+    let mut sent = false;
     soon(async {
         while !received || !sent {
             match raw.select_next_some().await {
@@ -181,7 +182,8 @@ async fn invalid_frame_ends_only_its_stream() {
         let (mut raw, _) = stranger(protocol).await;
         // No other test uses these identities. Their nodes redial ports that have been closed, and which this one may get.
         let node = Node::listening(101, TCP).await;
-        let (handle, mut events) = (node.handle.clone(), node.events);
+        let handle = node.handle.clone();
+        let mut events = node.events;
         let asked = tokio::spawn(async move {
             let mut asked = Vec::new();
             while let Some(event) = events.next().await {

@@ -194,7 +194,9 @@ async fn unread_tunnels_take_only_their_budget_and_block_nothing_else() {
                 here.read_u8().await.unwrap();
                 (here, there)
             };
-            let (mut unread, mut written, piece) = (Vec::new(), 0, vec![0; 1 << 20]);
+            let mut unread = Vec::new();
+            let mut written = 0;
+            let piece = vec![0; 1 << 20];
             for _ in 0..TUNNELS {
                 unread.push(open(1).await);
             }

@@ -26,7 +26,8 @@ async fn younger_duplicate_is_refused() {
     for (address, is_older_first) in [(TCP, true), (TCP, false), (QUIC, true), (QUIC, false)] {
         let mut here = Node::listening(1, address).await;
         let at = here.handle.listening().await.remove(0);
-        let (mut older, mut younger) = (node(1).await, node(2).await);
+        let mut older = node(1).await;
+        let mut younger = node(2).await;
         for node in [&older, &younger] {
             node.handle.trust(here.id(), true);
         }
@@ -49,9 +50,11 @@ async fn younger_duplicate_is_refused() {
 #[tokio::test]
 async fn probe_detects_copy_at_reported_address() {
     let mut here = Node::silent(1).await;
-    let (older, mut copy) = (node(1).await, node(2).await);
+    let older = node(1).await;
+    let mut copy = node(2).await;
     copy.handle.trust(here.id(), true);
-    let (peer, at) = (older.id(), older.handle.listening().await);
+    let peer = older.id();
+    let at = older.handle.listening().await;
     soon(here.handle.dial(&at[0])).await.unwrap();
     // The same instance at its own address is not a copy.
     here.handle.probe_addresses(peer, at.clone());
@@ -95,7 +98,8 @@ async fn requests_of_copy_fail_immediately() {
 async fn copy_replaces_original_at_bootstrap_address() {
     let here = Node::listening(1, TCP).await;
     let original = Node::start(config(2, &[TCP])).await;
-    let (listened, bootstrap) = (original.handle.listening().await, here.handle.listening().await);
+    let listened = original.handle.listening().await;
+    let bootstrap = here.handle.listening().await;
     let mut copy = Node::start(Config { listened, bootstrap, ..config(2, &[TCP]) }).await;
     assert!(doubled(&mut copy).await);
     original.handle.stop().await;
@@ -105,7 +109,8 @@ async fn copy_replaces_original_at_bootstrap_address() {
 #[tokio::test]
 async fn requests_of_younger_duplicate_are_ignored() {
     let here = Node::listening(1, TCP).await;
-    let (older, younger) = (node(1).await, node(2).await);
+    let older = node(1).await;
+    let younger = node(2).await;
     let at = here.handle.listening().await.remove(0);
     soon(older.handle.dial(&at)).await.unwrap();
     younger.knows(&here).await;
@@ -122,7 +127,8 @@ async fn requests_of_younger_duplicate_are_ignored() {
 async fn refused_instance_loses_to_restarted_original() {
     let mut here = Node::listening(1, TCP).await;
     let at = here.handle.listening().await.remove(0);
-    let (older, mut copy) = (node(1).await, node(2).await);
+    let older = node(1).await;
+    let mut copy = node(2).await;
     copy.handle.trust(here.id(), true);
     soon(older.handle.dial(&at)).await.unwrap();
     soon(copy.handle.dial(&at)).await.unwrap();

@@ -103,7 +103,9 @@ proptest! {
     fn random_events_break_no_invariant(steps in prop::collection::vec((0u8..33, 0u8..4, 0u8..4, 0u64..9), 0..80)) {
         let mut manager = Manager::new(Config::default(), ME, Rng::from_number(7));
         let mut now = Time(1000);
-        let (mut last, mut requested, mut answered) = (0, BTreeSet::new(), BTreeSet::new());
+        let mut last = 0;
+        let mut requested = BTreeSet::new();
+        let mut answered = BTreeSet::new();
         for (ticket, step) in (1..).zip(steps) {
             let mut out = Vec::new();
             if step.0 == 32 {

@@ -447,7 +447,8 @@ fn cause_of_a_failure_counts_whatever_its_wording_is() {
 
 #[test]
 fn the_end_of_a_refused_replica_leaves_the_running_one_of_the_same_name() {
-    let (request, mut test) = (kernel::RequestId(8), running());
+    let request = kernel::RequestId(8);
+    let mut test = running();
     let second = ToVfabric::Deploy {
         options: Default::default(),
         request,

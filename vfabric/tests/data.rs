@@ -71,7 +71,8 @@ fn left(test: &ManagerTest) -> Option<LeftData> {
 
 /// A provider that runs a customer's pod, whose image has these volumes.
 fn hosting(volumes: &[&str]) -> ManagerTest {
-    let (mut test, mut extensions) = (ManagerTest::provider_with(with_containers()), Extensions::new());
+    let mut test = ManagerTest::provider_with(with_containers());
+    let mut extensions = Extensions::new();
     docker(0).write(&mut extensions);
     let deploy = test.request_input(FabricRequest::Deploy(pod(None)), extensions);
     for input in [deploy, data(report(volumes, 0)), status("web", Status::Running)] {
@@ -109,7 +110,9 @@ fn contract_without_capacity_deletes_data_and_runs_nothing() {
     test.restart().effects_of_request(FabricRequest::ResourceRequest { contract: CONTRACT });
     let found = test.looked_up(Some(FoundContract { partition: resources(0), ..signed() }));
     test.effects_of(found);
-    let (allocation, kept_for, trace) = (ALLOCATION, Span::secs(1), Trace::None);
+    let allocation = ALLOCATION;
+    let kept_for = Span::secs(1);
+    let trace = Trace::None;
     test.effects_of(Input::Manager(ToVfabric::Activated { allocation, kept_for, becomes_overdue: false, trace }));
     let unlimited = Workload { resources: resources(0), ..pod(None) };
     assert!(
@@ -147,7 +150,8 @@ fn volumes_that_have_disappeared_are_still_expected() {
 
 #[test]
 fn customer_learns_of_missing_volumes_although_the_status_is_the_same() {
-    let (mut provider, mut missing) = (hosting(&["a"]), report(&[], 0));
+    let mut provider = hosting(&["a"]);
+    let mut missing = report(&[], 0);
     missing.is_missing = true;
     provider.on(data(missing), &["send Status web Running"]);
     let message = effect!(provider, Effect::Send { message, .. } => (**message).clone()).unwrap();
@@ -204,7 +208,8 @@ fn with_a_storage_budget_every_byte_is_reported() {
 #[test]
 fn workload_that_resumes_runs_again_after_a_restart_of_its_node() {
     for resumes in [true, false] {
-        let (mut test, mut options) = (ManagerTest::with(with_containers()), docker(0));
+        let mut test = ManagerTest::with(with_containers());
+        let mut options = docker(0);
         options.resumes = resumes;
         let deploy = || deploy_with(HERE, Workload { restart: Restart::Never, ..pod(None) }, options);
         test.effects_of(deploy());
@@ -237,7 +242,8 @@ fn log_of_a_workload_that_ended_with_its_contract_awaits_the_owner() {
 #[test]
 fn grace_periods_of_minutes_are_honoured_up_to_the_limit() {
     for (asked, granted) in [(None, 30), (Some(300), 300), (Some(3600), 600)] {
-        let (mut test, granted) = (ManagerTest::with(with_containers()), Span::secs(granted));
+        let mut test = ManagerTest::with(with_containers());
+        let granted = Span::secs(granted);
         test.effects_of(deploy_with(HERE, pod(asked), DataOptions::default()));
         test.on(clear_with(Keep::All), &[&format!("stop web in {granted}")]).quiet_for(granted);
     }
@@ -245,7 +251,9 @@ fn grace_periods_of_minutes_are_honoured_up_to_the_limit() {
 
 #[test]
 fn consumer_reports_the_limit_and_waits_for_a_long_stop() {
-    let (mut test, mut extensions, limit) = (ManagerTest::new(), Extensions::new(), Span::secs(120));
+    let mut test = ManagerTest::new();
+    let mut extensions = Extensions::new();
+    let limit = Span::secs(120);
     resource_offer::LONGEST_GRACE.write(&mut extensions, &limit);
     test.effects_of(peer());
     test.responds_with("ResourceRequest", offer(), extensions, &["did ConsumerTold in Own(1)", "peered in Own(1)"]);

@@ -274,7 +274,8 @@ impl World {
 
     fn receive_request(&mut self, to: usize, from: u32, id: u64, message: Box<FabricRequestMessage>) {
         self.event_count += 1;
-        let (ticket, requester) = (Ticket(self.event_count), 1 - to);
+        let ticket = Ticket(self.event_count);
+        let requester = 1 - to;
         self.tickets.insert(ticket, (requester, from, id));
         if self.closed {
             // Its router is gone: see the Network Manager.

@@ -177,7 +177,8 @@ fn offer_contains_number_of_starts() {
         let mut out = Vec::new();
         manager.start(Time(0), starts, &mut out);
         let message = FabricRequestMessage { request: peering_request(), tell: false, extensions: Extensions::new() };
-        let (ticket, trace) = (Ticket(1), Trace::None);
+        let ticket = Ticket(1);
+        let trace = Trace::None;
         let mut handle = |input| {
             out.clear();
             manager.handle(Time(1), input, &mut out);

@@ -71,7 +71,8 @@ fn failed_check_is_retried() {
 fn silence_is_reported_until_the_provider_responds() {
     let mut test = checking_with(Config::default());
     let is_silent = |test: &mut ManagerTest| {
-        let (id, timeout) = (test.number("ResourceRequest"), Err(Code::Timeout.into()));
+        let id = test.number("ResourceRequest");
+        let timeout = Err(Code::Timeout.into());
         let effects = test.effects_of(Input::Manager(ToVfabric::Response { id, response: timeout }));
         assert_eq!(test.next_effects(), ["send ResourceRequest"]);
         effects.iter().any(|effect| effect.starts_with("silent"))

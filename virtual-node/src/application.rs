@@ -193,7 +193,8 @@ fn unreadable(kind: &str, name: &str, error: &Error) -> String {
 
 /// Returns the names of the ConfigMaps and Secrets that a pod uses.
 fn references(spec: &PodSpec) -> (BTreeSet<String>, BTreeSet<String>) {
-    let (mut maps, mut secrets) = (BTreeSet::new(), BTreeSet::new());
+    let mut maps = BTreeSet::new();
+    let mut secrets = BTreeSet::new();
     for container in spec.containers.iter().chain(spec.init_containers.iter().flatten()) {
         for source in container.env.iter().flatten().filter_map(|variable| variable.value_from.as_ref()) {
             maps.extend(source.config_map_key_ref.iter().map(|it| it.name.clone()));

@@ -63,7 +63,8 @@ impl CapacityRequest {
     /// Returns whether a place meets the pod's conditions, apart from those on GPUs.
     fn is_at(&self, place: &Constraints) -> bool {
         let plain = |place: &Constraints| Constraints { gpu: GpuFilters::default(), ..place.clone() };
-        let (own, mut place) = (plain(&self.place), plain(place));
+        let own = plain(&self.place);
+        let mut place = plain(place);
         // An ordered node has all three of these, and a pod may ask for some of them.
         place.architecture.take_if(|_| own.architecture.is_none());
         place.location.take_if(|_| own.location.is_none());

@@ -136,7 +136,8 @@ fn labels(kind: &Description, vendor: Vendor, count: u64) -> Labels {
 
 /// Returns whether labels meet a rule, as the scheduler decides it.
 fn holds(Rule { key, operator, values }: &Rule, labels: &Labels) -> bool {
-    let (value, values) = (labels.get(key), values.as_deref().unwrap_or_default());
+    let value = labels.get(key);
+    let values = values.as_deref().unwrap_or_default();
     let numbers = || Some((value?.parse::<i64>().ok()?, values.first()?.parse::<i64>().ok()?));
     match operator.as_str() {
         "In" => value.is_some_and(|value| values.contains(value)),

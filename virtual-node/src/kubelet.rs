@@ -135,12 +135,14 @@ impl Kubelet {
             };
             let Some(place) = places.enter(from.ip()).await else { continue };
             let stream = Seated::new(stream, place);
-            let (acceptor, context) = (self.acceptor.borrow().clone(), Arc::clone(&context));
+            let acceptor = self.acceptor.borrow().clone();
+            let context = Arc::clone(&context);
             tokio::spawn(async move {
                 let Ok(Ok(stream)) = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await else { return };
                 let caller = Arc::new(Caller::of(stream.get_ref().1));
                 let answering = service_fn(move |request| {
-                    let (context, caller) = (Arc::clone(&context), Arc::clone(&caller));
+                    let context = Arc::clone(&context);
+                    let caller = Arc::clone(&caller);
                     async move { Ok::<_, Infallible>(answer(&context, &caller, request).await) }
                 });
                 let mut http = http1::Builder::new();

@@ -158,7 +158,8 @@ impl VirtualNodes {
         Box::pin(async move {
             let failed = |error: &dyn std::fmt::Display| VirtualNodesError(error.to_string());
             let version = client.apiserver_version().await.map_err(|error| failed(&error))?;
-            let (cluster, version) = (ClusterVersion::of(&version), version.git_version);
+            let cluster = ClusterVersion::of(&version);
+            let version = version.git_version;
             let slices = endpoint_slices(cluster);
             let pods = Arc::new(RemotePods::default());
             let kubelet = Kubelet::listen(&client, settings.address, settings.port);

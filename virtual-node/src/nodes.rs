@@ -141,7 +141,8 @@ impl Runner {
     /// Returns all objects on which decisions depend; `None` if the agent is shutting down.
     async fn observe(&mut self) -> Option<Observed> {
         let claims = self.context.pool.claims().await?;
-        let (nodes, pending) = (self.nodes.all(), self.pending.all());
+        let nodes = self.nodes.all();
+        let pending = self.pending.all();
         for claim in claims.iter().filter(|claim| claim.phase != ClaimPhase::Pending) {
             if self.live.contains_key(&claim.id) {
                 continue;
@@ -176,7 +177,8 @@ impl Runner {
     /// Carries out an action. The next decision repeats it if it fails.
     async fn act(&mut self, action: Action) {
         let context = Arc::clone(&self.context);
-        let (client, pool) = (&context.client, &context.pool);
+        let client = &context.client;
+        let pool = &context.pool;
         let result = with_timeout(async {
             match action {
                 Action::BuyCapacity { id, intent } => {

@@ -58,20 +58,25 @@ impl NodePods {
         contract: ContractId,
         changed: Arc<Notify>,
     ) -> Self {
-        let (name, stored): (_, BTreeSet<_>) = (node.name_any(), stored_stops(node).collect());
+        let name = node.name_any();
+        let stored: BTreeSet<_> = stored_stops(node).collect();
         let own = Arc::new(Notify::new());
         let only = watcher::Config::default().fields(&format!("spec.nodeName={name}"));
         let pods = Arc::new(Watched::new(Api::all(context.client.clone()), only, Arc::clone(&own)));
-        let (context, known, claim) = (Arc::clone(context), Arc::clone(&pods), claim.clone());
+        let context = Arc::clone(context);
+        let known = Arc::clone(&pods);
+        let claim = claim.clone();
         let running = async move {
-            let (names, reports) = (watch::Sender::new(BTreeSet::new()), Arc::<Reports>::default());
+            let names = watch::Sender::new(BTreeSet::new());
+            let reports = Arc::<Reports>::default();
             let following = follow_reports(Arc::clone(&context), contract, names.subscribe(), Arc::clone(&reports));
             let _following = AbortOnDropHandle::new(tokio::spawn(following));
             let mut tasks: BTreeMap<PodId, Task> = BTreeMap::new();
             known.ready().await;
             let ids = |pods: &[Arc<Pod>]| pods.iter().map(|pod| PodId::of(pod)).collect::<BTreeSet<_>>();
             // Pods that the cluster has removed, and that have to end.
-            let (present, inside) = (ids(&known.all()), context.pool.inside(claim.id).await);
+            let present = ids(&known.all());
+            let inside = context.pool.inside(claim.id).await;
             let removed: BTreeSet<_> = inside.into_iter().map(PodId).chain(stored.iter().copied()).collect();
             for id in removed.difference(&present).copied() {
                 let metadata = ObjectMeta { uid: Some(id.0.to_string()), ..ObjectMeta::default() };

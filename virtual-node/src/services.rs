@@ -125,7 +125,8 @@ struct OwnPort {
 
 impl Published {
     async fn update(&mut self, services: &[Arc<Service>]) -> Result<(), Error> {
-        let (mut wanted, mut failed) = (BTreeMap::new(), None);
+        let mut wanted = BTreeMap::new();
+        let mut failed = None;
         let remote = self.context.pods.all();
         // New pods may need the ports of those that are gone.
         let used = used_ports(services, &remote);
@@ -214,16 +215,19 @@ impl Published {
         }
         let listener = listen(&self.context.settings).await?;
         let number = listener.local_addr()?.port();
-        let (context, ready) = (Arc::clone(&self.context), self.ready.entry(key.0.clone()).or_default().subscribe());
+        let context = Arc::clone(&self.context);
+        let ready = self.ready.entry(key.0.clone()).or_default().subscribe();
         let serving = async move {
-            let (places, idle) = (ListenerPlaces::new(CONNECTIONS, PATIENCE), IdleBudget::default());
+            let places = ListenerPlaces::new(CONNECTIONS, PATIENCE);
+            let idle = IdleBudget::default();
             loop {
                 let Ok((client, from)) = listener.accept().await else {
                     tokio::time::sleep(Duration::from_millis(100)).await;
                     continue;
                 };
                 let Some(place) = places.enter(from.ip()).await else { continue };
-                let (context, ready) = (Arc::clone(&context), ready.borrow().clone());
+                let context = Arc::clone(&context);
+                let ready = ready.borrow().clone();
                 let client = IdleLimit::new(Socket::from(client), idle.claim());
                 tokio::spawn(async move {
                     let displaced = place.displaced();

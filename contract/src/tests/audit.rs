@@ -74,7 +74,8 @@ fn matching_ledgers_have_no_problems() {
 #[test]
 fn empty_ledger_contradicts_only_its_owners_partners() {
     let (consumer, provider) = ledgers();
-    let (missing, empty) = (ProblemKind::Missing, &[]);
+    let missing = ProblemKind::Missing;
+    let empty = &[];
     // The other party's ledger is empty: live contracts and bought ones are missing there.
     assert_eq!(kinds(&contradictions_of(None, &provider, Some(id(C)), empty)), [missing]);
     assert_eq!(kinds(&contradictions_of(None, &consumer, Some(id(P)), empty)), [missing, missing]);
@@ -230,7 +231,8 @@ fn contract_live_at_one_party_is_a_contradiction() {
 #[test]
 fn events_after_a_copy_are_no_contradiction() {
     let (consumer, provider) = ledgers();
-    let (ours, theirs) = (Some(id(C)), Some(id(P)));
+    let ours = Some(id(C));
+    let theirs = Some(id(P));
     let between = |rows: &[Row], until| {
         let full = LedgerCopy { owner: ours, rows: &consumer, until: None };
         let copy = LedgerCopy { owner: theirs, rows, until };

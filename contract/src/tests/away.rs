@@ -167,7 +167,8 @@ fn an_allocation_keeps_its_id_when_its_seller_is_upgraded() {
             world.deliver_all();
             world.crash(P);
         }
-        let (contract, customer) = (world.live(P)[0].id, id(C));
+        let contract = world.live(P)[0].id;
+        let customer = id(C);
         world.input(P, Input::Manager(ToContract::LookUp { inquiry: 1, contract, customer, trace: Trace::None }));
         let found = world.nodes[P].effects.iter().find_map(|effect| match effect {
             Effect::Vfabric(ToVfabric::LookedUp { found, .. }) => found.as_ref(),
@@ -180,11 +181,13 @@ fn an_allocation_keeps_its_id_when_its_seller_is_upgraded() {
 #[test]
 fn a_later_order_leads_to_the_allocation_with_its_data_even_on_a_full_disk() {
     let reserved = |world: &World| world.nodes[P].grants.keys().copied().collect::<Vec<_>>();
-    let (mut world, first) = (World::new(Config::default()), plan(P, Span::ZERO));
+    let mut world = World::new(Config::default());
+    let first = plan(P, Span::ZERO);
     let later = OrderPlan { key: kernel::Key([2; 16]), channel: Some(first.key), ..plan(P, HOUR) };
     world.buy(first);
     world.deliver_all();
-    let (name, allocation) = (world.nodes[P].manager.data_name(&world.live(P)[0].id).unwrap(), reserved(&world)[0]);
+    let name = world.nodes[P].manager.data_name(&world.live(P)[0].id).unwrap();
+    let allocation = reserved(&world)[0];
     assert_ne!(name, allocation);
     world.input(P, Input::Manager(ToContract::DataAt { name, allocation: Some(allocation) }));
     world.end(1);

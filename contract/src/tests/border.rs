@@ -66,7 +66,8 @@ fn a_partner_is_endorsed_by_its_own_domain() {
     let Request::Reserve(mut reserve) = sent_request(&world, SC, SP, is_reserve) else { panic!("no RESERVE") };
     let order = reserve.order.open(&id(SC)).unwrap().clone();
     // Beta's own endorsement counts in beta, but not for orders from alpha.
-    let (key, proof) = (order.tunnel_key, proof(BETA, id(SP), Role::Supernode));
+    let key = order.tunnel_key;
+    let proof = proof(BETA, id(SP), Role::Supernode);
     reserve.endorsement = Endorsement::vouch(key, proof, &signer(SP as u8 + 1));
     assert_eq!(code(world.request(SP, id(SC), Request::Reserve(reserve))), Some(Code::NotAMember));
 }
@@ -97,7 +98,8 @@ fn only_a_supernode_trades_with_a_partner() {
         Caller::Visitor { domain: domain(ALPHA) },
         Caller::Stranger,
     ] {
-        let (mut out, request) = (Vec::new(), Box::new(reserve.clone()));
+        let mut out = Vec::new();
+        let request = Box::new(reserve.clone());
         let input = Input::PeerRequest { ticket, from: id(SP), caller, request, trace: rear_proto::Trace::None };
         kernel::Manager::handle(&mut world.nodes[P4].manager, NOW, input, &mut out);
         assert!(

@@ -222,7 +222,8 @@ fn repeat_everything(actions: Vec<Action>) {
             let nodes = world.nodes.iter();
             nodes.map(|node| (node.grants.clone(), node.ledger.len())).collect::<Vec<_>>()
         };
-        let (before, sent) = (state(world), world.sent_requests.len());
+        let before = state(world);
+        let sent = world.sent_requests.len();
         for _ in 0..2 {
             let again = world.request(to, id(from), request.clone());
             // A pending request gets no response yet.

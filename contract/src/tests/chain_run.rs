@@ -104,7 +104,8 @@ impl Run {
         }
         if !self.crashed[C] {
             for key in 1..=self.keys {
-                let (refusals, ends) = (world.refusals(key).len(), world.ends(key).len());
+                let refusals = world.refusals(key).len();
+                let ends = world.ends(key).len();
                 assert!(refusals + ends >= 1, "order {key} must end or be refused");
                 assert!(ends <= 1 + self.ended[usize::from(key)], "order {key} ended {ends} times");
             }

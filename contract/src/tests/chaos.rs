@@ -190,7 +190,8 @@ impl Run {
         if !self.consumer_crashed {
             for key in 1..=self.keys {
                 // Each purchase has one outcome; each further request to end it also gets a response.
-                let (refusals, ends) = (world.refusals(key).len(), world.ends(key).len());
+                let refusals = world.refusals(key).len();
+                let ends = world.ends(key).len();
                 assert!(refusals + ends >= 1, "order {key} must end or be refused");
                 assert!(ends <= 1 + self.ended[usize::from(key)], "order {key} ended {ends} times");
             }

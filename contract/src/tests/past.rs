@@ -40,8 +40,8 @@ fn has(world: &World, node: usize, contract: ContractId) -> bool {
 
 fn compare(buyer: &[Row], seller: &[Row]) -> Comparison {
     let copy = |node, rows| LedgerCopy { owner: Some(id(node)), rows, until: None };
-    let (one_way, other_way) =
-        (compare_copies(copy(C, buyer), copy(P, seller)), compare_copies(copy(P, seller), copy(C, buyer)));
+    let one_way = compare_copies(copy(C, buyer), copy(P, seller));
+    let other_way = compare_copies(copy(P, seller), copy(C, buyer));
     assert_eq!((one_way.problems.len(), one_way.archived), (other_way.problems.len(), other_way.archived));
     one_way
 }
@@ -56,7 +56,8 @@ fn without(rows: &[Row], contract: ContractId) -> Vec<Row> {
 
 /// Archives the contracts that have ended before a time.
 pub(super) fn archive(world: &mut World, node: usize, before: Time) -> Vec<NewArchive> {
-    let (node, key) = (&mut world.nodes[node], signer(node as u8 + 1));
+    let key = signer(node as u8 + 1);
+    let node = &mut world.nodes[node];
     let rows = node.tables.iter().map(|((table, key), value)| (*table, key.as_slice(), value.as_slice()));
     let archives: Vec<_> = pack(rows, before, &key).collect();
     for archive in &archives {
@@ -191,7 +192,8 @@ fn a_dropped_contract_is_no_contradiction_but_a_missing_one_is() {
     world.set_config(P, Config { max_unused: 1, ..config() });
     let used = trade(&mut world, 1, true);
     let unused = [2, 3, 4].map(|key| trade(&mut world, key, false));
-    let (buyer, seller) = (&world.nodes[C].ledger, &world.nodes[P].ledger);
+    let buyer = &world.nodes[C].ledger;
+    let seller = &world.nodes[P].ledger;
     assert_eq!(compare(buyer, seller), Comparison { problems: vec![], dropped: 2, archived: 0 });
     for missing in [used, unused[2]] {
         assert_eq!(kinds(&compare(buyer, &without(seller, missing))), [ProblemKind::Missing]);

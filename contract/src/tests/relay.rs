@@ -368,7 +368,8 @@ fn renewals_keep_the_margin_however_many_there_are() {
     buy_through_chain(&mut world, 1, Mode::Direct);
     world.activate_chain();
     let contract = world.live(C)[0].id;
-    let (before, term) = (world.live(C)[0].end, world.live(C)[0].start.until(world.live(C)[0].end));
+    let before = world.live(C)[0].end;
+    let term = world.live(C)[0].start.until(world.live(C)[0].end);
     for _ in 0..5 {
         world.input(C, Input::RenewByHand { ticket: Ticket(7), contract });
         world.deliver_all();

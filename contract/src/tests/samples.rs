@@ -51,7 +51,8 @@ pub(super) fn credentials(node: NodeId) -> Credentials {
 
 /// Credentials of a node in the domain with this number.
 pub(super) fn proof(number: u8, node: NodeId, role: Role) -> Credentials {
-    let (domain, issuer) = (signer(number), signer(number + 1));
+    let domain = signer(number);
+    let issuer = signer(number + 1);
     let key = DomainKey(domain.id().0);
     let expires = NOW + Span::secs(10_000_000);
     let list = IssuerList {

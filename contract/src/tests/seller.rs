@@ -115,7 +115,8 @@ fn invalid_order_is_refused_and_takes_no_capacity() {
         ),
     ];
     for (what, change, refused) in orders {
-        let (mut world, mut order) = (world(), order(1, Mode::Direct));
+        let mut world = world();
+        let mut order = order(1, Mode::Direct);
         change(&mut order);
         assert_eq!(code(&send_reserve(&mut world, reserve(order))), Some(refused), "{what}");
         assert_eq!(world.used(P), 0, "{what}");

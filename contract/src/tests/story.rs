@@ -16,7 +16,8 @@ fn direct_agreement_is_one_exchange() {
     world.deliver(message);
     assert_eq!(world.in_transit.len(), 1);
     world.deliver_all();
-    let (ours, theirs) = (world.live(C), world.live(P));
+    let ours = world.live(C);
+    let theirs = world.live(P);
     assert_eq!(ours.len(), 1);
     assert_eq!(ours[0].digest, theirs[0].digest);
     assert_eq!((ours[0].start, ours[0].end), (theirs[0].start, theirs[0].end));

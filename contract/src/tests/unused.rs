@@ -32,7 +32,8 @@ fn reports(world: &World, node: usize) -> [usize; 2] {
 fn each_lapse_from_the_third_on_doubles_the_pause_up_to_its_limit_and_time_forgives() {
     let config = Config { max_pause: Span::secs(60), ..Config::default() };
     let mut world = World::new(config.clone());
-    let (mut keys, mut pauses) = (1.., Vec::new());
+    let mut keys = 1..;
+    let mut pauses = Vec::new();
     for lapse in 1..=7 {
         assert_eq!(hold(&mut world, keys.next().unwrap()), None);
         world.run(config.purchase_within);

@@ -164,14 +164,16 @@ impl World {
     }
 
     fn handle(&mut self, node: usize, input: Input) -> Vec<Effect> {
-        let (mut effects, now) = (Vec::new(), self.time(node));
+        let mut effects = Vec::new();
+        let now = self.time(node);
         self.nodes[node].manager.handle(now, input, &mut effects);
         effects
     }
 
     pub(super) fn commit(&mut self, node: usize, effects: Vec<Effect>) {
         let mut todo: VecDeque<Effect> = effects.into();
-        let (mut rows, mut outputs) = (Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut outputs = Vec::new();
         while let Some(effect) = todo.pop_front() {
             let follow_up = match effect {
                 Effect::Keep(row) => {
@@ -318,7 +320,8 @@ impl World {
     /// Sends a node a request from `from`; returns the response if it came at once.
     pub(super) fn request(&mut self, to: usize, from: NodeId, request: Request) -> Option<Response> {
         let ticket = self.ticket(None);
-        let (caller, request) = (self.caller(to, &from), Box::new(request));
+        let caller = self.caller(to, &from);
+        let request = Box::new(request);
         self.input(to, Input::PeerRequest { ticket, from, caller, request, trace: Trace::None });
         self.responses.remove(&ticket)
     }
@@ -357,7 +360,8 @@ impl World {
             Message::Request { to, from, starts, request_id, request } => {
                 let ticket = self.ticket(Some((from, starts, request_id)));
                 let request = Box::new(request);
-                let (caller, from) = (self.caller(to, &id(from)), id(from));
+                let caller = self.caller(to, &id(from));
+                let from = id(from);
                 self.input(to, Input::PeerRequest { ticket, from, caller, request, trace: Trace::Served(ticket.0) });
             }
             Message::Response { to, starts, request_id, answer } => {
@@ -404,7 +408,8 @@ impl World {
             self.now = self.now.max(next);
             for node in 0..self.nodes.len() {
                 if self.next_wake(node).is_some_and(|at| at <= self.now) {
-                    let (mut effects, now) = (Vec::new(), self.time(node));
+                    let mut effects = Vec::new();
+                    let now = self.time(node);
                     self.nodes[node].manager.wake(now, &mut effects);
                     let next = self.next_wake(node);
                     assert!(next.is_none_or(|at| at > self.now), "no timer may stay due: {next:?}");
@@ -445,7 +450,9 @@ impl World {
                 node.manager.restore(*table, key, value).unwrap();
             }
         }
-        let (starts, mut effects, now) = (node.starts, Vec::new(), self.now + node.skew);
+        let starts = node.starts;
+        let mut effects = Vec::new();
+        let now = self.now + node.skew;
         node.manager.start(now, starts, &mut effects);
         self.commit(number, effects);
     }

@@ -197,7 +197,8 @@ pub(crate) async fn stream(
     let after = last.unwrap_or(*latest.borrow());
     let stop = state.0.stop.clone();
     let events = stream::unfold((state, latest, after, VecDeque::new(), tables, checks), move |mut at| {
-        let (stop, caller) = (stop.clone(), caller.clone());
+        let stop = stop.clone();
+        let caller = caller.clone();
         async move {
             loop {
                 let (state, latest, after, waiting, tables, checks) = &mut at;
@@ -288,7 +289,8 @@ mod tests {
 
     #[test]
     fn an_event_id_of_another_run_returns_all_events_and_a_missed_event() {
-        let (before, versions) = (ChangeLog::new(9), ChangeLog::new(7));
+        let before = ChangeLog::new(9);
+        let versions = ChangeLog::new(7);
         changed(&before, 1..=12);
         changed(&versions, 1..=3);
         for foreign in [0, 2, 12, before.first, *before.latest.borrow(), u64::MAX] {
@@ -307,7 +309,8 @@ mod tests {
 
     #[test]
     fn skipped_changes_are_reported_as_missed() {
-        let (intent, versions) = (IntentId([1; 16]), ChangeLog::new(7));
+        let intent = IntentId([1; 16]);
+        let versions = ChangeLog::new(7);
         changed(&versions, [1]);
         let before = versions.of(&intent);
         versions.skip(5);
@@ -319,7 +322,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_version_of_another_run_returns_at_once() {
-        let (intent, versions) = (IntentId([1; 16]), ChangeLog::new(7));
+        let intent = IntentId([1; 16]);
+        let versions = ChangeLog::new(7);
         changed(&versions, [1]);
         let waiting = versions.wait(&intent, ChangeLog::new(9).first + 50, Duration::from_secs(3600));
         assert_eq!(futures::FutureExt::now_or_never(waiting), Some(()));

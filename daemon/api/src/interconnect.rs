@@ -141,7 +141,8 @@ async fn create_self(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> 
         locator: body.locatorendpoint.clone(),
         extensions: Extensions::new(),
     };
-    let (operator, country) = (federator.operator.clone(), federator.country);
+    let operator = federator.operator.clone();
+    let country = federator.country;
     operate(&state, OperatorCommand::Describe(federator)).await?;
     let key = make_secret(&state).await?;
     Ok(axum::Json(json!({
@@ -258,7 +259,8 @@ fn location(info: &ZoneInfo) -> Value {
 
 async fn share(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     body.caller().check(&state).await?;
-    let (zone, partner) = (body.zone()?, body.partner(&state).await?);
+    let zone = body.zone()?;
+    let partner = body.partner(&state).await?;
     let command = OperatorCommand::Share { zone: zone.clone(), partner: partner.local.clone(), quota: None };
     let done = format!("Zone \"{zone}\" shared as part of federation \"{partner}\" successfully");
     confirmation(&operate(&state, command).await?, done, &partner)
@@ -266,7 +268,8 @@ async fn share(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer
 
 async fn unshare(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     body.caller().check(&state).await?;
-    let (zone, partner) = (body.zone()?, body.partner(&state).await?);
+    let zone = body.zone()?;
+    let partner = body.partner(&state).await?;
     let command = OperatorCommand::Unshare { zone: zone.clone(), partner: partner.local.clone() };
     let done = format!("Zone \"{zone}\" unshared as part of federation \"{partner}\" successfully");
     confirmation(&operate(&state, command).await?, done, &partner)

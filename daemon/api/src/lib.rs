@@ -146,8 +146,12 @@ pub struct Parts {
 impl Parts {
     /// Returns the parts of a node without a machine around it, which accepts no components.
     pub fn bare(agent: AgentHandle, cache: Arc<Cache>, bundles: Arc<Bundles>, tokens: Tokens) -> Self {
-        let (id, domain, stop) = (NodeId([1; 32]), DomainKey([2; 32]), CancellationToken::new());
-        let (gateway, library, surroundings) = (None, None, None);
+        let id = NodeId([1; 32]);
+        let domain = DomainKey([2; 32]);
+        let stop = CancellationToken::new();
+        let gateway = None;
+        let library = None;
+        let surroundings = None;
         Self {
             agent,
             cache,

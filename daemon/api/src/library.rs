@@ -50,7 +50,8 @@ pub(crate) async fn list(state: State) -> Result<Page<Vec<Revision>>, Problem> {
                 // Signatures and the like belong to the revision of their manifest.
                 let revisions = item.revisions.iter();
                 let revisions = revisions.filter(|(name, revision)| revision.exists() && subject(name).is_none());
-                let (library, name) = (&library, &name);
+                let library = &library;
+                let name = &name;
                 revisions.map(move |(revision_name, it)| {
                     let release = it.release().and_then(|release| release.claimed());
                     let (state, reason) = match &it.state {
@@ -222,7 +223,8 @@ pub(crate) async fn subscribe(state: State, Json(body): Json<FollowLibraryBody>)
     if pattern.trim().is_empty() {
         return Err(Problem::malformed("the pattern is empty, and would select nothing: use `*` to select all items"));
     }
-    let (copies_files, keep) = (body.files, body.keep.unwrap_or(2).max(1));
+    let copies_files = body.files;
+    let keep = body.keep.unwrap_or(2).max(1);
     let kinds = body.kinds.iter().map(|kind| kind.parse()).collect::<Result<_, Refusal>>()?;
     let criteria = Criteria { licences: body.licences, kinds, with_file: body.with_file, max_bytes: body.max_bytes };
     let command = Command::Subscribe { partner, pattern, criteria: Box::new(criteria), every, copies_files, keep };

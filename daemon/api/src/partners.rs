@@ -159,7 +159,8 @@ fn planned_partner(managers: &Managers, domain: &DomainKey, link: &PartnerLink) 
         (None, _) => Partnership::Planned,
     };
     let registered = |role| link.federation(role) == Phase::Registered;
-    let (uses, used_by) = (registered(Direction::Consumer), registered(Direction::Provider));
+    let uses = registered(Direction::Consumer);
+    let used_by = registered(Direction::Provider);
     let is_active = link.web().is_some() && (uses || used_by);
     Partner {
         name: link.name().to_owned(),
@@ -251,7 +252,8 @@ mod tests {
     #[test]
     fn a_partners_state_is_the_operators_decision_or_its_reachability() {
         use PartnerState::{On, Removed, Suspended};
-        let (node, supernode) = (Some(Role::Node), Some(Role::Supernode));
+        let node = Some(Role::Node);
+        let supernode = Some(Role::Supernode);
         for (state, connected, here, name) in [
             (On, &[false, true][..], supernode, "Active"),
             (On, &[false, false], supernode, "Silent"),

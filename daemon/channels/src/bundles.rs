@@ -226,7 +226,9 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let bundles = Bundles::new(root.path().join("bundles"));
         let bundle = |random, value: &[u8]| bundles.put(&Bundle::new([random; 32], [value.to_vec()]).encode()).unwrap();
-        let (old, same, other) = (bundle(1, b"secret"), bundle(2, b"secret"), bundle(3, b"changed"));
+        let old = bundle(1, b"secret");
+        let same = bundle(2, b"secret");
+        let other = bundle(3, b"changed");
         let reused = |new| {
             let pod = Pod { bundle: Some(new), ..Pod::default() };
             let workload = Workload::new("web", Image::Pod(Box::new(pod)), Resources::default());

@@ -19,7 +19,8 @@ pub(crate) async fn both_ways(
     one: &mut (impl AsyncRead + AsyncWrite + Unpin + ?Sized),
     other: &mut (impl AsyncRead + AsyncWrite + Unpin + ?Sized),
 ) -> io::Result<()> {
-    let (mut there, mut back) = (Direction::default(), Direction::default());
+    let mut there = Direction::default();
+    let mut back = Direction::default();
     poll_fn(|cx| {
         let ended = [there.poll(cx, one, other)?, back.poll(cx, other, one)?];
         if ended.iter().all(Poll::is_ready) { Poll::Ready(Ok(())) } else { Poll::Pending }
@@ -101,11 +102,13 @@ mod tests {
 
     #[tokio::test]
     async fn each_direction_is_flushed_and_ends_by_itself() {
-        let ((mut client, mut one), (other, mut server)) = (duplex(3 * PIECE), duplex(1000));
+        let (mut client, mut one) = duplex(3 * PIECE);
+        let (other, mut server) = duplex(1000);
         let copying = tokio::spawn(async move { both_ways(&mut one, &mut BufStream::new(other)).await });
         client.write_u8(7).await.unwrap();
         assert_eq!(server.read_u8().await.unwrap(), 7);
-        let (data, mut read) = ((0..1 << 20).map(|at| (at % 251) as u8).collect::<Vec<_>>(), Vec::new());
+        let data = (0..1 << 20).map(|at| (at % 251) as u8).collect::<Vec<_>>();
+        let mut read = Vec::new();
         let sending = async {
             client.write_all(&data).await?;
             client.shutdown().await

@@ -213,7 +213,8 @@ impl Expose {
         host: Option<String>,
         stop: CancellationToken,
     ) {
-        let (this, protocol) = (self.clone(), destination.protocol);
+        let this = self.clone();
+        let protocol = destination.protocol;
         // At once: the owner before this one may close its ports next.
         let claim = self.claim(protocol, local);
         self.tasks.spawn(async move {
@@ -278,7 +279,8 @@ impl Expose {
     async fn serve(self, mut port: OpenPort, mut served: ServedPort, stop: CancellationToken, host: Option<String>) {
         let host = host.map(Arc::from);
         let protocol = port.destination.borrow().protocol;
-        let (warning, idle) = (Arc::new(Once::new()), IdleBudget::default());
+        let warning = Arc::new(Once::new());
+        let idle = IdleBudget::default();
         let mut changes = self.public.changes();
         let mut retry = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
         loop {
@@ -331,7 +333,9 @@ impl Expose {
             };
             let opener = Arc::clone(&self.opener);
             let destinations = port.destination.subscribe();
-            let (host, warning, mut may_idle) = (host.clone(), Arc::clone(&warning), idle.claim());
+            let host = host.clone();
+            let warning = Arc::clone(&warning);
+            let mut may_idle = idle.claim();
             self.tasks.spawn(async move {
                 let local: Box<dyn Stream> = Box::new(Seated::new(local, Arc::clone(&place)));
                 let carrying = async {

@@ -177,7 +177,9 @@ impl Net {
 
     /// Tests the addresses of a member, and tells the agent those that fail.
     pub fn test_member(&self, member: Party) -> BoxFuture<'static, ()> {
-        let (handle, agent, tests) = (self.handle.clone(), self.agent.clone(), Arc::clone(&self.tests));
+        let handle = self.handle.clone();
+        let agent = self.agent.clone();
+        let tests = Arc::clone(&self.tests);
         Box::pin(async move {
             let _permit = tests.acquire().await;
             let Party { node, addresses } = member;
@@ -347,7 +349,9 @@ impl Net {
 
     /// Serves one request in its own task: decoding and signature checks then use other cores than the agent's.
     fn serve(&self, peer: NodeId, protocol: Protocol, body: Vec<u8>, answer: transport::Responder) {
-        let (agent, decoder, hellos) = (self.agent.clone(), self.decoder.clone(), self.hellos.clone());
+        let agent = self.agent.clone();
+        let decoder = self.decoder.clone();
+        let hellos = self.hellos.clone();
         self.tasks.spawn(async move {
             let response = match decoder.read_ask(peer, protocol, body).await {
                 Ok(message) => {

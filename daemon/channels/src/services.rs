@@ -131,7 +131,8 @@ impl ServiceNetwork {
                     while let Some(services) =
                         parts.tunnels.services_of(Placement::Local(allocation), &workload, seen).await
                     {
-                        let (list, here) = (parts.tunnels.list(&services, None), BTreeMap::new());
+                        let list = parts.tunnels.list(&services, None);
+                        let here = BTreeMap::new();
                         let more = MoreList::of(&list);
                         known.send_replace(Some(Arc::new(KnownServices { list, more, here })));
                         (seen, pause) = (Some(services), PAUSES.0);
@@ -266,8 +267,10 @@ impl Network for WorkloadNetwork {
         let receiver = names.subscribe();
         let (sender, mut known) = watch::channel(None);
         self.0.workloads.lock().insert(id.to_owned(), known.clone());
-        let (network, id) = (Arc::clone(&self.0), id.to_owned());
-        let (mut changes, output) = (known.clone(), Arc::clone(&names));
+        let network = Arc::clone(&self.0);
+        let id = id.to_owned();
+        let mut changes = known.clone();
+        let output = Arc::clone(&names);
         tokio::spawn(async move {
             let copying = async {
                 while let Ok(services) = changes.wait_for(Option::is_some).await.map(|services| services.clone()) {

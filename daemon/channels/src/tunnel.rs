@@ -148,7 +148,8 @@ impl TunnelState {
 impl Tunnels {
     /// Creates the executor on `environment`, and starts to report traffic.
     fn over(environment: Arc<dyn Environment>, tasks: TaskTracker, timeouts: Timeouts) -> Self {
-        let (stop, reporter) = (CancellationToken::new(), Arc::new(MeterReporter::default()));
+        let stop = CancellationToken::new();
+        let reporter = Arc::new(MeterReporter::default());
         tasks.spawn(Arc::clone(&reporter).report(Arc::clone(&environment), timeouts.report, stop.clone()));
         let routers = Routers::new(reporter, stop.clone());
         Self(Arc::new(TunnelState {

@@ -50,7 +50,8 @@ impl DataDir {
     pub fn from_user(path: &Path) -> Self {
         let home = home::expand(path);
         // A program that doesn't expand `~` may have created a directory of that name, and a node in it.
-        let (literal, expanded) = (Self::new(path), Self::new(&home));
+        let literal = Self::new(path);
+        let expanded = Self::new(&home);
         if home != path && literal.node_key().exists() && !expanded.node_key().exists() {
             tracing::warn!(
                 "using the node in {}, where `~` is a folder with that literal name, not your home directory. Move \

@@ -151,7 +151,8 @@ mod tests {
 
     #[test]
     fn cuts_zeros_and_other_files_of_the_node_are_damage() {
-        let (zeroed, token) = (LAST.replace("reach", "\0\0\0\0\0"), "a1".repeat(32));
+        let zeroed = LAST.replace("reach", "\0\0\0\0\0");
+        let token = "a1".repeat(32);
         let others =
             ["7401\n", "[]", "[\n  {\n", "{\"open\":{}}", "/ip4/0.0.0.0/tcp/1\n", "http://[::1]:1", "-----BEGIN X"];
         for text in ["", &LAST[..15], &zeroed, &token].into_iter().chain(others) {

@@ -83,7 +83,8 @@ pub fn machine(data_dir: &Path, engine_free: Option<u64>) -> Result<Machine, Mea
             source: "the system doesn't report the total amount of memory".into(),
         });
     }
-    let (cores, limits) = (cores(), Limits::read());
+    let cores = cores();
+    let limits = Limits::read();
     // All of them, busy or not: the load of this moment, such as a build, says little about the next months.
     let cpu = (cores * 1000).min(limits.cpu.unwrap_or(u64::MAX));
     let memory = system.available_memory().min(limits.free_memory.unwrap_or(u64::MAX));

@@ -152,7 +152,8 @@ mod tests {
     #[test]
     fn an_override_lapses_when_the_file_changes_its_setting_and_no_other() {
         let folder = tempfile::tempdir().unwrap();
-        let (data, file) = (DataDir::new(folder.path()), reaching("file.test"));
+        let data = DataDir::new(folder.path());
+        let file = reaching("file.test");
         let (mut overrides, _) = Overrides::read(&data, &file).unwrap();
         for is_new in [true, false] {
             assert_eq!(overrides.set(Setting::Reach(vec!["lend.test".to_owned()]), &file), is_new);

@@ -111,7 +111,8 @@ pub fn normalised(mut text: String) -> String {
 /// Removes the lines with which Markdown marks a block of code, and keeps the numbers of the others.
 fn without_fence(text: &str) -> Option<String> {
     let is_filled = |line: &&str| !line.trim().is_empty();
-    let (first, last) = (text.lines().find(is_filled)?, text.lines().rfind(is_filled)?);
+    let first = text.lines().find(is_filled)?;
+    let last = text.lines().rfind(is_filled)?;
     (first.starts_with(FENCE) && last.trim() == FENCE).then(|| {
         let line = |line: &str| if line.starts_with(FENCE) { "\n".to_owned() } else { format!("{line}\n") };
         text.lines().map(line).collect()

@@ -175,7 +175,8 @@ impl Book {
     /// meet the security standards of the reserved one.
     pub(crate) fn sign(&mut self, id: &IntentId, bought: &Bought) -> Result<Contract, Failure> {
         let entry = self.entry(id)?;
-        let (reserved, seller) = (&entry.flavour, &entry.flavour.owner);
+        let reserved = &entry.flavour;
+        let seller = &entry.flavour.owner;
         let is_as_good = |offer: &&Flavour| {
             let mut standards = reserved.kind.data.properties.security_standards.iter();
             offer.domain.key == entry.domain && standards.all(|it| offer.properties.security_standards.contains(it))
@@ -270,7 +271,9 @@ impl Book {
 
     /// Checks that there may be one more reservation.
     fn check_number(&self, seen: &Observed<'_>) -> Result<(), Failure> {
-        let (nodes, reserved, most) = (seen.claims.len(), self.reserved(seen).count(), seen.limits.nodes);
+        let nodes = seen.claims.len();
+        let reserved = self.reserved(seen).count();
+        let most = seen.limits.nodes;
         if nodes + reserved >= most {
             return Err(Failure::Forbidden(format!(
                 "there are {nodes} virtual nodes and {reserved} reservations, and virtual-nodes.nodes allows {most} \

@@ -31,7 +31,10 @@ pub(crate) struct ListedId {
 impl fmt::Display for ListedId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Resources { cpu, memory, pods, storage, .. } = self.amounts;
-        let (cpu, memory, pods, storage) = (cpu.to_millis(), memory.to_units(), pods.to_units(), storage.to_units());
+        let cpu = cpu.to_millis();
+        let memory = memory.to_units();
+        let pods = pods.to_units();
+        let storage = storage.to_units();
         write!(f, "{}-{cpu}-{memory}-{pods}-{storage}-{:x}", self.offer, self.listing)
     }
 }

@@ -73,7 +73,8 @@ fn quote(offer: &Flavour, amounts: Resources, limits: &Limits) -> Result<Part, F
         return Err(Failure::NoCapacity("the provider sells this offer only with GPUs".to_owned()));
     }
     if let Err(shortage) = limits.size.holds(&partition) {
-        let (resource, most) = (shortage.resource, shortage.available);
+        let resource = shortage.resource;
+        let most = shortage.available;
         let wanted = partition.of(resource);
         let text = format!("the order needs {resource} {wanted}, but virtual-nodes.{resource} allows only {most}");
         return Err(Failure::Forbidden(text));
@@ -91,7 +92,8 @@ fn quote(offer: &Flavour, amounts: Resources, limits: &Limits) -> Result<Part, F
 /// offer, or as much as possible if neither is named.
 fn completed(offer: &Flavour, named: &Resources, limits: &Limits) -> Resources {
     let share_of = |resource: Resource| {
-        let (part, whole) = (named.of(resource).nanos(), offer.base.of(resource).nanos());
+        let part = named.of(resource).nanos();
+        let whole = offer.base.of(resource).nanos();
         (part > 0 && whole > 0).then(|| part.saturating_mul(WHOLE).div_ceil(whole).min(WHOLE))
     };
     let share = share_of(Resource::Cpu).max(share_of(Resource::Memory)).unwrap_or(WHOLE);
@@ -137,7 +139,8 @@ impl Steps {
     fn largest(&self, most: u128, passes: impl Fn(Quantity) -> bool) -> Quantity {
         let amount = |steps: u64| self.step.checked_mul(steps).and_then(|more| more.checked_add(self.first));
         let steps = most.saturating_sub(self.first.nanos()) / self.step.nanos();
-        let (mut low, mut high) = (0, u64::try_from(steps).unwrap_or(u64::MAX));
+        let mut low = 0;
+        let mut high = u64::try_from(steps).unwrap_or(u64::MAX);
         while low < high {
             let middle = high - (high - low) / 2;
             if amount(middle).is_some_and(&passes) {

@@ -126,7 +126,8 @@ impl Seller {
             Request::Purchase(_) => Vec::new(),
         };
         let (now, claims) = self.buyer.agent.read(|managers, now| (now, claims(managers, now))).await?;
-        let (seller, limits) = (Identity { address, ..self.identity.clone() }, self.buyer.limits.clone());
+        let seller = Identity { address, ..self.identity.clone() };
+        let limits = self.buyer.limits.clone();
         let seen = Observed { now, offers: &offers, claims: &claims, limits: &limits, seller: &seller };
         Ok(match request {
             Request::List(filter) => Response::Flavours(self.book.list(&seen, &filter, rand::random())),

@@ -32,13 +32,16 @@ struct Shop {
 }
 
 fn amounts(cpu: &str, memory: &str, pods: u64) -> Resources {
-    let (cpu, memory) = (cpu.parse().unwrap(), memory.parse().unwrap());
+    let cpu = cpu.parse().unwrap();
+    let memory = memory.parse().unwrap();
     Resources { cpu, memory, pods: Quantity::units(pods), ..Resources::default() }
 }
 
 /// Returns an offer of 8 cores, 16Gi and 80 pods for 0.8 euros an hour.
 fn offer(number: u8) -> Flavour {
-    let (node, base, step) = (NodeId([number; 32]), amounts("8", "16Gi", 80), amounts("500m", "256Mi", 1));
+    let node = NodeId([number; 32]);
+    let base = amounts("8", "16Gi", 80);
+    let step = amounts("500m", "256Mi", 1);
     let priced = vec![Resource::Cpu, Resource::Memory];
     Flavour {
         id: FlavourId([number; 16]),
@@ -79,13 +82,15 @@ impl Shop {
         let size = Resources { storage: Quantity::units(u64::MAX), ..amounts("32", "128Gi", 110) };
         let limits =
             Limits { nodes: 4, size, max_price: None, max_gpu_price: None, delay: Span::ZERO, idle: Span::ZERO };
-        let (book, now) = (Book::default(), Time(1_800_000_000_000));
+        let book = Book::default();
+        let now = Time(1_800_000_000_000);
         Self { book, now, offers: vec![offer(1)], claims: Vec::new(), limits, intents: Vec::new(), calls: 0 }
     }
 
     /// Makes a call, which gets its own number.
     fn call<T>(&mut self, call: impl FnOnce(&mut Book, &Observed<'_>, u64) -> T) -> T {
-        let (id, cluster) = ("tombolo-a".to_owned(), Cluster { id: "tombolo-a".to_owned() });
+        let id = "tombolo-a".to_owned();
+        let cluster = Cluster { id: "tombolo-a".to_owned() };
         let seller = Identity { id, address: "seller:3004".to_owned(), domain: "alpha".to_owned(), cluster };
         self.calls += 1;
         let Self { book, now, offers, claims, limits, .. } = self;
@@ -117,9 +122,12 @@ impl Shop {
             Purchase::Buy(intent) => *intent,
         };
         intent.check().unwrap();
-        let (offer, partition, contract) = (&mut self.offers[0], intent.capacity.unwrap(), ContractId(id.0));
+        let offer = &mut self.offers[0];
+        let partition = intent.capacity.unwrap();
+        let contract = ContractId(id.0);
         offer.available = offer.available.checked_sub(&partition).unwrap();
-        let (price, known) = (offer.price_of(&partition).unwrap(), Some(offer.clone()));
+        let price = offer.price_of(&partition).unwrap();
+        let known = Some(offer.clone());
         let bought = Bought { id: contract, offer: offer.id, known, partition, price, start: self.now };
         self.claims.push(claim(id));
         self.intents.push(intent);

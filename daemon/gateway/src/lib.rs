@@ -89,7 +89,8 @@ fn authority(listens: SocketAddr, own: &[String], outer: &[String]) -> String {
 fn hosts(addresses: &[String]) -> impl Iterator<Item = String> {
     addresses.iter().filter_map(|address| {
         let mut parts = address.split('/').skip(1);
-        let (kind, host) = (parts.next()?, parts.next()?);
+        let kind = parts.next()?;
+        let host = parts.next()?;
         matches!(kind, "ip4" | "ip6" | "dns" | "dns4" | "dns6").then(|| host.to_owned())
     })
 }
@@ -116,7 +117,8 @@ pub async fn start(listen: &[SocketAddr], data: &DataDir, node: Node<'_>) -> any
     };
     node.identity.set(identity.clone());
     let Some(identity) = identity else { return Ok(None) };
-    let (mut first, unknown) = (None, Arc::new(Notify::new()));
+    let mut first = None;
+    let unknown = Arc::new(Notify::new());
     for at in listen {
         let listener =
             daemon_http::listener::listen(*at).await.with_context(|| format!("cannot listen on {at} for partners"))?;
@@ -147,7 +149,8 @@ mod tests {
 
     #[test]
     fn outer_addresses_replace_inner_ones() {
-        let (own, outer) = (["/ip4/10.0.0.7/tcp/7401".to_owned()], ["/dns/edge.example/tcp/7401".to_owned()]);
+        let own = ["/ip4/10.0.0.7/tcp/7401".to_owned()];
+        let outer = ["/dns/edge.example/tcp/7401".to_owned()];
         let listen = ["0.0.0.0:7443".parse().unwrap(), "10.0.0.7:7443".parse().unwrap()];
         assert_eq!(names(&listen, &own, &outer), ["tombolo", "edge.example", "localhost"]);
         assert_eq!(listen.map(|at| authority(at, &own, &outer)), ["edge.example:7443"; 2]);

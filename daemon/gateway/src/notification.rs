@@ -63,7 +63,8 @@ struct Calls<'a> {
 impl Calls<'_> {
     /// Deregisters zones of the partner that are no longer wanted; returns whether none of them remains.
     async fn give_back_zones(&mut self) -> Result<bool, Failure> {
-        let (ours, mut all) = (&self.pending.ours, true);
+        let ours = &self.pending.ours;
+        let mut all = true;
         for (zone, response) in self.pending.theirs.iter().flat_map(|theirs| &theirs.grants) {
             if ours.wants.contains_key(zone) || !matches!(response, ZoneResponse::Granted { .. }) {
                 continue;
@@ -97,7 +98,8 @@ impl Calls<'_> {
         };
         let Some(body) = self.post(Method::POST, "/operator/partner", fill).await? else { return Ok(false) };
         let Some(answer) = self.readable(read::<RegistrationResponse>(&body)) else { return Ok(false) };
-        let (mut messages, mut unusable) = (vec![HttpMessage::AccessGrant(Some(request))], Vec::new());
+        let mut messages = vec![HttpMessage::AccessGrant(Some(request))];
+        let mut unusable = Vec::new();
         for zone in &answer.partner_zone {
             match zone.info() {
                 Ok(info) => messages.push(HttpMessage::ZoneShared(info)),

@@ -101,7 +101,8 @@ impl FromRequest<AgentHandle> for Authorised {
 /// Authenticates every call: returns the partner with the caller's certificate, if the call names the right parties. A
 /// rejected caller doesn't learn the reason: an unknown certificate, or ids of other parties.
 async fn authorise(agent: &AgentHandle, caller: Caller, call: &Call) -> Result<DomainKey, Problem> {
-    let (origin, destination) = (call.orig_federation_id.clone(), call.dest_federation_id.clone());
+    let origin = call.orig_federation_id.clone();
+    let destination = call.dest_federation_id.clone();
     let find_partner = move |managers: &Managers, now: Time| {
         let interconnect = managers.federation.interconnect();
         let is_here = interconnect.federator().is_some_and(|own| own.id.as_str() == destination);
@@ -132,7 +133,8 @@ async fn store_messages(agent: &AgentHandle, partner: DomainKey, messages: Vec<H
 }
 
 async fn register_partner(Authorised { agent, partner, call }: Authorised) -> Answer {
-    let (request, origin) = (number(&call.request_id), call.clone());
+    let request = number(&call.request_id);
+    let origin = call.clone();
     // Repeating a registration changes nothing, and gets the same response.
     let messages = read_link(&agent, partner, move |_, link| {
         let is_registered = link.theirs().is_some_and(|theirs| theirs.registers.is_some());
@@ -189,7 +191,8 @@ fn zones(call: &Call) -> Result<Vec<ZoneId>, Problem> {
 }
 
 async fn register_zones(Authorised { agent, partner, call }: Authorised) -> Answer {
-    let (zones, request) = (zones(&call)?, number(&call.request_id));
+    let zones = zones(&call)?;
+    let request = number(&call.request_id);
     let wanted = zones.clone();
     let messages = read_link(&agent, partner, move |_, link| {
         if link.theirs().is_none_or(|theirs| theirs.registers.is_none()) {

@@ -123,7 +123,8 @@ impl ClockMonitor {
     /// Returns how the clock has jumped since the last call. From then on the clock reports the corrected time.
     pub fn jumped(&mut self) -> Option<Jump> {
         let Clock { source, reported: last_reported } = &*self.clock;
-        let (wall, steady) = (Time(source.wall()), Span::millis(millis(source.steady())));
+        let wall = Time(source.wall());
+        let steady = Span::millis(millis(source.steady()));
         let jump = self.watch.check(wall, steady, Time(last_reported.load(Ordering::SeqCst)));
         if let Some(Jump::Set(set)) = jump {
             last_reported.store(set.after.0, Ordering::SeqCst);

@@ -284,12 +284,14 @@ impl<D: Executor> Host<D> {
 
     /// Reports to the agent that the clock was set, and stores the corrected time with the rows that this changes.
     fn clock_set(&mut self, set: ClockCorrection, pending: &mut PendingResponses) -> Result<(), HostError> {
-        let (by, direction) = (set.offset(), if set.after < set.before { "back" } else { "forward again" });
+        let by = set.offset();
+        let direction = if set.after < set.before { "back" } else { "forward again" };
         tracing::warn!(
             "the clock was set {direction} by {by}: timers were adjusted to compensate. Use a time service such as \
              NTP to keep the clock accurate"
         );
-        let (now, event) = (self.clock.now(), Event::ClockSet(set));
+        let now = self.clock.now();
+        let event = Event::ClockSet(set);
         self.observer.before_event(now, Some(&event));
         let mut batch = self.agent.handle(now, event);
         batch.rows.push((self.time_row)(now, self.jumps.since()));

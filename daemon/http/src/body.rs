@@ -32,7 +32,8 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Json<T> {
 fn read<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     let mut input = serde_json::Deserializer::from_str(text);
     let value = serde_path_to_error::deserialize(&mut input).map_err(|error| {
-        let (path, problem) = (error.path().to_string(), error.inner().to_string());
+        let path = error.path().to_string();
+        let problem = error.inner().to_string();
         // Programs write a body as one line, where its number helps nobody.
         let problem = problem.split(" at line 1 column ").next().unwrap_or(&problem);
         if path == "." { problem.to_owned() } else { format!("{path}: {problem}") }

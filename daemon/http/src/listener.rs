@@ -54,7 +54,8 @@ impl Listener for Bounded {
         loop {
             let (stream, peer) = Listener::accept(&mut self.listener).await;
             let Some(place) = self.places.enter(peer.ip()).await else { continue };
-            let (stream, idle_timeout) = (Seated::new(stream, place), self.idle_timeout);
+            let stream = Seated::new(stream, place);
+            let idle_timeout = self.idle_timeout;
             let idle = Box::pin(tokio::time::sleep(idle_timeout));
             return (Connection { stream, idle, idle_timeout, received: 0, is_ending: false }, peer);
         }
@@ -179,7 +180,8 @@ mod tests {
     async fn a_connection_without_a_request_gives_way_to_one_over_the_limit() {
         let (mut listener, address) = bounded(2, IDLE_TIMEOUT).await;
         let _clients = [(); 3].map(|()| std::net::TcpStream::connect(address).unwrap());
-        let ((mut used, _), (mut mute, _)) = (soon(listener.accept()).await, soon(listener.accept()).await);
+        let (mut used, _) = soon(listener.accept()).await;
+        let (mut mute, _) = soon(listener.accept()).await;
         used.write_all(b"response").await.unwrap();
         let _third = soon(listener.accept()).await;
         assert_eq!(soon(mute.read_u8()).await.unwrap_err().kind(), io::ErrorKind::ConnectionAborted);
@@ -192,7 +194,8 @@ mod tests {
         let mut client = TcpStream::connect(address).await.unwrap();
         let (mut connection, _) = soon(listener.accept()).await;
         let first = connection.idle.deadline();
-        let (mut most, mut rest) = (vec![0; UPLOAD - 1], [0]);
+        let mut most = vec![0; UPLOAD - 1];
+        let mut rest = [0];
         let sending = async { client.write_all(&vec![0; UPLOAD]).await.unwrap() };
         let reading = async {
             connection.read_exact(&mut most).await.unwrap();

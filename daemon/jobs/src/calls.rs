@@ -93,11 +93,14 @@ impl Worker {
     /// If this node's disk fails.
     pub(crate) async fn fetch(&self, id: u64, archive: Packed, part: &Path, whole: &Path) -> io::Result<bool> {
         let file = tokio::fs::OpenOptions::new().create(true).append(true).open(part).await?;
-        let (mut from, mut empty_responses) = (file.metadata().await?.len(), 0);
-        let (mut file, mut piece) = (BufWriter::with_capacity(PIECE, file), vec![0; PIECE]);
+        let mut from = file.metadata().await?.len();
+        let mut empty_responses = 0;
+        let mut file = BufWriter::with_capacity(PIECE, file);
+        let mut piece = vec![0; PIECE];
         while from < archive.size && empty_responses < EMPTY_RESPONSES {
             if let Ok(stream) = self.call(Call::Fetch { id, from }).await {
-                let (mut stream, before) = (stream.take(archive.size - from), from);
+                let mut stream = stream.take(archive.size - from);
+                let before = from;
                 while let Ok(Ok(count)) = timeout(PAUSE_TIMEOUT, stream.read(&mut piece)).await {
                     if count == 0 {
                         empty_responses = if from == before { empty_responses + 1 } else { 0 };
@@ -112,7 +115,8 @@ impl Worker {
             }
         }
         file.flush().await?;
-        let (part, whole) = (part.to_owned(), whole.to_owned());
+        let part = part.to_owned();
+        let whole = whole.to_owned();
         spawn_blocking(move || keep(&part, &whole, archive)).await?
     }
 
@@ -129,7 +133,8 @@ impl Worker {
 
 /// Sends the next `size` bytes of a file.
 async fn send(file: impl AsyncRead + Unpin, size: u64, stream: &mut Box<dyn Stream>) -> io::Result<()> {
-    let (mut file, mut piece) = (file.take(size), vec![0; usize::try_from(size).unwrap_or(PIECE).min(PIECE)]);
+    let mut file = file.take(size);
+    let mut piece = vec![0; usize::try_from(size).unwrap_or(PIECE).min(PIECE)];
     while let count @ 1.. = file.read(&mut piece).await? {
         // Many slots may share a slow line, so any progress counts.
         let mut rest = &piece[..count];
@@ -149,7 +154,9 @@ pub(crate) async fn supply(
     input: &io::Result<Arc<Scattered>>,
     storage: u64,
 ) -> io::Result<()> {
-    let (mut supplies, mut parts, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut supplies = Vec::new();
+    let mut parts = Vec::new();
+    let mut bytes = 0;
     for task in timeout(SUPPLY_TIMEOUT, read::<Vec<u32>>(stream)).await??.into_iter().take(WINDOW) {
         let own = match input {
             Ok(input) => input.of(task, storage).await,
@@ -174,7 +181,8 @@ pub(crate) async fn supply(
 
 /// Moves a complete copy to its place on the disk, or removes a damaged one.
 fn keep(part: &Path, whole: &Path, archive: Packed) -> io::Result<bool> {
-    let (file, mut hashing) = (File::open(part)?, Hashing::new(io::sink()));
+    let file = File::open(part)?;
+    let mut hashing = Hashing::new(io::sink());
     io::copy(&mut io::BufReader::with_capacity(PIECE, &file), &mut hashing)?;
     if hashing.finish()? != archive {
         return fs::remove_file(part).map(|()| false);

@@ -62,7 +62,8 @@ mod tests {
     fn counted_task_without_an_entry_is_missing() {
         let directory = tempfile::tempdir().unwrap();
         let folder = Folder(directory.path().join("jobs/a"));
-        let (ended, failure) = ([(1, None), (2, None), (3, Some(1)), (4, Some(2))], Some(Cause::Exited(1)));
+        let ended = [(1, None), (2, None), (3, Some(1)), (4, Some(2))];
+        let failure = Some(Cause::Exited(1));
         assert_eq!(missing(&folder, &ended, None).unwrap(), [1, 2, 3, 4].into());
         let entries = [entry(1, None), entry(2, failure), entry(3, failure), entry(4, failure)];
         Journal::open(folder.clone()).unwrap().append(&entries).unwrap();
@@ -72,8 +73,10 @@ mod tests {
     #[test]
     fn new_result_replaces_one_with_a_damaged_archive() {
         let directory = tempfile::tempdir().unwrap();
-        let (folder, digest) = (Folder(directory.path().join("jobs/a")), Digest::of(b"model"));
-        let (path, mut large) = (folder.archive(digest), Entry { inline: Vec::new(), ..entry(1, None) });
+        let folder = Folder(directory.path().join("jobs/a"));
+        let digest = Digest::of(b"model");
+        let path = folder.archive(digest);
+        let mut large = Entry { inline: Vec::new(), ..entry(1, None) };
         large.outcome.archive = Some(Packed { size: 5, digest });
         for damage in ["removed", "overwritten", "decayed"] {
             let mut journal = Journal::open(folder.clone()).unwrap();

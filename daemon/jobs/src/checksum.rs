@@ -22,7 +22,8 @@ pub(crate) fn append(checkpoint: &Path, digest: Digest) -> io::Result<()> {
 pub(crate) fn is_intact(checkpoint: &Path) -> io::Result<bool> {
     let file = File::open(checkpoint)?;
     let length = file.metadata()?.len();
-    let (end, mut digest) = (length - length % BLOCK, [0; 32]);
+    let end = length - length % BLOCK;
+    let mut digest = [0; 32];
     if length - end != digest.len() as u64 {
         return Ok(length == end);
     }
@@ -36,7 +37,8 @@ mod tests {
 
     #[test]
     fn changed_or_truncated_checkpoint_is_damaged() -> io::Result<()> {
-        let (mut file, archive) = (tempfile::NamedTempFile::new()?, [1; 1024]);
+        let mut file = tempfile::NamedTempFile::new()?;
+        let archive = [1; 1024];
         file.write_all(&archive)?;
         assert!(is_intact(file.path())?);
         append(file.path(), Digest::of(&archive))?;

@@ -175,8 +175,10 @@ impl Writer {
     }
 
     async fn carry_out(&mut self, batch: Vec<Item>) {
-        let (mut entries, mut all_news, mut confirmations, mut permits) =
-            (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut entries = Vec::new();
+        let mut all_news = Vec::new();
+        let mut confirmations = Vec::new();
+        let mut permits = Vec::new();
         let mut checks = Vec::new();
         for item in batch {
             match item {
@@ -232,7 +234,9 @@ impl Writer {
     async fn store(&mut self, entries: Vec<Entry>) {
         let entries = Arc::new(entries);
         loop {
-            let (journal, folder, entries) = (self.journal.take(), self.folder.clone(), Arc::clone(&entries));
+            let journal = self.journal.take();
+            let folder = self.folder.clone();
+            let entries = Arc::clone(&entries);
             let appending = move || {
                 let mut journal = journal.map_or_else(|| Journal::open(folder), Ok)?;
                 journal.append(&entries).map(|length| (journal, length))

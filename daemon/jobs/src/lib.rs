@@ -159,7 +159,8 @@ impl Jobs {
             Placement::Remote(contract) => Target::There { contract, workload: workload.clone() },
         };
         let worker = Worker { opener: Arc::clone(&self.0.parts.opener), target, key: brief.key };
-        let (plans, stop) = (watch::Sender::new(None), self.0.parts.stop.child_token());
+        let plans = watch::Sender::new(None);
+        let stop = self.0.parts.stop.child_token();
         let slot = SlotSession::new(self.job(intent), request, node, worker.clone(), brief, plans.subscribe());
         self.0
             .parts
@@ -249,7 +250,8 @@ impl Jobs {
         task: Option<u32>,
         wait: Duration,
     ) -> BoxFuture<'static, io::Result<Page>> {
-        let (job, folder) = (self.job(intent), self.folder(intent));
+        let job = self.job(intent);
+        let folder = self.folder(intent);
         Box::pin(async move {
             let end = job.stored_beyond(after, wait).await;
             tokio::task::spawn_blocking(move || folder.read(after..end, task)).await?

@@ -57,7 +57,8 @@ impl Inputs {
             return Ok(known);
         }
         let library = self.library.clone().ok_or(io::ErrorKind::NotFound)?;
-        let (mut values, mut files) = (Values::default(), BTreeMap::new());
+        let mut values = Values::default();
+        let mut files = BTreeMap::new();
         for (name, digest) in list(&library, input).await? {
             if name == VALUES_FILE {
                 values = read(&library, digest, parse_values).await?;

@@ -135,7 +135,8 @@ impl SlotSession {
         *self.running.lock() = progress.running;
         self.report(SlotNews::Connected { connection, progress }, None).await;
         // At most the results in the worker's window, and a checkpoint for each, wait in these.
-        let ((confirm, confirmed), (want, wanted)) = (mpsc::channel(2 * WINDOW), mpsc::channel(2 * WINDOW));
+        let (confirm, confirmed) = mpsc::channel(2 * WINDOW);
+        let (want, wanted) = mpsc::channel(2 * WINDOW);
         let (plan, planned) = mpsc::channel(1);
         let Err(end) = tokio::select! {
             end = self.receive(&mut reader, &confirm, want) => end,
@@ -330,7 +331,8 @@ impl SlotSession {
     /// Sends the scattered files that the worker asks for.
     async fn supply(&self, inputs: &Inputs, scattered: Option<&Reference>) -> Result<Infallible, End> {
         let Some(reference) = scattered else { return std::future::pending().await };
-        let (input, mut failures) = (inputs.open(reference).await, 0);
+        let input = inputs.open(reference).await;
+        let mut failures = 0;
         loop {
             if let Ok(mut stream) = self.worker.call(Call::Supply).await {
                 while supply(&mut stream, &input, self.brief.storage).await.is_ok() {
@@ -349,7 +351,9 @@ impl SlotSession {
 
     /// Passes on each plan for this connection, once the worker has the checkpoints of its tasks.
     async fn prepare(&self, connection: u64, planned: mpsc::Sender<Assignment>) -> Result<Infallible, End> {
-        let (mut plans, mut restored, mut is_first) = (self.plans.clone(), BTreeSet::new(), true);
+        let mut plans = self.plans.clone();
+        let mut restored = BTreeSet::new();
+        let mut is_first = true;
         loop {
             plans.changed().await.map_err(io::Error::other)?;
             let Some((_, assignment)) = plans.borrow_and_update().clone().filter(|(of, _)| *of == connection) else {

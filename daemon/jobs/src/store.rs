@@ -109,7 +109,8 @@ impl Folder {
 
     /// Reads the intact entries that start in a part of the journal.
     pub(crate) fn entries(&self, mut part: Range<u64>) -> io::Result<impl Iterator<Item = io::Result<Found>> + use<>> {
-        let (path, mut file) = (self.0.join("journal"), None);
+        let path = self.0.join("journal");
+        let mut file = None;
         if !part.is_empty() && path.try_exists()? && !path.is_dir() {
             file.insert(BufReader::new(File::open(path)?)).seek(SeekFrom::Start(part.start))?;
         }
@@ -118,7 +119,8 @@ impl Folder {
 
     /// Reads the first page of a part of the journal.
     pub(crate) fn read(&self, part: Range<u64>, task: Option<u32>) -> io::Result<Page> {
-        let (start, mut page) = (part.start, Page { next: part.start, ..Page::default() });
+        let start = part.start;
+        let mut page = Page { next: part.start, ..Page::default() };
         for found in self.entries(part)? {
             if page.entries.len() >= PAGE.0 || page.next - start >= PAGE.1 {
                 return Ok(Page { has_more: true, ..page });
@@ -132,7 +134,8 @@ impl Folder {
 
     /// Withdraws the entry at an offset. It keeps its length, so the cursors of readers stay valid.
     pub(crate) fn withdraw(&self, offset: u64) -> io::Result<()> {
-        let (file, mut sum) = (OpenOptions::new().read(true).write(true).open(self.0.join("journal"))?, [0; 4]);
+        let file = OpenOptions::new().read(true).write(true).open(self.0.join("journal"))?;
+        let mut sum = [0; 4];
         let offset = offset + HEADER - sum.len() as u64;
         file.read_exact_at(&mut sum, offset)?;
         file.write_all_at(&sum.map(|byte| !byte), offset)?;
@@ -174,11 +177,13 @@ fn read_entry(file: &mut BufReader<File>) -> io::Result<Option<(Option<Entry>, u
     file.take(HEADER).read_to_end(&mut header)?;
     let ([text, inline, sum], []) = header.as_chunks() else { return Ok(None) };
     let [text, inline, sum] = [text, inline, sum].map(|bytes| u32::from_be_bytes(*bytes));
-    let (length, mut body) = (u64::from(text) + u64::from(inline), Vec::new());
+    let length = u64::from(text) + u64::from(inline);
+    let mut body = Vec::new();
     if length > MAX_ENTRY || file.take(length).read_to_end(&mut body)? as u64 != length {
         return Ok(None);
     }
-    let (found, inline) = (crc32fast::hash(&body), body.split_off(text as usize));
+    let found = crc32fast::hash(&body);
+    let inline = body.split_off(text as usize);
     let entry = serde_json::from_slice(&body).ok().filter(|_| found == sum || found == !sum);
     Ok(entry.map(|entry| ((found == sum).then_some(Entry { inline, ..entry }), HEADER + length)))
 }
@@ -224,7 +229,8 @@ impl Journal {
     /// Returns whether an entry is new: its task has not succeeded, and it is no known failure.
     fn note(&mut self, entry: &Entry) -> bool {
         let end = entry.outcome.end;
-        let (word, bit) = (end.attempt.task as usize / 64, 1 << (end.attempt.task % 64));
+        let word = end.attempt.task as usize / 64;
+        let bit = 1 << (end.attempt.task % 64);
         self.succeeded.resize(self.succeeded.len().max(word + 1), 0);
         if self.succeeded[word] & bit != 0 {
             return false;
@@ -292,7 +298,8 @@ pub(crate) mod tests {
     fn each_end_is_stored_once_also_after_a_restart() {
         let directory = tempfile::tempdir().unwrap();
         let folder = Folder(directory.path().join("jobs/a"));
-        let (failure, success) = (entry(1, Some(Cause::Exited(2))), entry(1, None));
+        let failure = entry(1, Some(Cause::Exited(2)));
+        let success = entry(1, None);
         Journal::open(folder.clone()).unwrap().append(&[failure.clone(), failure.clone(), success.clone()]).unwrap();
         Journal::open(folder.clone()).unwrap().append(&[success.clone(), failure.clone(), entry(2, None)]).unwrap();
         assert_eq!(stored(&folder), [failure, success, entry(2, None)]);
@@ -304,7 +311,8 @@ pub(crate) mod tests {
         let directory = tempfile::tempdir().unwrap();
         let folder = Folder(directory.path().join("jobs/a"));
         let mut journal = Journal::open(folder.clone()).unwrap();
-        let (first, whole) = (journal.append(&[entry(1, None)]).unwrap(), journal.append(&[entry(2, None)]).unwrap());
+        let first = journal.append(&[entry(1, None)]).unwrap();
+        let whole = journal.append(&[entry(2, None)]).unwrap();
         for length in (first..whole).step_by(7) {
             journal.file.set_len(length).unwrap();
             assert_eq!(stored(&folder), [entry(1, None)]);

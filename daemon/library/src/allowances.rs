@@ -79,12 +79,14 @@ impl Claims {
                 }
             }
             let part = room / 100 * u64::from(limits.kept_share.min(50));
-            let (for_all, for_one) = (room - part, room - 2 * part);
+            let for_all = room - part;
+            let for_one = room - 2 * part;
             let of_contract = bytes(&self.with(wanted, |it| it.instance.allocation == by.instance.allocation));
             let of_customer = bytes(&self.with(wanted, |it| it.customer == by.customer));
             let allowance = by.storage.max(limits.least_allowance);
             if of_customer > for_one {
-                let (most, wanted) = (size(for_one), size(of_customer));
+                let most = size(for_one);
+                let wanted = size(of_customer);
                 return Err(refusal(format!(
                     "one borrower may use at most {most} of the library's space (library.size), but this would need \
                      {wanted}: ask the provider to raise that setting, or to give its node a larger disk"
@@ -139,8 +141,8 @@ mod tests {
             budget: None,
             storage,
         };
-        let (wanted, limits) =
-            ([(Digest::of(file.as_bytes()), size)], FileLimits { least_allowance: 20, kept_share: 10 });
+        let wanted = [(Digest::of(file.as_bytes()), size)];
+        let limits = FileLimits { least_allowance: 20, kept_share: 10 };
         claims.add(&by, &wanted.into(), ROOM, limits).err().map(|refusal| refusal.text())
     }
 

@@ -101,7 +101,8 @@ impl Library {
         blob: Blob,
     ) -> Result<Result<blob_store::Blob, StoreError>, Refusal> {
         let copy = self.begin_copy(blob).await?;
-        let (mut running, mut streams) = (FuturesUnordered::new(), 1_usize);
+        let mut running = FuturesUnordered::new();
+        let mut streams = 1_usize;
         loop {
             let free = streams.saturating_sub(running.len()) as u64;
             running.extend(copy.missing(free).into_iter().map(|piece| self.copy_piece(source, item, &copy, piece)));
@@ -139,13 +140,16 @@ impl Library {
         copy: &Arc<Copy>,
         Piece { offset, length }: Piece,
     ) -> Result<(), Refusal> {
-        let (digest, end) = (copy.blob().digest, offset + length);
+        let digest = copy.blob().digest;
+        let end = offset + length;
         let mut stream = open_blob(source, item, digest, offset..end).await?;
         let mut at = offset;
         while at < end {
             let size = usize::try_from(end - at).unwrap_or(BLOCK).min(BLOCK);
-            let (mut block, mut filled) = (vec![0; size], 0);
-            let (mut silence, mut is_new) = (Duration::ZERO, false);
+            let mut block = vec![0; size];
+            let mut filled = 0;
+            let mut silence = Duration::ZERO;
+            let mut is_new = false;
             while filled < size {
                 match timeout(STALL, stream.read(&mut block[filled..])).await {
                     Ok(Ok(0)) => return Err(broken(&io::ErrorKind::UnexpectedEof.into())),
@@ -200,7 +204,8 @@ async fn open_blob(
     range: Range<u64>,
 ) -> Result<Box<dyn Stream>, Refusal> {
     let mut stream = source.open().await?;
-    let (from, length) = (range.start, range.end - range.start);
+    let from = range.start;
+    let length = range.end - range.start;
     if ask(&mut stream, &LibraryRequest::Blob { item: item.clone(), digest, from, length }).await?
         != LibraryAnswer::Blob(length)
     {
@@ -221,7 +226,8 @@ pub(super) async fn receive_manifest(
 ) -> Result<Manifest, Refusal> {
     let bytes = fetch_manifest(source, item, digest).await?;
     let manifest = parse(&bytes)?;
-    let (store, now) = (library.0.store.clone(), library.0.clock.read());
+    let store = library.0.store.clone();
+    let now = library.0.clock.read();
     on_disk(move || store.add(bytes.as_slice(), now)).await?;
     Ok(manifest)
 }
@@ -234,7 +240,8 @@ pub(super) async fn fetch_manifest(source: &dyn Source, item: &ItemName, digest:
     let mut stream = source.open().await?;
     let request = LibraryRequest::Blob { item: item.clone(), digest, from: 0, length: MAX_PIECE };
     let LibraryAnswer::Blob(length) = ask(&mut stream, &request).await? else { return Err(Code::Malformed.into()) };
-    let (mut bytes, mut received) = (Vec::new(), stream.take(length.min(MAX_BYTES as u64)));
+    let mut bytes = Vec::new();
+    let mut received = stream.take(length.min(MAX_BYTES as u64));
     let receiving = timeout(SILENCE_TIMEOUT, received.read_to_end(&mut bytes)).await;
     receiving.map_err(|_| Refusal::from(Code::Timeout))?.map_err(|error| broken(&error))?;
     if Digest::of(&bytes) != digest {

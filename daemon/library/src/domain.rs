@@ -54,7 +54,8 @@ impl Library {
     /// # Errors
     /// If neither this node nor a supernode has the revision, or its manifest can't be copied.
     pub async fn contents(&self, item: &ItemName, revision: RevisionName) -> Result<Manifest, Refusal> {
-        let (of, name) = (item.clone(), revision.clone());
+        let of = item.clone();
+        let name = revision.clone();
         let own = move |managers: &agent::Managers, _: Time| managers.library.revision(&of, &name)?.manifest();
         let digest = match self.0.agent.read(own).await.map_err(|_| Refusal::from(Code::Unavailable))? {
             Some(digest) => digest,
@@ -89,7 +90,8 @@ impl Library {
         if self.0.store.touch(blob.digest, self.0.clock.read()).is_some() {
             return Ok(());
         }
-        let (of, digest) = (item.clone(), blob.digest);
+        let of = item.clone();
+        let digest = blob.digest;
         let publisher = self.0.agent.read(move |managers, _| managers.library.publisher(&of, &digest)).await;
         if let Some(partner) = publisher.map_err(|_| Refusal::from(Code::Unavailable))? {
             return self.copy_from_partner(partner, item, blob).await;

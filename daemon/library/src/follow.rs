@@ -149,7 +149,9 @@ impl Library {
 
     /// Returns the known revisions of a subscription's items.
     async fn copies(&self, subscription: &Subscription, name: &str) -> Result<Vec<KnownCopy>, Refusal> {
-        let (partner, pattern, prefix) = (subscription.partner, subscription.pattern.clone(), format!("{name}/"));
+        let partner = subscription.partner;
+        let pattern = subscription.pattern.clone();
+        let prefix = format!("{name}/");
         let query = move |managers: &Managers, _: Time| {
             let mut copies = Vec::new();
             for (item, known) in managers.library.items() {

@@ -221,7 +221,8 @@ impl Library {
     /// Begins or continues the copy of a blob from another node.
     async fn begin_copy(&self, Blob { digest, size }: Blob) -> Result<Arc<blob_store::Copy>, Refusal> {
         self.make_room(Some(size)).await;
-        let (store, now) = (self.0.store.clone(), self.0.clock.read());
+        let store = self.0.store.clone();
+        let now = self.0.clock.read();
         on_disk(move || store.begin_copy(digest, size, now)).await.map(Arc::new)
     }
 
@@ -241,7 +242,8 @@ impl Library {
         };
         let _cleaning = self.0.cleaning.lock().await;
         let Ok((mut needed, used)) = self.0.agent.read(query).await else { return };
-        let (store, now) = (self.0.store.clone(), self.0.clock.read());
+        let store = self.0.store.clone();
+        let now = self.0.clock.read();
         let cleaning = move || {
             let manifests = with_contents(&store, used, &mut needed);
             let mut unused = store.trees().into_iter().filter(|tree| !manifests.contains(tree));
@@ -340,11 +342,13 @@ pub(crate) fn refusal_of(error: &StoreError) -> Refusal {
     };
     let text = match error {
         StoreError::Full { needed, free } => {
-            let (needed, free) = (kernel::Quantity::bytes(*needed), kernel::Quantity::bytes(*free));
+            let needed = kernel::Quantity::bytes(*needed);
+            let free = kernel::Quantity::bytes(*free);
             format!("the library has no space: {needed} needed, {free} free. Remove revisions, or raise library.size")
         }
         StoreError::DiskFull { needed, free } => {
-            let (needed, free) = (kernel::Quantity::bytes(*needed), kernel::Quantity::bytes(*free));
+            let needed = kernel::Quantity::bytes(*needed);
+            let free = kernel::Quantity::bytes(*free);
             format!(
                 "the library's disk is nearly full: {needed} needed, but only {free} can be used without going below \
                  the minimum free space (storage.floor-mib)"

@@ -150,7 +150,8 @@ impl Library {
     ) -> Result<(Digest, u64), Refusal> {
         self.bring(item, component).await?;
         let digest = component.digest;
-        let (store, components) = (self.0.store.clone(), Arc::clone(components));
+        let store = self.0.store.clone();
+        let components = Arc::clone(components);
         let storing = move || {
             let refused = |error: &dyn std::fmt::Display| Refusal::new(Code::Storage, error.to_string());
             let mut bytes = Vec::new();

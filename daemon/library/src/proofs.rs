@@ -89,7 +89,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_endless_proof_delays_no_other_and_ends_with_its_caller() {
-        let (prover, nonce) = (Prover(Arc::new(Semaphore::new(1))), [7; 32]);
+        let prover = Prover(Arc::new(Semaphore::new(1)));
+        let nonce = [7; 32];
         let blob = vec![1; BLOCK * BLOCKS_PER_TURN + 1];
         let expected = Digest::of(&[&proof_start(&nonce)[..], &blob].concat());
         tokio::select! {

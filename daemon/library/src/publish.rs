@@ -47,7 +47,8 @@ impl Library {
         size: Option<u64>,
     ) -> Result<Blob, Refusal> {
         self.make_room(size).await;
-        let (store, now) = (self.0.store.clone(), self.0.clock.read());
+        let store = self.0.store.clone();
+        let now = self.0.clock.read();
         let (pieces, received) = mpsc::channel(PIECES);
         let received = Received { library: self.clone(), pieces: received, rest: Bytes::new() };
         let storing = on_disk(move || store.add(received, now));
@@ -117,7 +118,8 @@ impl Library {
         };
         let named = by_name(files.into_iter().map(find).collect::<Result<Vec<_>, _>>()?)?;
         let built = manifest::for_files(&named, &BTreeMap::new()).map_err(|error| malformed(error.to_string()))?;
-        let (store, now) = (self.0.store.clone(), self.0.clock.read());
+        let store = self.0.store.clone();
+        let now = self.0.clock.read();
         let add =
             move || Ok::<_, StoreError>([store.add(&built.manifest[..], now)?, store.add(&built.config[..], now)?]);
         let mut blobs: Vec<_> = on_disk(add).await?.map(known).into();

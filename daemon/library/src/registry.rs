@@ -120,7 +120,8 @@ impl Library {
     /// If the port can't be opened, or the login can't be read.
     pub async fn open_registry(folder: &Path) -> io::Result<(TcpListener, Login)> {
         let listener = daemon_http::last_port::listen((Ipv4Addr::LOCALHOST, 0).into(), &folder.join(PORT)).await?;
-        let (address, file) = (listener.local_addr()?, SmallFile::new(folder.join(TOKEN)));
+        let address = listener.local_addr()?;
+        let file = SmallFile::new(folder.join(TOKEN));
         let token =
             read_token(&file)?.map_or_else(|| hex::encode(rand::random::<[u8; TOKEN_BYTES]>()), |it| it.to_string());
         if !file.path().exists()
@@ -235,7 +236,8 @@ async fn send_file(library: &Library, digest: Digest, headers: &HeaderMap) -> Op
     let range = headers.get(header::RANGE).and_then(|range| range.to_str().ok()?.strip_prefix("bytes="));
     let range = range.filter(|range| !range.contains(',')).and_then(|range| range.split_once('-'));
     let range = range.and_then(|(from, to)| {
-        let (from, last) = (from.parse::<u64>().ok()?, to.parse::<u64>().unwrap_or(u64::MAX).min(size.checked_sub(1)?));
+        let from = from.parse::<u64>().ok()?;
+        let last = to.parse::<u64>().unwrap_or(u64::MAX).min(size.checked_sub(1)?);
         (from <= last).then_some((from, last))
     });
     let (status, from, length) = match range {

@@ -164,7 +164,8 @@ impl Library {
     /// Returns whether a reader may have the content of a blob. A partner that only knows the digest of a file could name it in a
     /// revision of its own, and get the file by a workload with that revision.
     async fn is_honest(&self, item: &ItemName, blob: Blob) -> bool {
-        let (of, digest) = (item.clone(), blob.digest);
+        let of = item.clone();
+        let digest = blob.digest;
         let Ok(claimant) = self.0.agent.read(move |managers, _| managers.library.claimant(&of, &digest)).await else {
             return false;
         };
@@ -194,7 +195,8 @@ impl Library {
     /// # Errors
     /// If it doesn't say so, or the blob is missing here.
     pub(super) async fn has_blob(&self, source: &dyn Source, item: &ItemName, blob: Blob) -> Result<bool, Refusal> {
-        let (digest, nonce) = (blob.digest, rand::random());
+        let digest = blob.digest;
+        let nonce = rand::random();
         let (own, other) = tokio::join!(self.prove(digest, nonce), async {
             let mut stream = source.open().await?;
             let request = LibraryRequest::Proof { item: item.clone(), digest, nonce };

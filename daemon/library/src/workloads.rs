@@ -109,7 +109,8 @@ impl Source for Customer<'_> {
 impl WorkloadLibrary {
     /// Provides the parts of the started node.
     pub fn connect(&self, library: Library, customers: impl Customers + 'static, limits: FileLimits) {
-        let (customers, claims) = (Box::new(customers), tokio::sync::Mutex::default());
+        let customers = Box::new(customers);
+        let claims = tokio::sync::Mutex::default();
         let _ = self.0.set(Parts {
             library,
             customers,
@@ -154,7 +155,8 @@ impl runtime::Library for WorkloadLibrary {
         let revision = parts.find(id, reference).await?;
         let files = mounted_files(&revision.manifest)?;
         parts.bring(&revision).await?;
-        let (store, digest) = (parts.library.0.store.clone(), revision.digest);
+        let store = parts.library.0.store.clone();
+        let digest = revision.digest;
         let folder = on_disk(move || store.tree(digest, &files)).await?;
         // The engine mounts it, and has another working directory.
         std::path::absolute(folder).map_err(|error| Refusal::new(Code::Storage, error.to_string()))
@@ -179,7 +181,8 @@ impl runtime::Library for WorkloadLibrary {
     }
 
     fn progress(&self, id: &str, reference: &str) -> Option<(u64, u64)> {
-        let (parts, key) = (self.0.get()?, (id.to_owned(), reference.to_owned()));
+        let parts = self.0.get()?;
+        let key = (id.to_owned(), reference.to_owned());
         let blobs = parts.copies.lock().get(&key)?.upgrade()?;
         Some((parts.library.present(&blobs), blobs.iter().fold(0, |sum, blob| blob.size.saturating_add(sum))))
     }
@@ -307,7 +310,8 @@ impl Parts {
         self.library.make_room(Some(bytes.len() as u64)).await;
         // A cleaning that has begun before knows nothing of this manifest; later ones keep its blobs.
         let _cleaning = self.library.0.cleaning.lock().await;
-        let (store, now) = (self.library.0.store.clone(), self.library.0.clock.read());
+        let store = self.library.0.store.clone();
+        let now = self.library.0.clock.read();
         let storing = move || {
             if store.file(digest).is_none() {
                 store.note_guest(store.add(bytes.as_slice(), now)?.digest);

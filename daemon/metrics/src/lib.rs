@@ -106,7 +106,8 @@ impl Metrics {
     pub fn sync_timer(&self) -> SyncTimer {
         let syncs = self.0.counted.syncs.clone();
         Box::new(move || {
-            let (syncs, watch) = (syncs.clone(), Stopwatch::start());
+            let syncs = syncs.clone();
+            let watch = Stopwatch::start();
             Box::new(move || syncs.observe(watch.elapsed().as_secs_f64()))
         })
     }

@@ -38,7 +38,8 @@ pub async fn export(collector: Uri, agent: AgentHandle, node: String) {
     let Ok(started) = agent.read(|_, now| now).await else { return };
     let mut sent = BTreeSet::new();
     // Its tasks end with this function.
-    let (mut sending, waiting) = (JoinSet::new(), Arc::new(Semaphore::new(MOST_WAITING)));
+    let mut sending = JoinSet::new();
+    let waiting = Arc::new(Semaphore::new(MOST_WAITING));
     loop {
         let id = match changes.recv().await {
             Ok(Watch::Intent(id)) => id,

@@ -52,7 +52,8 @@ impl Seller {
             return;
         }
         let places = self.provider.places(self.node);
-        let (mut changes, mut workloads) = (self.agent.watch(), self.provider.cluster.changes());
+        let mut changes = self.agent.watch();
+        let mut workloads = self.provider.cluster.changes();
         loop {
             changes = changes.resubscribe();
             workloads.mark_unchanged();

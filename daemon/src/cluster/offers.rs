@@ -38,7 +38,8 @@ pub(crate) fn take_template(offers: &mut Vec<Offer>) -> Offer {
 
 /// Returns such an offer that costs nothing. Its price is for one core with 1 GiB of memory.
 pub(crate) fn default_template() -> Offer {
-    let (one, memory) = (Quantity::units(1), Quantity::bytes(1 << 30));
+    let one = Quantity::units(1);
+    let memory = Quantity::bytes(1 << 30);
     let free = Resources { cpu: one, memory, pods: one, ..Resources::default() };
     let machine = measure::Machine { architecture: "any".to_owned(), free };
     Offer { name: NAME.to_owned(), ..machine.offer(vec![RUNTIME.to_owned()]) }
@@ -51,8 +52,10 @@ impl Seller {
         let mut template = template.clone();
         ClusterId::of_node(self.node).write(&mut template.properties);
         let mut volume_limits = cluster.volume_limits();
-        let (mut machines, mut offered) = (cluster.machines(), BTreeMap::new());
-        let (mut is_isolated, mut changes) = (is_isolated.subscribe(), self.agent.watch());
+        let mut machines = cluster.machines();
+        let mut offered = BTreeMap::new();
+        let mut is_isolated = is_isolated.subscribe();
+        let mut changes = self.agent.watch();
         let names = Names { template: &template.name, node: self.node };
         let _ = machines.wait_for(Option::is_some).await;
         loop {
@@ -119,11 +122,13 @@ impl Rules<'_> {
         for (flavour, source, taken) in taken.iter().filter_map(|(id, taken)| Some((*id, sources.get(id)?, *taken))) {
             sales.entry(&source.machine).or_default().push(Sale { flavour, resource: source.resource(), taken });
         }
-        let (mut offers, mut current) = (BTreeMap::new(), BTreeMap::new());
+        let mut offers = BTreeMap::new();
+        let mut current = BTreeMap::new();
         for machine in &with_time_slicing(machines, sources) {
             let sales = sales.get(machine.name.as_str()).map(Vec::as_slice).unwrap_or_default();
             for part in divide(machine, self.limits, names, sales) {
-                let (id, mut source) = (names.flavour(&part.name), Source::new(machine, part.pool));
+                let id = names.flavour(&part.name);
+                let mut source = Source::new(machine, part.pool);
                 // Contracts still need the GPUs of a flavour that has none now, or whose labels are missing.
                 let is_described = part.pool.is_some_and(|pool| pool.description.model.is_some());
                 let has_sold_gpus = taken.get(&id).is_some_and(|taken| !taken.gpu.is_zero());
@@ -312,7 +317,8 @@ mod tests {
 
     #[test]
     fn partners_get_no_time_sliced_gpus_while_their_labels_are_missing() {
-        let (template, mut sources) = (default_template(), BTreeMap::new());
+        let template = default_template();
+        let mut sources = BTreeMap::new();
         let rules = Rules { template: &template, limits: ALL, is_isolated: true };
         for share in [Share::TimeSliced, Share::Whole, Share::Whole] {
             let offers = rules.offers(&[with_gpus(4, share)], &NAMES, &BTreeMap::new(), &mut sources);
@@ -322,10 +328,12 @@ mod tests {
 
     #[test]
     fn contract_keeps_its_machine_and_gpus_until_it_ends() {
-        let (template, id) = (default_template(), NAMES.flavour("cluster-a"));
+        let template = default_template();
+        let id = NAMES.flavour("cluster-a");
         let rules = Rules { template: &template, limits: ALL, is_isolated: true };
         let taken = BTreeMap::from([(id, Resources { gpu: Quantity::units(1), ..Resources::default() })]);
-        let (sliced, mut sources) = (with_gpus(4, Share::TimeSliced), BTreeMap::new());
+        let sliced = with_gpus(4, Share::TimeSliced);
+        let mut sources = BTreeMap::new();
         for machines in [vec![sliced.clone()], vec![machine(4, vec![])], vec![]] {
             rules.offers(&machines, &NAMES, &taken, &mut sources);
             assert_eq!(sources[&id], Source::new(&sliced, sliced.gpus.first()));

@@ -102,7 +102,8 @@ pub(super) fn divide<'a>(machine: &'a Machine, limits: Limits, names: &Names<'_>
     let flavours: Vec<_> = parts.iter().map(|part| names.flavour(&part.name)).collect();
     let weights = weights(&parts);
     for resource in Resource::ALL.into_iter().filter(|resource| *resource != Resource::Gpu) {
-        let (whole, all) = (limits.offered(machine, resource), weights.iter().sum::<u128>());
+        let whole = limits.offered(machine, resource);
+        let all = weights.iter().sum::<u128>();
         let shares: Vec<_> = weights.iter().map(|weight| whole.saturating_mul(*weight) / all).collect();
         let share_of =
             |sale: &Sale<'_>| flavours.iter().zip(&shares).find(|(id, _)| **id == sale.flavour).map(|it| *it.1);
@@ -128,7 +129,8 @@ pub(super) fn divide<'a>(machine: &'a Machine, limits: Limits, names: &Names<'_>
 
 /// Returns the parts without amounts. The first flavour of a machine keeps its kind of GPUs while contracts have some.
 fn named<'a>(machine: &'a Machine, limits: Limits, names: &Names<'_>, sales: &[Sale<'_>]) -> Vec<Part<'a>> {
-    let (first, pools) = (names.first(machine), &machine.gpus);
+    let first = names.first(machine);
+    let pools = &machine.gpus;
     // Partners may have the other capacity of a machine whose GPUs they may not use.
     let needs_plain = pools.is_empty() || !machine.is_for_gpus && pools.iter().all(|it| limits.is_domain_only(it));
     let sale = sales.iter().find(|sale| sale.flavour == names.flavour(&first) && !sale.taken.gpu.is_zero());
@@ -178,7 +180,9 @@ pub(super) mod tests {
     }
 
     pub(in crate::cluster) fn machine(cores: u64, gpus: Vec<GpuPool>) -> Machine {
-        let (cpu, memory, pods) = (Quantity::units(cores), Quantity::bytes(cores << 30), Quantity::units(110));
+        let cpu = Quantity::units(cores);
+        let memory = Quantity::bytes(cores << 30);
+        let pods = Quantity::units(110);
         let all = Resources { cpu, memory, pods, ..Resources::default() };
         Machine { name: "a".to_owned(), architecture: "arm64".to_owned(), gpus, all, free: all, ..Machine::default() }
     }

@@ -63,7 +63,8 @@ impl Places {
 
     /// Returns the sources of flavours, also of those that are no longer offered.
     pub(super) fn sources(&self) -> BTreeMap<FlavourId, Source> {
-        let (mut sources, names) = (self.sources.all(), Names { template: &self.template, node: self.node });
+        let mut sources = self.sources.all();
+        let names = Names { template: &self.template, node: self.node };
         names.complete(&mut sources, self.cluster.machines().borrow().as_deref().unwrap_or_default());
         sources
     }

@@ -199,7 +199,8 @@ mod tests {
 
     #[test]
     fn images_of_other_domains_come_from_listed_registries() {
-        let (registries, shared_images) = (vec!["ghcr.io".to_owned()], vec!["lan:5000/y".to_owned()]);
+        let registries = vec!["ghcr.io".to_owned()];
+        let shared_images = vec!["lan:5000/y".to_owned()];
         let policy = Policy { registries, shared_images, ..Policy::default() };
         assert_eq!(check_image("ghcr.io/a/web@sha256:00", true, &policy), Ok(()));
         assert!(check_image("10.0.0.5:5000/x", true, &policy).is_err_and(|why| why.contains("only from ghcr.io")));

@@ -11,7 +11,8 @@ use rear_proto::{Flavour, flavour::Kind};
 /// Returns the domain with all its nodes, in no order.
 pub fn domain(managers: &Managers, now: Time) -> WholeDomain {
     let own = managers.federation.status(now);
-    let (mut sums, mut seen) = (BTreeMap::<NodeId, (Capacity, Capacity)>::new(), BTreeSet::new());
+    let mut sums = BTreeMap::<NodeId, (Capacity, Capacity)>::new();
+    let mut seen = BTreeSet::new();
     let mut count = |flavour: &Flavour| {
         // A supernode offers the capacity of partners and of members again.
         let is_own = own.as_ref().is_none_or(|own| own.domain.key == flavour.domain.key);

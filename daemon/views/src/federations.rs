@@ -110,7 +110,8 @@ pub fn table(managers: &Managers, now: Time) -> Vec<Federation> {
 
 fn federation(governance: &GovernanceState, now: Time, id: &FederationId, state: Standing) -> Federation {
     let known = governance.chronicle(id).ok().map(|chronicle| chronicle.membership());
-    let (founding, names) = (founding(governance, id), names(governance, id));
+    let founding = founding(governance, id);
+    let names = names(governance, id);
     let named = |key: &DomainKey| names.get(key).cloned().unwrap_or_else(|| key.to_string());
     let (purpose, statute) = match (known, founding) {
         (Some(known), _) => (Some(known.description.clone()), Some(known.statute.clone())),

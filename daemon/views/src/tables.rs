@@ -56,7 +56,8 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
     warnings.extend(host.warnings.clone());
     let jobs = managers.orchestrator.unfinished_jobs();
     let job = |id| {
-        let (name, standing) = (managers.orchestrator.full_name(&id)?, managers.orchestrator.standing(&id)?);
+        let name = managers.orchestrator.full_name(&id)?;
+        let standing = managers.orchestrator.standing(&id)?;
         Some(schema::UnfinishedJob { id, name, state: standing.condition.name().into(), problem: standing.problem })
     };
     let engine = managers.rear.engine().map(schema::EngineState::from);

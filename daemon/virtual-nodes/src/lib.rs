@@ -111,7 +111,8 @@ impl AgentPool {
     fn new(buyer: Buyer, tunnels: Tunnels, bundles: Arc<Bundles>, library: Option<(Library, Arc<Cache>)>) -> Self {
         let agent = buyer.agent.clone();
         let changes = watch::Sender::new(0);
-        let (counter, mut changed) = (changes.clone(), agent.watch());
+        let counter = changes.clone();
+        let mut changed = agent.watch();
         tokio::spawn(async move {
             while !matches!(changed.recv().await, Err(RecvError::Closed)) {
                 counter.send_modify(|count: &mut u64| *count += 1);

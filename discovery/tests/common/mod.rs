@@ -249,7 +249,8 @@ impl World {
     }
 
     pub fn list_from(&mut self, ticket: u64, from: u8, caller: Caller, list: List) -> Vec<Effect> {
-        let (ticket, trace) = (Ticket(ticket), Trace::Served(ticket));
+        let trace = Trace::Served(ticket);
+        let ticket = Ticket(ticket);
         self.handle(Input::PeerRequest {
             ticket,
             from: node(from),
@@ -275,7 +276,8 @@ impl World {
     /// Adds an offer of one of the domain's nodes, as if it had been advertised.
     pub fn add_advertised(&mut self, flavour: Flavour) {
         let key = [flavour.provider.node.as_bytes(), flavour.id.as_bytes() as &[u8]].concat();
-        let (via, expires) = (flavour.provider.node, self.now + flavour.expires_in);
+        let via = flavour.provider.node;
+        let expires = self.now + flavour.expires_in;
         let row = Row::put(rear_proto::Table::Candidates, key, &Kept { flavour, seen: self.now, via, expires });
         self.manager.restore(row.table, &row.key, row.value.as_ref().unwrap()).unwrap();
         self.rows.push(row);

@@ -103,7 +103,8 @@ impl Net {
 
     fn begin(&mut self, n: usize) {
         let mut out = Vec::new();
-        let (now, starts) = (self.now, self.nodes[n].starts);
+        let now = self.now;
+        let starts = self.nodes[n].starts;
         self.nodes[n].manager.start(now, starts, &mut out);
         self.process_effects(n, out, &mut |_| Delivery::Arrive);
         if self.nodes[n].role == Role::Supernode {
@@ -151,7 +152,8 @@ impl Net {
     pub fn link(&mut self, a: usize, b: usize) {
         self.links.insert((a, b));
         for (at, other) in [(a, b), (b, a)] {
-            let (here, there) = (&self.nodes[at], &self.nodes[other]);
+            let here = &self.nodes[at];
+            let there = &self.nodes[other];
             // For a catalogue, visitors are no endpoints.
             let realm = if there.role == Role::Catalogue {
                 Realm::Catalogue
@@ -381,7 +383,8 @@ impl Net {
 
     /// Returns the caller that one node is for another.
     pub fn caller(&self, from: usize, to: usize) -> Caller {
-        let (here, there) = (&self.nodes[to], &self.nodes[from]);
+        let here = &self.nodes[to];
+        let there = &self.nodes[from];
         if here.domain == there.domain {
             Caller::Member(there.role)
         } else if here.role == Role::Catalogue {
@@ -393,7 +396,9 @@ impl Net {
 
     fn request_id(&mut self, from: usize, to: usize, request: Request, fate: Fate<'_>) -> Response {
         self.next += 1;
-        let (ticket, caller, id) = (Ticket(self.next), self.caller(from, to), self.nodes[from].id);
+        let ticket = Ticket(self.next);
+        let caller = self.caller(from, to);
+        let id = self.nodes[from].id;
         let input =
             Input::PeerRequest { ticket, from: id, caller, request: Box::new(request), trace: Trace::Served(1) };
         self.handle_over(to, input, fate);

@@ -32,7 +32,8 @@ impl Net {
     }
 
     pub fn found_as(&mut self, n: u8, domain: &str, role: Role, config: Config) {
-        let (signers, secret) = ((domain_signer(domain), signer(n)), secret(domain));
+        let signers = (domain_signer(domain), signer(n));
+        let secret = secret(domain);
         let rows = genesis::found(domain, &signers.0, &signers.1, role, self.now, &config, secret);
         self.add(n, rows, config);
     }

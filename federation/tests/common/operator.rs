@@ -26,7 +26,8 @@ impl Net {
     }
 
     pub fn invite_user(&mut self, n: u8, user: &str) -> Token {
-        let (ticket, verb) = (self.ticket(), Box::new(OperatorCommand::InviteUser(user.parse().unwrap(), super::DAY)));
+        let ticket = self.ticket();
+        let verb = Box::new(OperatorCommand::InviteUser(user.parse().unwrap(), super::DAY));
         self.input(n, Input::OperatorCommand { ticket, verb, known: CommandContext::default() });
         let Ok(CommandResponse::Invited(token)) = self.responses.remove(&ticket).unwrap() else { panic!("no token") };
         token
@@ -39,7 +40,8 @@ impl Net {
     }
 
     pub fn partner_invite(&mut self, n: u8, name: &str, ttl: Span) -> Result<PartnerToken, Refusal> {
-        let (ticket, name) = (self.ticket(), name.to_owned());
+        let ticket = self.ticket();
+        let name = name.to_owned();
         self.input(n, Input::PartnerInvite { ticket, name, ttl });
         self.responses.remove(&ticket).unwrap().map(|response| match response {
             CommandResponse::PartnerInvited(token) => token.to_string().parse().unwrap(),
@@ -49,26 +51,30 @@ impl Net {
 
     /// Accepts an invitation. Without a connection between the two nodes the result is a timeout.
     pub fn partner_accept(&mut self, n: u8, token: &PartnerToken, name: &str) -> Result<PartnerView, Refusal> {
-        let (ticket, name) = (self.ticket(), name.to_owned());
+        let ticket = self.ticket();
+        let name = name.to_owned();
         self.input(n, Input::PartnerAccept { ticket, token: Box::new(token.clone()), name });
         self.changed(ticket)
     }
 
     pub fn partner_switch(&mut self, n: u8, name: &str, on: bool) -> Result<PartnerView, Refusal> {
-        let (ticket, name) = (self.ticket(), name.to_owned());
+        let ticket = self.ticket();
+        let name = name.to_owned();
         self.input(n, Input::SetPartnerAccess { ticket, name, on });
         self.changed(ticket)
     }
 
     pub fn partner_remove(&mut self, n: u8, name: &str) -> Result<PartnerView, Refusal> {
-        let (ticket, name) = (self.ticket(), name.to_owned());
+        let ticket = self.ticket();
+        let name = name.to_owned();
         self.input(n, Input::PartnerRemove { ticket, name, force: false, uses: Vec::new() });
         self.changed(ticket)
     }
 
     /// Removes a partner, even while zones are registered or used.
     pub fn partner_leave(&mut self, n: u8, name: &str) -> Result<PartnerView, Refusal> {
-        let (ticket, name) = (self.ticket(), name.to_owned());
+        let ticket = self.ticket();
+        let name = name.to_owned();
         self.input(n, Input::PartnerRemove { ticket, name, force: true, uses: Vec::new() });
         self.changed(ticket)
     }

@@ -39,7 +39,8 @@ pub(super) fn signer(n: usize) -> Signer {
 impl World {
     pub(super) fn new(count: usize) -> Self {
         let domain_node = |n: usize| {
-            let (key, issuer) = (signer(n * 2), signer(n * 2 + 1));
+            let key = signer(n * 2);
+            let issuer = signer(n * 2 + 1);
             let domain = Domain { key: DomainKey(key.id().0), name: format!("domain-{n}") };
             let list = IssuerList {
                 domain: domain.clone(),
@@ -73,7 +74,8 @@ impl World {
         n: usize,
         act: impl FnOnce(&mut GovernanceState, Time, &ActingIssuer<'_>, &mut GovernanceChanges) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
-        let (now, mut changed) = (self.now, GovernanceChanges::default());
+        let now = self.now;
+        let mut changed = GovernanceChanges::default();
         let DomainNode { governance, stored, issuer, domain, list } = &mut self.domains[n];
         let by = ActingIssuer { domain: domain.key, signer: issuer, list };
         let result = act(governance, now, &by, &mut changed);
@@ -227,7 +229,8 @@ impl World {
             domain_node.domain.key == self.key(n) || votes.iter().any(is_its)
         });
         let lists = lists.map(|domain_node| domain_node.list.clone()).collect();
-        let (votes, extensions) = (votes.to_vec(), Extensions::new());
+        let votes = votes.to_vec();
+        let extensions = Extensions::new();
         GovernanceMessage::Decided(Signed::new(
             Decision { proposal, votes, lists, outcome, at, extensions },
             &self.domains[n].issuer,

@@ -28,7 +28,8 @@ pub(crate) fn apply(groups: &[Group<'_>], services: &[Service<'_>], workloads: &
     let further =
         members().flat_map(|(at, it)| further(it, services).into_iter().map(move |(name, field)| (at, name, field)));
     for (at, name, field) in own.chain(further) {
-        let (name, aliases) = (name.to_lowercase(), &mut workloads[at].aliases);
+        let name = name.to_lowercase();
+        let aliases = &mut workloads[at].aliases;
         match owners.get(&name) {
             Some(owner) if owner.is_none_or(|owner| owner == at) => {}
             Some(_) => field.note(format!("the name '{name}' already refers to another service")),

@@ -23,7 +23,8 @@ pub(crate) fn parse_bytes(text: &str) -> Option<u64> {
 /// Reads a time such as `1m30s` or `0.5s`, and rounds it up to seconds.
 pub(crate) fn seconds(field: &Field<'_>) -> Option<u32> {
     field.parse("a time such as 30s or 1m30s", |text| {
-        let (mut rest, mut seconds) = (text, 0.0);
+        let mut rest = text;
+        let mut seconds = 0.0;
         while !rest.is_empty() && text != "0" {
             let (number, after) = split_number(rest);
             let (unit, after) = after.split_at(after.find(|it: char| !it.is_alphabetic()).unwrap_or(after.len()));

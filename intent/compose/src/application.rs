@@ -36,7 +36,8 @@ pub(crate) fn read(
     top.cx.sent.borrow_mut().builds = builds;
     ports::choose_local(services.iter_mut().map(|service| (service.name, &mut service.ports)), project.may_listen);
     let groups = groups::form(&services);
-    let (mut workloads, mut bundles) = (Vec::new(), Vec::new());
+    let mut workloads = Vec::new();
+    let mut bundles = Vec::new();
     for group in &groups {
         let (mut component, contents) = workload::build(group, &services);
         if let (Some(bundle), Image::Pod(pod)) = (contents.encode(&mut *random), &mut component.workload.image) {

@@ -30,11 +30,13 @@ pub fn is_compose(text: &str) -> bool {
 /// # Errors
 /// If `COMPOSE_FILE` or a link leads out of the folder. The user has not named that file, whose folder could become the project's.
 pub fn files_in(folder: &Path, machine: &dyn Machine) -> Result<Vec<PathBuf>, String> {
-    let (cx, files) = (Context::new(machine, Some(folder), &[]), chosen(folder, machine));
+    let cx = Context::new(machine, Some(folder), &[]);
+    let files = chosen(folder, machine);
     for file in &files {
         let mut found = file.ancestors().take(2).filter_map(|path| machine.find(path).ok().flatten());
         if found.any(|found| cx.check_travel(&found.path).is_err()) {
-            let (file, folder) = (file.display(), folder.display());
+            let file = file.display();
+            let folder = folder.display();
             return Err(format!(
                 "{file} points outside {folder}: to use this file anyway, submit the compose files by name instead of the folder"
             ));
@@ -45,7 +47,8 @@ pub fn files_in(folder: &Path, machine: &dyn Machine) -> Result<Vec<PathBuf>, St
 
 fn chosen(folder: &Path, machine: &dyn Machine) -> Vec<PathBuf> {
     // The conversion reads `.env` again, and reports its mistakes.
-    let (cx, mut variables) = (Context::new(machine, Some(folder), &[folder.join(".env")]), Variables::default());
+    let cx = Context::new(machine, Some(folder), &[folder.join(".env")]);
+    let mut variables = Variables::default();
     drop(Variables::default().read(&folder.join(".env"), false, &mut variables, &cx));
     let value = |name| variables.get(name, &cx).map(|filled| filled.text).filter(|text| !text.is_empty());
     let usual = NAMES.iter().map(|name| folder.join(name)).find(|path| exists(path, machine));

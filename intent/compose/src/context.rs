@@ -30,7 +30,8 @@ pub(crate) struct Context<'a> {
 impl<'a> Context<'a> {
     pub(crate) fn new(machine: &'a dyn Machine, folder: Option<&Path>, allowed: &[PathBuf]) -> Self {
         let real = |path: &Path| machine.find(path).ok().flatten().map_or_else(|| path.to_owned(), |found| found.path);
-        let (folder, allowed) = (folder.map(real), allowed.iter().map(|path| real(path)).collect());
+        let folder = folder.map(real);
+        let allowed = allowed.iter().map(|path| real(path)).collect();
         let home = machine.variable("HOME").map(|home| real(Path::new(&home)));
         Self {
             machine,

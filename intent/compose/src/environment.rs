@@ -42,7 +42,8 @@ fn read_file(entry: &Field<'_>, variables: &mut Variables) -> Option<()> {
     if !is_required && named.item.origin.folder.is_none() {
         return None;
     }
-    let (written, is_raw) = (named.text()?, entry.word("format") == Some("raw"));
+    let written = named.text()?;
+    let is_raw = entry.word("format") == Some("raw");
     let exists = entry.ok(entry.item.origin.variables.read(&named.path(written)?, is_raw, variables, entry.cx))?;
     if !exists && is_required {
         entry.refuse(format!("{written} doesn't exist: create it (the project may include a sample to copy)"));

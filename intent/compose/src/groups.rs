@@ -21,7 +21,8 @@ impl Group<'_> {
 pub(crate) fn form<'a>(services: &'a [Service<'a>]) -> Vec<Group<'a>> {
     let mut group_of: Vec<_> = (0..services.len()).collect();
     let mut join = |one: usize, other: usize| {
-        let (kept, gone) = (group_of[one].min(group_of[other]), group_of[one].max(group_of[other]));
+        let kept = group_of[one].min(group_of[other]);
+        let gone = group_of[one].max(group_of[other]);
         group_of.iter_mut().filter(|group| **group == gone).for_each(|group| *group = kept);
     };
     let mut users = BTreeMap::<_, Vec<_>>::new();
@@ -58,7 +59,8 @@ fn check(group: &Group<'_>) {
         return;
     }
     let names: Vec<_> = group.members.iter().map(|(_, service)| service.name).collect();
-    let (names, first) = (names.join(", "), &group.first.container.name);
+    let names = names.join(", ");
+    let first = &group.first.container.name;
     let text = format!(
         "these services share data or a network, so they run as one workload '{first}', and must listen on different ports"
     );

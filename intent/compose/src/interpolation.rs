@@ -22,7 +22,8 @@ fn fill(text: &str, lookup: &mut dyn Lookup, depth: usize) -> Result<String, Str
             "variables are nested more than {MAX_DEPTH} deep: put fewer variables inside the default values of other variables"
         ));
     }
-    let (mut filled, mut rest) = (String::new(), text);
+    let mut filled = String::new();
+    let mut rest = text;
     while let Some((before, after)) = rest.split_once('$') {
         filled.push_str(before);
         if let Some(inner) = after.strip_prefix('{') {

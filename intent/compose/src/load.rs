@@ -55,7 +55,8 @@ impl<'a> Loader<'a> {
     }
 
     fn parse(&self, origin: Origin, text: &str) -> Option<Item> {
-        let (cx, origin) = (self.cx, Rc::new(origin));
+        let cx = self.cx;
+        let origin = Rc::new(origin);
         let documents = tree::parse(text).map_err(|SyntaxError { at, why }| {
             let error = Note { object: origin.name.clone(), path: String::new(), text: why };
             cx.report.refuse(error, at.map(|(line, column)| format!("line {line}, column {column}")));
@@ -148,7 +149,8 @@ impl<'a> Loader<'a> {
             return Some(Rc::clone(known));
         }
         let text = self.text(&path, field)?;
-        let (name, folder) = (self.cx.shown(&plain(&path)), path.parent().map(Path::to_owned));
+        let name = self.cx.shown(&plain(&path));
+        let folder = path.parent().map(Path::to_owned);
         let origin = Origin { name, folder, variables: Rc::clone(&field.item.origin.variables) };
         let file = Rc::new(self.parse(origin, &text)?);
         self.bases.insert(path, Rc::clone(&file));
@@ -193,7 +195,8 @@ impl<'a> Loader<'a> {
             Some(folder) => folder.path(folder.text()?)?,
             None => files.first()?.parent()?.to_owned(),
         };
-        let (outer, mut variables) = (&entry.item.origin.variables, Variables::default());
+        let outer = &entry.item.origin.variables;
+        let mut variables = Variables::default();
         let named = entry.get("env_file");
         for path in named.clone().map_or_else(|| Some(vec![folder.join(".env")]), paths)? {
             if !entry.ok(outer.read(&path, false, &mut variables, self.cx))? && named.is_some() {

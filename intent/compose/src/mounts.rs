@@ -152,7 +152,8 @@ fn entry<'a>(field: &Field<'a>) -> Option<Entry<'a>> {
     if field.is_map() {
         field.check_keys("type source target read_only bind volume tmpfs image consistency");
         field.required("target")?.text()?;
-        let (kind, source) = (field.required("type")?.text()?, field.word("source").unwrap_or_default());
+        let kind = field.required("type")?.text()?;
+        let source = field.word("source").unwrap_or_default();
         let copies = !field.get("volume").is_some_and(|volume| volume.is_set("nocopy"));
         return Some(Entry { kind, source, read_only: field.is_set("read_only"), copies });
     }
@@ -210,7 +211,8 @@ fn volume(
 
 /// Reads a path of the user's machine. It counts as written data until all services are known.
 fn bind(name: &str, entry: &Entry<'_>, field: &Field<'_>, size: Option<u64>) -> Option<Source> {
-    let (cx, written) = (field.cx, entry.source);
+    let cx = field.cx;
+    let written = entry.source;
     let check = |path: &Path| {
         let is_engine = path.ends_with("docker.sock") || path.ends_with("podman.sock");
         let is_system = path == Path::new("/") || SYSTEM.iter().any(|system| path.starts_with(system));

@@ -84,7 +84,8 @@ fn read_condition(field: &Field<'_>) -> Option<Option<Condition>> {
 }
 
 fn leads_to(from: usize, to: usize, next: impl Fn(usize) -> Vec<usize>) -> bool {
-    let (mut open, mut seen) = (vec![from], BTreeSet::new());
+    let mut open = vec![from];
+    let mut seen = BTreeSet::new();
     while let Some(at) = open.pop() {
         if seen.insert(at) {
             open.extend(next(at));

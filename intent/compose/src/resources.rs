@@ -29,7 +29,8 @@ pub(crate) fn read(service: &Field<'_>, gpus: u64) -> Demand {
         gpu: Quantity::units(gpus),
         ..Resources::default()
     };
-    let (least, most) = (resources.cpu, resources.memory);
+    let least = resources.cpu;
+    let most = resources.memory;
     match (cpu, memory) {
         (None, None) => service.note(format!(
             "a service gets at least {least} cpu, and at most {most} memory: set 'cpus' and 'mem_limit' to change this"
@@ -48,7 +49,8 @@ fn limit(
     read: fn(&Field<'_>) -> Option<Quantity>,
 ) -> Option<Quantity> {
     let amount = |field: &Option<Field<'_>>| field.as_ref().and_then(read).filter(|amount| !amount.is_zero());
-    let (one, other) = (amount(&short), amount(&long));
+    let one = amount(&short);
+    let other = amount(&long);
     if let Some(short) = short.filter(|_| one.zip(other).is_some_and(|(one, other)| one != other)) {
         short.refuse("'deploy.resources' specifies a different amount: set the amount in only one place");
     }

@@ -33,8 +33,10 @@ impl Content {
 /// Reads a file, or all files of a folder, and records them as sent.
 pub(crate) fn read(root: &Found, cx: &Context<'_>) -> Result<Vec<Content>, String> {
     let too_much = |what: String| format!("{} has more than {what}: {LIBRARY}", cx.shown(&root.path));
-    let (mut open, mut files) = (vec![(String::new(), root.clone())], Vec::new());
-    let (mut entries, mut total) = (0, 0_u64);
+    let mut open = vec![(String::new(), root.clone())];
+    let mut files = Vec::new();
+    let mut entries = 0;
+    let mut total = 0_u64;
     while let Some((inner, Found { path, kind })) = open.pop() {
         match kind {
             Kind::File { size, mode } => {

@@ -29,7 +29,9 @@ const START_FAILURES: u32 = 300;
 /// Returns the workload, and the values of its bundle.
 pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Component, Contents) {
     let members = || group.members.iter().map(|(_, service)| *service);
-    let (mut pod, mut contents, mut volumes) = (Pod::default(), Contents::default(), Volumes::default());
+    let mut pod = Pod::default();
+    let mut contents = Contents::default();
+    let mut volumes = Volumes::default();
     let mut total = Resources::default();
     for (service, role) in order::roles(group, services) {
         let mut container = container(service, &mut volumes, &mut contents);
@@ -150,7 +152,8 @@ fn with_memory_for_volumes(resources: Resources, pod: &Pod) -> Resources {
 
 fn add_ports(service: &Service<'_>, component: &mut Component) {
     for published in &service.ports {
-        let (port, protocol) = (published.target, published.protocol);
+        let port = published.target;
+        let protocol = published.protocol;
         let name = format!("port-{port}{}", if protocol.is_tcp() { "" } else { "-udp" });
         component.local.extend(published.local.map(|local| (name.clone(), local)));
         let source = PortSource { service: service.container.name.clone(), loopback_only: published.loopback_only };

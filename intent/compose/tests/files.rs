@@ -117,7 +117,8 @@ fn references_cannot_multiply_the_work() {
     sample(&format!("services: {{ {extending} }}")).is_refused(&["can have at most 1024 services"]);
     assert_eq!(web(&list(100, |at| format!("key{at}: 1"))).is_refused(&[]).lines().count(), 16);
 
-    let (mounts, declared) = (list(500, |at| format!("'a:/{at}'")), list(500, |at| format!("{at:01000}: {{}}")));
+    let mounts = list(500, |at| format!("'a:/{at}'"));
+    let declared = list(500, |at| format!("{at:01000}: {{}}"));
     let mounting =
         format!("services: {{ a: {{ image: a, volumes: [{mounts}] }} }}\nvolumes: {{ a: {{}}, {declared} }}");
     let inheriting = format!(

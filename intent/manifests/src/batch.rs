@@ -24,7 +24,8 @@ impl Batch {
     /// Returns the tasks of a Job; `None` if all its pods can run at once.
     pub(crate) fn of(spec: &JobSpec, at: At) -> Option<Self> {
         let number = |number: Option<i32>| number.map(|number| u32::try_from(number).unwrap_or(0));
-        let (count, parallelism) = (number(spec.completions)?, number(spec.parallelism).unwrap_or(1));
+        let count = number(spec.completions)?;
+        let parallelism = number(spec.parallelism).unwrap_or(1);
         if count <= parallelism.clamp(1, MAX_REPLICAS.into()) {
             return None;
         }

@@ -48,7 +48,8 @@ impl Batch {
 
     /// Reports that the pods stay replicas.
     fn give_up(&self, Obstacle { why, remedy }: Obstacle) {
-        let (count, parallelism) = (self.tasks.count, self.parallelism);
+        let count = self.tasks.count;
+        let parallelism = self.parallelism;
         if self.needs_tasks() {
             let text = format!(
                 "{count} completions are too many to run at once, and this Job can't run its pods in turn because \

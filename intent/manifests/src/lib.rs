@@ -172,8 +172,11 @@ fn convert_objects(
     let services = services::entries(&found, &namespace, &templates, &ports);
 
     let mut conditions = Conditions::default();
-    let (mut workloads, mut owners, mut bundles) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut schedules, mut schedule_owners) = (Vec::new(), Vec::new());
+    let mut workloads = Vec::new();
+    let mut owners = Vec::new();
+    let mut bundles = Vec::new();
+    let mut schedules = Vec::new();
+    let mut schedule_owners = Vec::new();
     for (template, ports) in templates.iter().zip(&ports) {
         let links = services::variables(&found, template, &namespace);
         let shares = Shares::read(&template.spec, &template.at);
@@ -183,7 +186,11 @@ fn convert_objects(
         let mut contents = Contents::default();
         let mut components = Vec::new();
         for instance in &template.instances {
-            let (values, claims, shares, links, dispensable) = (&values, &claims, &shares, &links, &dispensable);
+            let values = &values;
+            let claims = &claims;
+            let shares = &shares;
+            let links = &links;
+            let dispensable = &dispensable;
             let contents = &mut contents;
             let mut scope = Scope { template, instance, ports, values, claims, shares, links, dispensable, contents };
             let pod = pod::convert(&mut scope);

@@ -114,7 +114,9 @@ impl Conditions {
         for (label, value) in template.spec.node_selector.iter().flatten() {
             let at = template.at.field("nodeSelector").field(label);
             if is_gpu_label(label) {
-                let (key, operator, values) = (label.clone(), "In".to_owned(), Some(vec![value.clone()]));
+                let key = label.clone();
+                let operator = "In".to_owned();
+                let values = Some(vec![value.clone()]);
                 gpu_rules.push((NodeSelectorRequirement { key, operator, values }, at));
             } else {
                 self.add_label(label, std::slice::from_ref(value), &at);
@@ -245,7 +247,8 @@ impl Conditions {
                 known.service
             )),
             None => {
-                let (name, service) = (name.to_owned(), service.to_owned());
+                let name = name.to_owned();
+                let service = service.to_owned();
                 self.uses.push(UsedService { name, service, ceiling: None });
             }
         }

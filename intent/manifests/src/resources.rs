@@ -89,7 +89,8 @@ impl Shares {
             share.counted()
         };
         // Init containers run one after the other, beside the sidecars before them.
-        let (mut together, mut most) = (Resources::default(), Resources::default());
+        let mut together = Resources::default();
+        let mut most = Resources::default();
         for (index, container) in spec.init_containers.iter().flatten().enumerate() {
             let counted = read(container, at.field("initContainers").item(index));
             let at_once = together.saturating_add(&counted);

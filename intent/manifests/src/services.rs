@@ -116,7 +116,8 @@ fn find(object: &Object, namespace: &str, templates: &[Template], ports: &mut [P
     }
     let is_headless = cluster_ip.as_deref() == Some("None");
     let is_unready = publish_not_ready_addresses == Some(true);
-    let (name, namespace) = (object.name.clone(), own.to_owned());
+    let name = object.name.clone();
+    let namespace = own.to_owned();
     Some(Found { at, name, namespace, is_headless, is_unready, ports: found, members })
 }
 

@@ -94,7 +94,12 @@ struct Parts {
 impl Parts {
     fn new(template: Option<PodTemplateSpec>, instances: Vec<Instance>) -> Self {
         let template = template.unwrap_or_default();
-        let (claims, subdomain, restart, retries, wall, schedule) = (Vec::new(), None, None, None, None, None);
+        let claims = Vec::new();
+        let subdomain = None;
+        let restart = None;
+        let retries = None;
+        let wall = None;
+        let schedule = None;
         Self {
             template,
             path: "spec.template",

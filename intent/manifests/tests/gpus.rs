@@ -131,7 +131,8 @@ fn annotations_choose_the_kind_and_the_price() {
 #[test]
 fn an_application_has_one_kind_of_gpu() {
     let beside = |one: &str, other: &str| documents(&[one, &with_metadata(other, "name: other")]);
-    let (l4, any) = (selecting("nvidia.com/gpu.product: NVIDIA-L4"), limited("", "nvidia.com/gpu: 1"));
+    let l4 = selecting("nvidia.com/gpu.product: NVIDIA-L4");
+    let any = limited("", "nvidia.com/gpu: 1");
     assert!(
         refused(&beside(&l4, &limited("", "amd.com/gpu: 1"))).contains("another container requests 'nvidia.com/gpu'")
     );

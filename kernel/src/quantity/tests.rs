@@ -214,7 +214,8 @@ proptest! {
 
     #[test]
     fn subtraction_undoes_addition(a in 0..=MAX, b in 0..=MAX) {
-        let (a, b) = (Quantity::from_nanos(a).unwrap(), Quantity::from_nanos(b).unwrap());
+        let a = Quantity::from_nanos(a).unwrap();
+        let b = Quantity::from_nanos(b).unwrap();
         if let Some(sum) = a.checked_add(b) {
             prop_assert_eq!(sum.checked_sub(b), Some(a));
             prop_assert!(sum >= a && sum >= b);

@@ -242,7 +242,8 @@ impl Client {
     async fn accepted(&self, request: RequestBuilder) -> anyhow::Result<reqwest::Response> {
         let response = self.unless_hung(request.send()).await?.context("the daemon did not answer")?;
         if !response.status().is_success() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
-            let (status, bytes) = (response.status(), response.bytes().await?);
+            let status = response.status();
+            let bytes = response.bytes().await?;
             return Err(ApiError::read(status, &serde_json::from_slice(&bytes).unwrap_or_default()).into());
         }
         Ok(response)

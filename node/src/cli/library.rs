@@ -238,8 +238,10 @@ pub(crate) async fn library(global: &Global, command: LibraryCommand) -> anyhow:
         LibraryCommand::Subscribe(args) => {
             let SubscribeArgs { partner, pattern, licences, kinds, with_file, max_size, every, files, keep } = args;
             let what = format!("to {pattern} of {partner}");
-            let (pattern, interval) = (Some(pattern), Some(every.to_string()));
-            let (max_bytes, keep) = (max_size.map(Quantity::to_units), Some(keep));
+            let pattern = Some(pattern);
+            let interval = Some(every.to_string());
+            let max_bytes = max_size.map(Quantity::to_units);
+            let keep = Some(keep);
             let body =
                 FollowLibraryBody { partner, pattern, licences, kinds, with_file, max_bytes, interval, files, keep };
             let response = client.post("/v1/library/subscriptions", &body).await?;

@@ -143,7 +143,8 @@ pub(crate) async fn discover(global: &Global, args: DiscoverArgs) -> anyhow::Res
 /// Returns a line for each excluded candidate, for each remark, and for the number of nodes that did not respond.
 fn explanation_lines(found: &Discovered) -> Vec<String> {
     let ruled_out = found.ruled_out.iter().map(|ExcludedOffer { candidate, filter, has, rejected, .. }| {
-        let (id, provider) = (candidate.flavour.id, candidate.flavour.provider);
+        let id = candidate.flavour.id;
+        let provider = candidate.flavour.provider;
         match rejected {
             Some(reason) => format!("{id} at {provider}: rejected: {}", reason.cell()),
             None => format!("{id} at {provider}: excluded by {} (it has {})", filter.cell(), has.cell()),

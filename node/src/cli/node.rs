@@ -168,7 +168,8 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
     if let (Domain::Join(token), Some(role)) = (&domain, role)
         && token.role != role
     {
-        let (chosen_role, token_role) = (role.name(), token.role.name());
+        let chosen_role = role.name();
+        let token_role = token.role.name();
         return Err(WrongUsage(format!(
             "--role {chosen_role}: the token is for a {token_role}; create another token with `tombolo domain invite --role \
              {chosen_role}`"
@@ -301,7 +302,8 @@ async fn add_containers(global: &Global, data: &DataDir) -> anyhow::Result<()> {
 pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> anyhow::Result<()> {
     let RunArgs { config, role: configured, listen, detached } = args;
     // Handle signals from here on, so that even an early one ends the daemon cleanly.
-    let (signal, late_signal) = (crate::signals::termination()?, crate::signals::termination()?);
+    let signal = crate::signals::termination()?;
+    let late_signal = crate::signals::termination()?;
     let restart = restart_requested()?;
     let data = global.own_data_dir();
     // Check for a node first: without one, that is the error to report, not its missing configuration.

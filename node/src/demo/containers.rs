@@ -73,7 +73,8 @@ async fn run_shop(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<Outcom
         };
         let steps =
             intent.steps.iter().flatten().map(|step| step.step).collect::<std::collections::BTreeSet<_>>().len();
-        let (ok, fetched) = (reason.is_none(), Some(fetched));
+        let ok = reason.is_none();
+        let fetched = Some(fetched);
         anyhow::Ok(Outcome { story: STORY, ok, steps, phases_ms: phases, fetched, restored, reason })
     };
     let result = tokio::select! {

@@ -132,7 +132,8 @@ impl Printer {
     pub(super) fn step(self, names: &NodeNames, step: &Step) -> anyhow::Result<()> {
         let Step { step: number, node, manager, at_ms, what, .. } = step;
         let (node, style) = names.name(node);
-        let (manager, what) = (manager.cell(), what.cell());
+        let manager = manager.cell();
+        let what = what.cell();
         self.verbose().print(&format!("{at_ms:>8} ms  {number:>2}  {style}{node:9}{style:#}  {manager:4}  {what}"))
     }
 
@@ -149,7 +150,8 @@ impl Printer {
 
     /// Prints a story's outcome.
     pub(super) fn outcome(self, outcome: &Outcome) -> anyhow::Result<()> {
-        let (story, steps) = (outcome.story, outcome.steps);
+        let story = outcome.story;
+        let steps = outcome.steps;
         if let Some(reason) = &outcome.reason {
             terminal::eprint_line(&format!("tombolo: {BAD}story {story} failed{BAD:#}: {reason}"));
             return Ok(());

@@ -139,7 +139,8 @@ impl Story<'_> {
         } else {
             (!restored).then(|| "some resources were not released".to_owned())
         };
-        let (ok, steps) = (reason.is_none(), steps.len());
+        let ok = reason.is_none();
+        let steps = steps.len();
         let story = self.number;
         Ok(Outcome { story, ok, steps, phases_ms: phases, fetched: Some(fetched), restored, reason })
     }
@@ -166,8 +167,10 @@ impl Story<'_> {
             );
             backing = ours.backed_by;
             let pair = format!("{} ↔ {}", self.names.name_of(buyer.id()), self.names.name_of(seller.id()));
-            let (id, digest, partition, price) =
-                (short_id(&ours.id), short_id(&ours.digest), ours.partition, ours.price.cell());
+            let id = short_id(&ours.id);
+            let digest = short_id(&ours.digest);
+            let partition = ours.partition;
+            let price = ours.price.cell();
             printer.print_detail("contract", &format!("{pair}: {partition} for {price}"))?;
             printer
                 .verbose()

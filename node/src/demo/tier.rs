@@ -29,7 +29,8 @@ pub(crate) async fn serve() -> anyhow::Result<()> {
 }
 
 async fn respond(mut stream: TcpStream) -> anyhow::Result<()> {
-    let (mut request, mut byte) = (Vec::new(), [0; 1]);
+    let mut request = Vec::new();
+    let mut byte = [0; 1];
     let mut reading = (&mut stream).take(MAX_REQUEST);
     while !request.ends_with(b"\r\n\r\n") && reading.read(&mut byte).await? > 0 {
         request.extend_from_slice(&byte);

@@ -64,7 +64,8 @@ impl PrivateDisk {
             .kill_on_drop(true)
             .spawn()
             .context("cannot run unshare")?;
-        let (input, output) = (holder.stdin.take(), holder.stdout.take());
+        let input = holder.stdin.take();
+        let output = holder.stdout.take();
         let (input, output) = input.zip(output).context(
             "cannot open the standard input and output of the `unshare` process that keeps the \
              temporary disk mounted",

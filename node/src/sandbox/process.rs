@@ -378,7 +378,8 @@ impl Node {
     /// # Errors
     /// If the file that requests the failpoint can't be written.
     pub fn set_failpoint(&self, when: &str, action: &str) -> anyhow::Result<()> {
-        let (file, next) = (self.dir.join("die"), self.dir.join("die.next"));
+        let file = self.dir.join("die");
+        let next = self.dir.join("die.next");
         fs::write(&next, format!("{when} {action}"))
             .and_then(|()| fs::rename(&next, &file))
             .context("cannot set the failpoint")

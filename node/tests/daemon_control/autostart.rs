@@ -53,7 +53,8 @@ async fn the_best_launcher_replaces_the_others_and_is_reported() {
 #[tokio::test(flavor = "multi_thread")]
 async fn lend_and_join_ask_a_person_once() {
     const QUESTION: &str = "Start this node automatically";
-    let (ben, mira) = (User::new().await, User::new().await);
+    let ben = User::new().await;
+    let mira = User::new().await;
     for user in [&ben, &mira] {
         user.mock("crontab", CRONTAB);
     }

@@ -5,7 +5,8 @@ use crate::support::{self, refused, rows, text};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stranger_asks_and_is_served_after_the_approval() {
-    let (sandbox, ca) = (support::sandbox(), Authority::new());
+    let sandbox = support::sandbox();
+    let ca = Authority::new();
     let alpha = domain(&sandbox, "alpha", &ca.issue("alpha"), "requests = true\nintroductions = true").await;
     let mut running = Vec::new();
     for (name, settings) in [("open", "introductions = true"), ("private", "")] {
@@ -13,7 +14,8 @@ async fn a_stranger_asks_and_is_served_after_the_approval() {
         sandbox.make_partners(&alpha, &other, name, "alpha").await.unwrap();
         running.push(other);
     }
-    let (gamma, delta) = (ca.issue_chain("gamma"), ca.issue("delta"));
+    let gamma = ca.issue_chain("gamma");
+    let delta = ca.issue("delta");
     let register = "POST /peer/register";
     for bad in ["{", r#"{"apiUrl":"http://gamma.example"}"#, r#"{"federationId":"a b"}"#] {
         assert_eq!(gamma.call(&alpha, &ca, register, bad).await.0, 400, "{bad}");
@@ -60,8 +62,10 @@ async fn a_stranger_asks_and_is_served_after_the_approval() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_and_introductions_are_off_by_default() {
-    let (sandbox, ca) = (support::sandbox(), Authority::new());
-    let (alpha, gamma) = (domain(&sandbox, "alpha", &ca.issue("alpha"), "").await, ca.issue("gamma"));
+    let sandbox = support::sandbox();
+    let ca = Authority::new();
+    let alpha = domain(&sandbox, "alpha", &ca.issue("alpha"), "").await;
+    let gamma = ca.issue("gamma");
     assert_eq!(gamma.call(&alpha, &ca, "POST /peer/register", "").await.0, 404);
     assert!(rows(&alpha.get("/v1/partners/requests").await.unwrap()).is_empty());
     super::plan(&alpha, &format!("https://gamma.example#{}", gamma.fingerprint)).await;

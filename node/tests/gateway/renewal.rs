@@ -13,7 +13,8 @@ async fn partners(sandbox: &Sandbox, certificates: [&Issued; 2], settings_of_alp
     for verb in ["plan", "add"] {
         for (node, other, name) in [(&alpha, &beta, "beta"), (&beta, &alpha, "alpha")] {
             let known = other.get("/v1/federator").await.unwrap();
-            let (id, address) = (text(&known, "federationId"), text(&known, "gateway"));
+            let id = text(&known, "federationId");
+            let address = text(&known, "gateway");
             node.expect(&["partner", verb, name, "--id", id, "--address", address, "--secret", "k3y"]).await.unwrap();
         }
     }
@@ -42,7 +43,8 @@ async fn restart(node: &mut Node) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_renewed_certificate_works_in_both_directions_without_a_command() {
-    let (sandbox, ca) = (support::sandbox(), Authority::new());
+    let sandbox = support::sandbox();
+    let ca = Authority::new();
     let first = ca.issue_chain("beta");
     let (mut alpha, beta) = partners(&sandbox, [&ca.issue_chain("alpha"), &first], "").await;
 
@@ -68,8 +70,10 @@ async fn a_renewed_certificate_works_in_both_directions_without_a_command() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replaced_and_foreign_certificates_are_refused_and_the_operator_sees_why() {
-    let (sandbox, ca) = (support::sandbox(), Authority::new());
-    let (old, new) = (ca.issue_chain("beta"), ca.issue_chain("beta"));
+    let sandbox = support::sandbox();
+    let ca = Authority::new();
+    let old = ca.issue_chain("beta");
+    let new = ca.issue_chain("beta");
     let (mut alpha, beta) = partners(&sandbox, [&ca.issue_chain("alpha"), &old], "renewal-overlap = \"0s\"").await;
     new.install(&beta);
     tells(&beta, &alpha, "201").await;
@@ -104,7 +108,8 @@ async fn replaced_and_foreign_certificates_are_refused_and_the_operator_sees_why
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_chain_the_operator_names_the_authority_once() {
-    let (sandbox, ca) = (support::sandbox(), Authority::new());
+    let sandbox = support::sandbox();
+    let ca = Authority::new();
     let (alpha, _beta) = partners(&sandbox, [&ca.issue("alpha"), &ca.issue("beta")], "").await;
     let renewed = ca.issue("beta");
     let (status, problem) = renewed.call(&alpha, &ca, "GET /library", "").await;
@@ -122,7 +127,8 @@ async fn without_a_chain_the_operator_names_the_authority_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn with_renewals_off_only_the_pinned_certificate_counts_even_after_its_end() {
-    let (sandbox, ca) = (support::sandbox(), Authority::new());
+    let sandbox = support::sandbox();
+    let ca = Authority::new();
     let alpha = domain(&sandbox, "alpha", &ca.issue("alpha"), "renewals = false").await;
     std::fs::write(alpha.dir().join("authorities.pem"), ca.certificate.pem()).unwrap();
     let expired = ca.issue_with("gamma", |it| it.not_after = rcgen::date_time_ymd(2001, 1, 1));

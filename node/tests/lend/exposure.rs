@@ -54,7 +54,8 @@ async fn a_limit_caps_its_borrower_and_other_partners_keep_the_exposed_offers() 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_limit_of_a_pool_caps_a_member_that_a_rule_names() {
     let sandbox = support::sandbox();
-    let (ben, mira) = (lender(&sandbox, r#"["mira"]"#).await, Machine::new(&sandbox, "mira"));
+    let ben = lender(&sandbox, r#"["mira"]"#).await;
+    let mira = Machine::new(&sandbox, "mira");
     mira.first(&["join", &ben.run(&["lend", "--pool", "campus", "--to", "mira", "--cpu", "500m"]).await]).await;
     has_room_for_only_one_page(&sandbox, &mira).await;
 }

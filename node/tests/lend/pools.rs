@@ -58,7 +58,9 @@ async fn a_receipt_verifies_offline_unless_a_figure_was_changed() {
     until(async || signed().await[0]["agreed"]["lent"]["coreHours"].as_f64() > Some(0.0)).await;
     assert!(mira.run(&["usage", "--receipts"]).await.contains("borrowed"));
 
-    let (anybody, file, receipts) = (sandbox.node("anybody"), sandbox.path().join("receipts.json"), signed().await);
+    let anybody = sandbox.node("anybody");
+    let file = sandbox.path().join("receipts.json");
+    let receipts = signed().await;
     let verify = async |content: &Value| {
         // As an editor on Windows would save it.
         fs::write(&file, format!("\u{feff}{content:#}").replace('\n', "\r\n")).unwrap();

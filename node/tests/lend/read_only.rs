@@ -10,7 +10,8 @@ use crate::support::{self, offer};
 #[tokio::test(flavor = "multi_thread")]
 async fn settings_take_effect_in_the_same_process_until_the_file_changes_them() {
     let sandbox = support::sandbox();
-    let (ben, file) = (Machine::new(&sandbox, "ben"), sandbox.path().join("chart.toml"));
+    let ben = Machine::new(&sandbox, "ben");
+    let file = sandbox.path().join("chart.toml");
     ben.run(&["init", "--role", "supernode", "--no-offer", "--runtime", "wasm"]).await;
     let start = async |price: &str| {
         let top = "role = 'supernode'\nlisten = ['/ip4/127.0.0.1/tcp/0']\nmdns = false\nruntime.reach = ['file.test']";

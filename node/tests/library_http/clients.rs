@@ -88,7 +88,8 @@ impl Shared {
 
 /// Returns a layer with one file.
 fn layer(folder: &Path) -> Vec<u8> {
-    let (root, archive) = (folder.join("image"), folder.join("layer.tar"));
+    let root = folder.join("image");
+    let archive = folder.join("layer.tar");
     fs::create_dir(&root).unwrap();
     fs::write(root.join("hello"), "a file of an image\n").unwrap();
     run("tar", &["-C", root.to_str().unwrap(), "-cf", archive.to_str().unwrap(), "hello"]).unwrap();
@@ -102,7 +103,8 @@ async fn skopeo_reads_with_a_certificate_and_pushes_the_same_manifest() {
     }
     let shared = Shared::new().await;
     let Shared { gateway, certificates, registry, .. } = &shared;
-    let (from, copy) = (format!("docker://{gateway}/team/app"), format!("dir:{}", shared.path("copy")));
+    let from = format!("docker://{gateway}/team/app");
+    let copy = format!("dir:{}", shared.path("copy"));
     let tags = run("skopeo", &["list-tags", "--cert-dir", certificates, &from]).unwrap();
     assert!(tags.contains("\"1\""), "{tags}");
     let from = format!("{from}:1");

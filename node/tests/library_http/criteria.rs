@@ -7,7 +7,8 @@ use crate::support::{self, rows, text};
 #[tokio::test(flavor = "multi_thread")]
 async fn criteria_select_among_the_changes_of_a_gateway() {
     let sandbox = support::sandbox();
-    let ((alpha, at_alpha), (beta, at_beta)) = (domain(&sandbox, "alpha").await, domain(&sandbox, "beta").await);
+    let (alpha, at_alpha) = domain(&sandbox, "alpha").await;
+    let (beta, at_beta) = domain(&sandbox, "beta").await;
     plan(&alpha, "beta", text(&at_beta, "federationId"), text(&at_beta, "gateway")).await;
     plan(&beta, "alpha", text(&at_alpha, "federationId"), text(&at_alpha, "gateway")).await;
     for (revision, licence, file) in

@@ -44,7 +44,8 @@ impl Registry {
 
     /// Makes a tag lead to a file.
     fn tag(&self, tag: &str, content: &[u8]) {
-        let (config, layers) = (self.file("", b"{}"), [self.file("app.bin", content)]);
+        let config = self.file("", b"{}");
+        let layers = [self.file("app.bin", content)];
         let manifest = json!({ "schemaVersion": 2, "config": config, "layers": layers });
         self.put(&format!("team/app/manifests/{tag}"), manifest.to_string());
     }
@@ -73,7 +74,8 @@ impl Registry {
         let registry = self.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (acceptor, registry) = (acceptor.clone(), registry.clone());
+                let acceptor = acceptor.clone();
+                let registry = registry.clone();
                 tokio::spawn(async move {
                     let Ok(stream) = acceptor.accept(stream).await else { return };
                     let respond = service_fn(|request| {

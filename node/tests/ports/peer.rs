@@ -19,7 +19,8 @@ fn main() -> io::Result<()> {
     let random = TcpListener::bind((host.as_str(), 0))?;
     let address = random.local_addr()?;
     for port in [7000, 7001] {
-        let (socket, name) = (UdpSocket::bind(("0.0.0.0", port))?, name.clone());
+        let socket = UdpSocket::bind(("0.0.0.0", port))?;
+        let name = name.clone();
         thread::spawn(move || {
             let mut buffer = [0; 1 << 16];
             while let Ok((length, from)) = socket.recv_from(&mut buffer) {
@@ -36,12 +37,14 @@ fn main() -> io::Result<()> {
 }
 
 fn carry_out(stream: &TcpStream, address: SocketAddr) -> io::Result<String> {
-    let (mut order, mut answer) = (String::new(), String::new());
+    let mut order = String::new();
+    let mut answer = String::new();
     BufReader::new(stream).read_line(&mut order)?;
     match order.trim().split_once(' ') {
         Some(("tcp", to)) => drop(TcpStream::connect(to)?.read_to_string(&mut answer)?),
         Some(("udp", to)) => {
-            let (socket, mut buffer) = (UdpSocket::bind("0.0.0.0:0")?, [0; 64]);
+            let socket = UdpSocket::bind("0.0.0.0:0")?;
+            let mut buffer = [0; 64];
             socket.set_read_timeout(Some(PATIENCE))?;
             socket.connect(to)?;
             socket.send(b"")?;

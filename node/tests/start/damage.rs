@@ -9,7 +9,8 @@ use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 
 /// Returns all files and folders below a folder, relative to it; each folder before its contents.
 pub(super) fn paths(root: &Path) -> Vec<PathBuf> {
-    let (mut found, mut open) = (Vec::new(), vec![root.to_owned()]);
+    let mut found = Vec::new();
+    let mut open = vec![root.to_owned()];
     while let Some(folder) = open.pop() {
         for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
             found.push(path.strip_prefix(root).unwrap().to_owned());
@@ -49,7 +50,8 @@ pub(super) fn damage(root: &Path, name: &Path, others: &[PathBuf], rng: &mut Std
             let is_file = |other: &&PathBuf| *other != name && root.join(other).is_file();
             let is_edit = |other: &&PathBuf| is_like_edit(root, name, other) || is_like_edit(root, other, name);
             let others: Vec<_> = others.iter().filter(is_file).filter(|other| !is_edit(other)).collect();
-            let (other, between) = (others.choose(rng).unwrap(), root.join("between"));
+            let other = others.choose(rng).unwrap();
+            let between = root.join("between");
             for (from, to) in [(&path, &between), (&root.join(other), &path), (&between, &root.join(other))] {
                 fs::rename(from, to).unwrap();
             }

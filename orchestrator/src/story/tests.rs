@@ -394,7 +394,8 @@ fn in_order(recorded: impl IntoIterator<Item = RecordedStep>) -> Vec<(Action, u6
 
 #[test]
 fn steps_are_sorted_by_time_then_arrival() {
-    let (me, other) = (|| StepNode::Node(ME), || StepNode::Node(OTHER));
+    let me = || StepNode::Node(ME);
+    let other = || StepNode::Node(OTHER);
     // The reply arrives after some local steps, but its own steps happened before them.
     let order = in_order([
         step_at(Action::ListSent, me(), 3),
@@ -408,7 +409,8 @@ fn steps_are_sorted_by_time_then_arrival() {
 
 #[test]
 fn steps_of_one_reply_keep_their_order() {
-    let (supernode, behind) = (|| StepNode::Node(SUPERNODE), |letter: &str| StepNode::Behind(letter.to_owned()));
+    let supernode = || StepNode::Node(SUPERNODE);
+    let behind = |letter: &str| StepNode::Behind(letter.to_owned());
     let order = in_order([
         step_at(Action::ReserveSent, StepNode::Node(ME), 10),
         step_at(Action::ReserveSent, supernode(), 12),

@@ -124,7 +124,8 @@ impl ResourcePrice {
 
 /// Multiplies to 192 bits, and returns the high part first.
 fn product(amount: Money, of: Quantity) -> (u128, u64) {
-    let (amount, nanos) = (u128::from(amount.0), of.nanos());
+    let amount = u128::from(amount.0);
+    let nanos = of.nanos();
     let low = (nanos & u128::from(u64::MAX)) * amount;
     ((nanos >> 64) * amount + (low >> 64), low as u64)
 }

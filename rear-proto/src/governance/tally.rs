@@ -141,7 +141,8 @@ mod tests {
             let mut cast: Vec<(DomainKey, bool)> =
                 votes.iter().enumerate().filter_map(|(n, vote)| vote.map(|vote| (key(n), vote))).collect();
             cast.sort_by_key(|(domain, _)| order.rotate_left(u32::from(domain.0[0])));
-            let (mut so_far, mut decided) = (BTreeMap::new(), tally(&ballot, &BTreeMap::new(), false));
+            let mut so_far = BTreeMap::new();
+            let mut decided = tally(&ballot, &BTreeMap::new(), false);
             for (domain, vote) in cast {
                 so_far.insert(domain, vote);
                 let now = tally(&ballot, &so_far, false);

@@ -81,7 +81,8 @@ fn has_memory(bounds: &Bounds<Quantity>, memory: Quantity) -> bool {
 
 /// Returns whether the name of a model has all words of `wanted`, in their order. `RTX4090` finds `RTX 4090`, too.
 fn is_model(model: &str, wanted: &str) -> bool {
-    let (model, mut wanted) = (words(model), words(wanted));
+    let model = words(model);
+    let mut wanted = words(wanted);
     let is_brand = |word: &String| BRANDS.contains(&word.as_str());
     if !wanted.iter().all(is_brand) {
         wanted.retain(|word| !is_brand(word));

@@ -98,7 +98,8 @@ impl Workload {
 
     fn validate_ports(&self) -> Result<(), Refusal> {
         at_most("ports", self.ports.len(), MAX_PORTS)?;
-        let (mut names, mut numbers) = (BTreeSet::new(), BTreeSet::new());
+        let mut names = BTreeSet::new();
+        let mut numbers = BTreeSet::new();
         for port in &self.ports {
             label("port name", &port.name)?;
             if port.port == 0 {

@@ -47,7 +47,8 @@ fn ten_thousandths(text: &str) -> Option<i64> {
     }
     let whole: i64 = if whole.is_empty() { 0 } else { whole.parse().ok()? };
     let kept: String = part.chars().chain("0000".chars()).take(4).collect();
-    let (value, rest) = (whole * SCALE + kept.parse::<i64>().ok()?, part.as_bytes().get(4..).unwrap_or_default());
+    let value = whole * SCALE + kept.parse::<i64>().ok()?;
+    let rest = part.as_bytes().get(4..).unwrap_or_default();
     let is_bound = value == 90 * SCALE || value == 180 * SCALE;
     let is_up = match rest.first() {
         // A value slightly over a limit must not be rounded down to the limit.
@@ -89,7 +90,8 @@ impl fmt::Display for Geo {
 
 fn degrees(f: &mut fmt::Formatter<'_>, value: i32) -> fmt::Result {
     let value = i64::from(value);
-    let (sign, value) = (if value < 0 { "-" } else { "" }, value.abs());
+    let sign = if value < 0 { "-" } else { "" };
+    let value = value.abs();
     write!(f, "{sign}{}", value / SCALE)?;
     match value % SCALE {
         0 => Ok(()),

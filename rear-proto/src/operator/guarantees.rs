@@ -154,7 +154,8 @@ impl<'a> Flow<'a> {
 
 /// Follows the path back from a pool to the demand where the search began.
 fn steps(from: usize, last: usize, reached: &[Option<usize>], yields: &[Option<usize>]) -> Vec<(usize, usize)> {
-    let (mut path, mut next) = (Vec::new(), Some(last));
+    let mut path = Vec::new();
+    let mut next = Some(last);
     while let Some(pool) = next {
         let Some(demand) = reached[pool] else { break };
         path.push((demand, pool));

@@ -13,7 +13,8 @@ impl Pod {
     /// Returns for each of [`Self::all_containers`] which of the pod's `total` GPUs it gets, numbered from zero. If no container
     /// asks for any, the first one after the init containers gets all.
     pub fn divide_gpus(&self, total: u64) -> Vec<Range<u64>> {
-        let (is_open, first) = (self.gpus() == 0, self.init_containers.len());
+        let is_open = self.gpus() == 0;
+        let first = self.init_containers.len();
         let given = |(number, asked): (usize, Range<u64>)| {
             if is_open && number == first { 0..total } else { asked.start.min(total)..asked.end.min(total) }
         };

@@ -258,7 +258,8 @@ impl<'a> Reader<'a> {
                 let (low, high) = text
                     .split_once("..")
                     .ok_or_else(|| self.wrong("write a range with two dots, such as 'in 1..4'"))?;
-                let (low, high) = (value(low)?, value(high)?);
+                let low = value(low)?;
+                let high = value(high)?;
                 if in_order(&low, &high) {
                     Ok(Bounds::Between(low, high))
                 } else {

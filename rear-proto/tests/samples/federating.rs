@@ -111,7 +111,8 @@ fn vote(on: &Signed<Proposal>, decision: bool) -> Signed<Vote> {
 
 /// One proposal for each purpose that concerns a network.
 pub fn network_proposals() -> [(&'static str, Signed<Proposal>); 3] {
-    let (members, network) = (vec![DomainKey([1; 32]), DomainKey([9; 32])], Digest([7; 32]));
+    let members = vec![DomainKey([1; 32]), DomainKey([9; 32])];
+    let network = Digest([7; 32]);
     let purposes = [
         ("create", Change::CreateNetwork { name: "lab".to_owned(), members }),
         ("dissolve", Change::DissolveNetwork { network }),
@@ -148,7 +149,8 @@ pub fn minutes() -> GovernanceSync {
     ];
     let proposed = purposes
         .map(|purpose| GovernanceMessage::Proposed { proposal: proposal(purpose, Some(id)), list: list.clone() });
-    let (yes, no) = (vote(&founding, true), vote(&founding, false));
+    let yes = vote(&founding, true);
+    let no = vote(&founding, false);
     let decision = Decision {
         proposal: founding.clone(),
         votes: vec![yes.clone()],

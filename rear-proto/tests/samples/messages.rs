@@ -26,7 +26,9 @@ use super::*;
 type Named<T> = Vec<(&'static str, T)>;
 
 pub fn requests() -> Named<Request> {
-    let (now, deadline, extensions) = (NOW, Span::secs(5), Extensions::new());
+    let now = NOW;
+    let deadline = Span::secs(5);
+    let extensions = Extensions::new();
     let list = List {
         query: QueryId([20; 16]),
         selector:

@@ -196,7 +196,8 @@ fn unknown_data_stays_until_its_owner_returns_or_the_administrator_deletes_it() 
     assert_eq!(n.statuses(), ["Found Kept"; 3]);
 
     sell(&mut n, allocation(1), &Customer::Foreign, "8Gi");
-    let (selector, data) = ("cpu>=1, storage>=8Gi".parse().unwrap(), Some(allocation(2)));
+    let selector = "cpu>=1, storage>=8Gi".parse().unwrap();
+    let data = Some(allocation(2));
     let own = ToRear::LookUp {
         request: request(1),
         selector,

@@ -7,7 +7,8 @@ use crate::EngineState;
 
 fn running(name: &str, runtimes: &[&str]) -> Offer {
     let characteristics = json!({ "cpu": "4", "memory": "8Gi", "runtimes": runtimes });
-    let (price, policies) = (json!({ "amount": "0.8", "currency": "EUR" }), json!({ "partitionable": {} }));
+    let price = json!({ "amount": "0.8", "currency": "EUR" });
+    let policies = json!({ "partitionable": {} });
     let offer = json!({ "name": name, "characteristics": characteristics, "price": price, "policies": policies });
     serde_json::from_value(offer).unwrap()
 }

@@ -23,7 +23,8 @@ fn burst(n: &mut Node, customer: &Customer) -> Vec<(u64, u64)> {
 
 #[test]
 fn spare_cpu_follows_reservations_and_the_limit_of_the_loan() {
-    let (mut n, all) = (provider(), offer("edge").base.cpu.to_millis());
+    let mut n = provider();
+    let all = offer("edge").base.cpu.to_millis();
     let share = |cpu| Share { cpu, ..loan(8, GIB) };
     let borrower = Customer::Partner(share(1200));
     assert_eq!(burst(&mut n, &borrower), [(all - 500, 700)]);

@@ -27,7 +27,8 @@ fn write(n: &mut Node, number: u8, bytes: u64) -> Vec<(u8, u64)> {
 
 #[test]
 fn kept_data_counts_by_its_bytes_in_the_offer_and_in_the_quota() {
-    let (mut n, mira) = (provider(), Customer::Partner(loan(8, 4 * GIB)));
+    let mut n = provider();
+    let mira = Customer::Partner(loan(8, 4 * GIB));
     leave_data(&mut n, allocation(1), &mira, "4Gi", GIB);
     assert!(n.available().ends_with("storage 9Gi"), "{}", n.available());
     assert!(
@@ -67,7 +68,8 @@ fn the_number_of_kept_allocations_is_limited() {
 
 #[test]
 fn an_owner_gets_its_former_storage_whatever_is_sold_or_full() {
-    let (mut n, mira) = (provider(), Customer::Partner(loan(8, 10 * GIB)));
+    let mut n = provider();
+    let mira = Customer::Partner(loan(8, 10 * GIB));
     leave_data(&mut n, allocation(1), &mira, "4Gi", GIB);
     sell(&mut n, allocation(2), &mira, "9Gi");
     check(&n.handle(Input::EngineDisk { has_room: false }), "");
@@ -111,7 +113,8 @@ fn an_offer_without_storage_does_not_limit_the_room() {
 
 #[test]
 fn a_search_for_data_orders_from_its_offer_even_if_that_shows_no_room() {
-    let (origin, nothing) = (FlavourId([20; 16]), Resources::default());
+    let origin = FlavourId([20; 16]);
+    let nothing = Resources::default();
     for (selector, available, expected) in [
         ("storage>=1Gi", resources("1", "1Gi"), part("1Gi")),
         ("storage>=1Gi", nothing, part("1Gi")),

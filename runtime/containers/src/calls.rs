@@ -64,14 +64,16 @@ impl Workload {
             PodAction::Usage => self.usage().await,
             PodAction::Logs { container, lines } => self.output(&self.container(&container)?, &lines, clock).await,
             PodAction::Exec { container, command, streams } => {
-                let (engine, name) = (Arc::clone(&self.engine), self.container(&container)?);
+                let engine = Arc::clone(&self.engine);
+                let name = self.container(&container)?;
                 upgraded(upgrade, Purpose::Command, move |stream, accepted| {
                     let run = async move |console| engine.exec(&name, command, None, streams, console).await;
                     serve_command(stream, accepted, streams, run)
                 })
             }
             PodAction::Attach { container, streams } => {
-                let (engine, name) = (Arc::clone(&self.engine), self.container(&container)?);
+                let engine = Arc::clone(&self.engine);
+                let name = self.container(&container)?;
                 upgraded(upgrade, Purpose::Command, move |stream, accepted| {
                     let run = async move |console| engine.attach(&name, streams, console).await;
                     serve_command(stream, accepted, streams, run)
@@ -258,7 +260,8 @@ async fn exit_code<F>(has_terminal: bool, inspect: impl Fn() -> F) -> Result<Opt
 where
     F: Future<Output = Result<ExecInspectResponse, Error>>,
 {
-    let (mut pause, mut waited) = (EXIT_PAUSES.0, Duration::ZERO);
+    let mut pause = EXIT_PAUSES.0;
+    let mut waited = Duration::ZERO;
     while waited < EXIT_TIMEOUT {
         let state = inspect().await?;
         let is_running = state.running.unwrap_or_default();

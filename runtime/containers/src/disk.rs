@@ -59,7 +59,8 @@ struct Reading {
 
 impl Disk {
     pub(crate) fn new(facts: EngineFacts) -> Self {
-        let (floor, has_room) = (Mutex::new(DiskFloor::Fixed(0)), watch::Sender::new(true));
+        let floor = Mutex::new(DiskFloor::Fixed(0));
+        let has_room = watch::Sender::new(true);
         let facts = Mutex::new(facts);
         Self {
             facts,
@@ -144,7 +145,8 @@ impl Disk {
 
     /// Reads the free space, and returns whether there is no shortage.
     pub(crate) fn look(&self) -> bool {
-        let (before, space) = (*self.readings.borrow(), self.facts().space());
+        let before = *self.readings.borrow();
+        let space = self.facts().space();
         let level = space.map_or(Level::Room, |space| self.floor().next(before.level, space));
         let free = space.map_or(before.free, |space| space.free);
         let reading = Reading { level, free, taken: before.taken.saturating_add(before.free.saturating_sub(free)) };

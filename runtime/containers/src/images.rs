@@ -114,7 +114,8 @@ impl Images {
         let stored = file.read(retention::parse).ok().flatten().unwrap_or_default();
         disk.budgets().charges = retention::charges(&stored);
         let pulled = Mutex::new(stored.into_iter().map(|(image, known)| (listed_name(&image), known)).collect());
-        let (limit, is_unsaved) = (AtomicU64::new(DEFAULT_LIMIT), AtomicBool::new(false));
+        let limit = AtomicU64::new(DEFAULT_LIMIT);
+        let is_unsaved = AtomicBool::new(false);
         let (turns, recent, claims, work) = Default::default();
         Self { docker, disk, limit, pulled, file, is_unsaved, turns, recent, claims, work }
     }
@@ -446,7 +447,8 @@ impl Images {
                 layers.insert(layer, (detail.current.unwrap_or_default(), total));
             }
             let sum = |of: fn(&(i64, i64)) -> i64| layers.values().map(of).fold(0_i64, i64::saturating_add);
-            let (current, total) = (sum(|layer| layer.0), sum(|layer| layer.1));
+            let current = sum(|layer| layer.0);
+            let total = sum(|layer| layer.1);
             if total.unsigned_abs() > self.limit.load(Ordering::Relaxed) {
                 return Err(refused(TOO_LARGE));
             }

@@ -172,7 +172,8 @@ impl Namespace {
             Command::ServeVolumes(volumes) => Ok((0, Some(serve_volumes(volumes)?))),
             Command::Identify => Ok((self.id, Some(fs::File::open("/proc/self/ns/net")?.into()))),
             Command::AcceptRoute(route) => {
-                let (client, own) = (passed.ok_or(io::ErrorKind::InvalidInput)?, *self.address.lock());
+                let client = passed.ok_or(io::ErrorKind::InvalidInput)?;
+                let own = *self.address.lock();
                 self.routes.lock().accept(route, &client, [own, POD_ADDRESS]).map(|()| (0, None))
             }
             Command::UseRoute(route) => self.routes.lock().add(route, None).map(|()| (0, None)),

@@ -171,7 +171,8 @@ impl Workload {
     /// Returns what it has in the engine. A volume that has once been persistent stays so.
     pub(super) async fn parts(&self) -> Result<Parts, Error> {
         self.store_lifetimes().await;
-        let (mut parts, known) = (self.engine.marked_parts(&self.spec.id).await?, self.data.known());
+        let mut parts = self.engine.marked_parts(&self.spec.id).await?;
+        let known = self.data.known();
         parts.persistent.extend(parts.scratch.extract_if(.., |name| known.contains(name)));
         if self.keeps_files() {
             parts.keep_all();

@@ -196,7 +196,8 @@ impl Volumes {
                     seed: None,
                     paths: Vec::new(),
                 });
-                let (source, path) = (Source::Volume(self.0.len() - 1), path.clone());
+                let source = Source::Volume(self.0.len() - 1);
+                let path = path.clone();
                 mounts.push(PlannedMount { source, path, read_only: false, file: None, copies_image: true });
             }
         }

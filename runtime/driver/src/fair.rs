@@ -66,7 +66,8 @@ mod tests {
     async fn another_customer_overtakes_a_long_queue() {
         let turns = FairSemaphore::new(1, 1);
         let first = turns.take("ada").await;
-        let (mut second, mut other) = (pin!(turns.take("ada")), pin!(turns.take("ben")));
+        let mut second = pin!(turns.take("ada"));
+        let mut other = pin!(turns.take("ben"));
         assert!(poll!(&mut second).is_pending() && poll!(&mut other).is_pending());
         drop(first);
         assert!(poll!(&mut second).is_pending());

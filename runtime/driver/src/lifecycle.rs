@@ -35,7 +35,8 @@ pub struct Lifecycle {
 impl Lifecycle {
     /// Creates the state of a workload that is starting.
     pub fn new(id: String, reports: Reports) -> Self {
-        let (status, stop) = (watch::Sender::new(Status::Starting), watch::Sender::new(None));
+        let status = watch::Sender::new(Status::Starting);
+        let stop = watch::Sender::new(None);
         Self { id, status, stop, gone: CancellationToken::new(), reports }
     }
 

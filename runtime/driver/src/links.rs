@@ -170,7 +170,8 @@ async fn open_outside(near: &mut Socket, id: &str, host: &str, port: u16) -> io:
 
 /// Copies in both directions, until both have ended.
 async fn join(near: Socket, mut far: Box<dyn Stream>, outgoing: &Outgoing) -> io::Result<()> {
-    let (near, sent) = (IdleLimit::new(near, outgoing.idle.claim()), outgoing.counter());
+    let near = IdleLimit::new(near, outgoing.idle.claim());
+    let sent = outgoing.counter();
     let mut near = InspectReader::new(near, |bytes| sent.add(bytes.len() as u64));
     copy_bidirectional_with_sizes(&mut near, &mut far, BUFFER, BUFFER).await.map(drop)
 }
@@ -231,10 +232,12 @@ mod tests {
     async fn slow_server_that_has_closed_its_own_side_still_gets_everything() -> io::Result<()> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         TcpStream::connect(listener.local_addr()?).await?.write_all(b"a long text").await?;
-        let (near, (far, mut server)) = (listener.accept().await?.0, tokio::io::duplex(1));
+        let near = listener.accept().await?.0;
+        let (far, mut server) = tokio::io::duplex(1);
         near.readable().await?;
         server.shutdown().await?;
-        let (outgoing, mut text) = (Outgoing::default(), Vec::new());
+        let outgoing = Outgoing::default();
+        let mut text = Vec::new();
         let mut joining = Box::pin(join(near.into(), Box::new(far), &outgoing));
         assert!(tokio::time::timeout(Duration::from_secs(3600), &mut joining).await.is_err());
         tokio::try_join!(joining, tokio::io::copy(&mut server, &mut text))?;

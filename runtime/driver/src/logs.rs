@@ -273,7 +273,9 @@ mod tests {
         for _ in 0..60 {
             out.write(format!("{}\n", "x".repeat(10_000)).as_bytes());
         }
-        let (mut from, mut seen, mut chunks) = (0, vec![], 0);
+        let mut from = 0;
+        let mut seen = vec![];
+        let mut chunks = 0;
         loop {
             let chunk = logs.read(from);
             if chunk.lines.is_empty() {

@@ -64,7 +64,8 @@ impl Outgoing {
 
     /// Returns whether all connections have closed in time.
     async fn until_closed(&self, grace: impl Fn() -> Option<Duration>, logs: &Logs) -> bool {
-        let (mut waited, mut is_stopped) = (Duration::ZERO, false);
+        let mut waited = Duration::ZERO;
+        let mut is_stopped = false;
         while timeout(STEP, self.slots.acquire_many(MAX_CONNECTIONS as u32)).await.is_err() {
             if !is_stopped && grace().is_some() {
                 (waited, is_stopped) = (Duration::ZERO, true);
@@ -113,9 +114,11 @@ mod tests {
             (2 << 20, Some(10), 5, true),
             (2 << 20, Some(10), 20, false),
         ] {
-            let (outgoing, logs) = (Outgoing::default(), Logs::new(1024, None));
+            let outgoing = Outgoing::default();
+            let logs = Logs::new(1024, None);
             outgoing.counter().add(MAX_BUFFERED);
-            let (slot, sent) = (outgoing.slots.try_acquire(), outgoing.counter());
+            let slot = outgoing.slots.try_acquire();
+            let sent = outgoing.counter();
             sent.add(bytes);
             let mut draining = Box::pin(outgoing.until_closed(|| grace.map(Duration::from_secs), &logs));
             let early = timeout(Duration::from_secs(closes_after), &mut draining).await;

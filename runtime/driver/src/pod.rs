@@ -139,7 +139,8 @@ mod tests {
     fn containers_keep_only_capabilities_that_they_do_not_drop() {
         let of = |drop: &[&str], add: &[&str]| {
             let list = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-            let (drop_capabilities, add_capabilities) = (list(drop), list(add));
+            let drop_capabilities = list(drop);
+            let add_capabilities = list(add);
             capabilities(&Container { drop_capabilities, add_capabilities, ..Container::default() })
         };
         assert_eq!(of(&[], &[]), CAPABILITIES);

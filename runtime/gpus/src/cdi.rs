@@ -111,7 +111,8 @@ fn kind(vendor: Vendor) -> String {
 
 /// Reads the files in some folders.
 pub(crate) fn read(folders: &[PathBuf]) -> (Vec<NamedGpu>, Vec<Problem>) {
-    let (mut named, mut problems) = (BTreeMap::new(), Vec::new());
+    let mut named = BTreeMap::new();
+    let mut problems = Vec::new();
     let mut unreadable =
         |path: &Path, reason: String| problems.push(Problem::UnreadableFile { path: path.to_owned(), reason });
     for folder in folders {

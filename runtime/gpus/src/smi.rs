@@ -93,7 +93,8 @@ pub(crate) async fn processes(program: &Path) -> Option<Vec<([String; 3], u32, u
 /// Returns the slices of all cards.
 pub(crate) async fn slices(program: &Path) -> Option<Vec<Slice>> {
     let (_, text) = run(program, &["-L".to_owned()]).await.filter(|(code, _)| *code == Some(0))?;
-    let (mut slices, mut card) = (Vec::new(), ("", ""));
+    let mut slices = Vec::new();
+    let mut card = ("", "");
     for line in text.lines() {
         let words: Vec<_> = line.split([' ', '\t', ':', '(', ')']).filter(|word| !word.is_empty()).collect();
         match words[..] {
@@ -140,8 +141,8 @@ fn card([uuid, name, memory, driver, compute, mig]: [&str; 6]) -> Card {
         compute: number(compute),
         ..Description::default()
     };
-    let (is_sliced, shares_memory) =
-        (mig == "Enabled", matches!(memory.trim_matches(['[', ']']), "N/A" | "Not Supported"));
+    let is_sliced = mig == "Enabled";
+    let shares_memory = matches!(memory.trim_matches(['[', ']']), "N/A" | "Not Supported");
     Card { uuid: uuid.to_owned(), description, is_sliced, shares_memory, ..Card::default() }
 }
 

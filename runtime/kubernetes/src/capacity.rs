@@ -63,10 +63,14 @@ pub(super) async fn follow(cluster: Arc<Cluster>, mut devices: watch::Receiver<O
     let pods = watcher::watcher(Api::<Pod>::all(cluster.client.clone()), unfinished).default_backoff();
     let nodes =
         watcher::watcher(Api::<Node>::all(cluster.client.clone()), watcher::Config::default()).default_backoff();
-    let (mut pods, mut nodes) = (std::pin::pin!(pods), std::pin::pin!(nodes));
-    let (mut requests, mut listed_requests) = (Requests::new(), Requests::new());
-    let (mut known, mut listed) = (BTreeMap::new(), BTreeMap::new());
-    let (mut has_pods, mut has_nodes) = (false, false);
+    let mut pods = std::pin::pin!(pods);
+    let mut nodes = std::pin::pin!(nodes);
+    let mut requests = Requests::new();
+    let mut listed_requests = Requests::new();
+    let mut known = BTreeMap::new();
+    let mut listed = BTreeMap::new();
+    let mut has_pods = false;
+    let mut has_nodes = false;
     let mut liqo = cluster.liqo.subscribe();
     let key = |pod: &Pod| (pod.namespace().unwrap_or_default(), pod.name_any());
     loop {
@@ -122,7 +126,8 @@ pub(super) fn free<'a>(
     devices: &Devices,
 ) -> Vec<Machine> {
     let mut taken: BTreeMap<&str, Resources> = BTreeMap::new();
-    let (mut gpus, mut sold) = (BTreeMap::<(&str, &str), u64>::new(), BTreeSet::new());
+    let mut gpus = BTreeMap::<(&str, &str), u64>::new();
+    let mut sold = BTreeSet::new();
     for request in requests {
         let sum = taken.entry(&request.machine).or_default();
         *sum = sum.saturating_add(&request.unsold);

@@ -108,7 +108,8 @@ impl Images {
         let namespace = cluster.create_own(PURPOSE, Security::Privileged).await?;
         cluster.apply(&namespace, open_policy(NAME)).await?;
         let metadata = || ObjectMeta { name: Some(NAME.to_owned()), ..ObjectMeta::default() };
-        let (name, tcp) = (Some(NAME.to_owned()), Some("TCP".to_owned()));
+        let name = Some(NAME.to_owned());
+        let tcp = Some("TCP".to_owned());
         let port =
             ServicePort { name: name.clone(), port: PORT.into(), protocol: tcp.clone(), ..ServicePort::default() };
         let spec = ServiceSpec { ports: Some(vec![port]), ..ServiceSpec::default() };

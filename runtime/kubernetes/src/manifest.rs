@@ -56,7 +56,8 @@ impl Objects {
             let made = list.iter().map(|it| container(spec, (it, images.of(it)), name, version, &mut values));
             made.collect::<Result<Vec<_>, _>>()
         };
-        let (mut init, main) = (containers(&spec.pod.init_containers)?, containers(&spec.pod.containers)?);
+        let mut init = containers(&spec.pod.init_containers)?;
+        let main = containers(&spec.pod.containers)?;
         if let Some(first) = main.first().cloned()
             && let Some(receiver) = receiver(spec, first, program)?
         {

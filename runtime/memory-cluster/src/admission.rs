@@ -26,7 +26,8 @@ impl ApiServer {
     /// Checks a new object, and adds its defaults.
     pub(crate) fn check_new(&self, path: &str, object: &mut Value) -> Result<(), Refusal> {
         let (namespace, name) = names(path);
-        let (kind, name) = (path.rsplit('/').nth(1).unwrap(), name.unwrap());
+        let kind = path.rsplit('/').nth(1).unwrap();
+        let name = name.unwrap();
         if !is_valid(kind, name) {
             return Err(Refusal(422, format!("metadata.name: Invalid value: \"{name}\"")));
         }
@@ -111,7 +112,8 @@ pub(crate) fn total(pod: &Value, part: &str, resource: &str) -> Quantity {
         let resources = &container["resources"];
         amount(resources[part].get(resource).unwrap_or(&resources["limits"][resource]))
     };
-    let (mut sidecars, mut most) = (Quantity::ZERO, Quantity::ZERO);
+    let mut sidecars = Quantity::ZERO;
+    let mut most = Quantity::ZERO;
     for init in items(&pod["spec"]["initContainers"]) {
         most = most.max(sidecars.saturating_add(of(init)));
         if init["restartPolicy"] == "Always" {

@@ -157,7 +157,8 @@ impl ApiServer {
         B::Error: Error + Send + Sync + 'static,
     {
         let (head, body) = request.into_parts();
-        let (method, path) = (head.method.clone(), head.uri.path().to_owned());
+        let method = head.method.clone();
+        let path = head.uri.path().to_owned();
         let kind = head.headers.get(CONTENT_TYPE).map(|it| it.to_str().unwrap().to_owned()).unwrap_or_default();
         self.calls.send_modify(|calls| calls.push(format!("{method} {}", head.uri)));
         let fault = self.faults.lock()(&format!("{method} {path}"));

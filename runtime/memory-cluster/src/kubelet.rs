@@ -62,7 +62,8 @@ impl Kubelet {
 
     /// Does the same with all fields of the state `terminated`.
     pub fn end(&self, pod: &str, end: Value) {
-        let (policy, is_success) = (self.api.find(pod).unwrap()["spec"]["restartPolicy"].take(), end["exitCode"] == 0);
+        let policy = self.api.find(pod).unwrap()["spec"]["restartPolicy"].take();
+        let is_success = end["exitCode"] == 0;
         let end = json!({"terminated": end});
         if policy == "Never" || (policy == "OnFailure" && is_success) {
             let phase = if is_success { "Succeeded" } else { "Failed" };

@@ -164,13 +164,15 @@ mod tests {
 
     fn rewritten(folder: &str, bytes: &[u8]) -> Result<Vec<u8>, String> {
         let mounts = [("/data".into(), true), ("/srv/models".into(), false)];
-        let (mut new, to) = (Vec::new(), Destination::new(folder.into(), true, mounts.into_iter(), Owner(7, 8)));
+        let to = Destination::new(folder.into(), true, mounts.into_iter(), Owner(7, 8));
+        let mut new = Vec::new();
         rewrite(bytes, &mut new, &to, 1 << 20).map(|_| new).map_err(|refused| refused.to_string())
     }
 
     #[test]
     fn interrupted_file_is_not_completed_with_zeros() {
-        let (mut new, to) = (Vec::new(), Destination::new("/".into(), true, [].into_iter(), Owner(7, 8)));
+        let to = Destination::new("/".into(), true, [].into_iter(), Owner(7, 8));
+        let mut new = Vec::new();
         assert!(rewrite(&archive(&[("a", EntryType::Regular, 100)])[..550], &mut new, &to, 1 << 20).is_err());
         assert!(new.len() <= 550);
     }
@@ -184,7 +186,9 @@ mod tests {
             let headers: Vec<_> = archive.entries().unwrap().map(|it| it.unwrap().header().clone()).collect();
             let [file] = &headers[..] else { panic!("{headers:?}") };
             assert_eq!(file.path().unwrap(), Path::new(name));
-            let (user, mode, size) = (file.uid().unwrap(), file.mode().unwrap(), file.size().unwrap());
+            let user = file.uid().unwrap();
+            let mode = file.mode().unwrap();
+            let size = file.size().unwrap();
             assert_eq!((user, mode, size), (7, 0o755, 100_000));
             assert_eq!(file.mtime().unwrap(), 0, "engines refuse a time before 1970");
         }

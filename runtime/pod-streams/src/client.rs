@@ -170,7 +170,8 @@ mod tests {
     {
         let headers = upgrade_headers().map(|(name, value)| (name.to_owned(), value)).into();
         let (_, accepted) = accept(&Upgrade { method: "GET".to_owned(), headers }, Purpose::Command).unwrap();
-        let ((client, near), (far, pod)) = (duplex(1024), duplex(1024));
+        let (client, near) = duplex(1024);
+        let (far, pod) = duplex(1024);
         tokio::spawn(serve_command(pod, accepted, Streams { stdin: true, stdout: true, stderr: true, tty }, command));
         tokio::spawn(relay(near, far));
         client
@@ -185,7 +186,8 @@ mod tests {
             }
             Ok(size.width.into())
         });
-        let ((typed, input), (size, sizes)) = (mpsc::channel(1), watch::channel(None));
+        let (typed, input) = mpsc::channel(1);
+        let (size, sizes) = watch::channel(None);
         typed.send(b"hello".to_vec()).await.unwrap();
         size.send_replace(Some(Size { width: 7, height: 9 }));
         drop((typed, size));

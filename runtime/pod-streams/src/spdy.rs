@@ -146,7 +146,8 @@ fn kind_of(headers: Vec<(String, String)>) -> io::Result<StreamKind> {
 /// Writes frames until there are no more.
 pub(crate) async fn write(mut to: impl AsyncWrite + Unpin, mut pieces: mpsc::Receiver<Piece>) {
     let mut headers = Compressor::new();
-    let (mut frame, mut latest) = (BytesMut::new(), 0);
+    let mut frame = BytesMut::new();
+    let mut latest = 0;
     while let Some(piece) = pieces.recv().await {
         frame.clear();
         let mut data = Bytes::new();

@@ -115,7 +115,9 @@ async fn command_gets_its_input_and_returns_output_errors_and_exit_code() {
     assert_eq!(client.next().await, (0x8003_0006, 0, vec![0, 0, 0, 9]));
     client.send(3, 0, b"one ").await;
     client.send(3, 1, b"two").await;
-    let (mut output, mut errors, mut status) = (Vec::new(), Vec::new(), Vec::new());
+    let mut output = Vec::new();
+    let mut errors = Vec::new();
+    let mut status = Vec::new();
     loop {
         match client.next().await {
             (1, _, body) => status.extend(body),

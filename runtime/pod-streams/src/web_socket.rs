@@ -60,7 +60,8 @@ where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let (sink, source) = open(stream, Role::Server).await.split();
-    let (mut opened, mut first) = (VecDeque::new(), Vec::new());
+    let mut opened = VecDeque::new();
+    let mut first = Vec::new();
     for (number, (kind, text)) in (0..).zip(channels) {
         opened.push_back(Arrival::Opened(number, kind));
         first.extend(text.map(|text| message(number, &text, is_text)));

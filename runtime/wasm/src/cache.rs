@@ -135,7 +135,8 @@ impl Cache {
         let mut index = Index::default();
         for (_, digest, size) in found {
             index.uses += 1;
-            let (last_use, is_owners) = (index.uses, owners.contains(&digest));
+            let last_use = index.uses;
+            let is_owners = owners.contains(&digest);
             let owner = if is_owners { Owner::NodeOwner } else { Owner::Customer };
             index.insert(digest, Module { size, last_use, users: 0, owner });
         }
@@ -214,7 +215,8 @@ impl Cache {
     }
 
     fn fits(&self, bytes: &[u8]) -> Result<(), CacheError> {
-        let (size, limit) = (bytes.len() as u64, self.limits.module_bytes.min(self.limits.total_bytes));
+        let size = bytes.len() as u64;
+        let limit = self.limits.module_bytes.min(self.limits.total_bytes);
         if size > limit { Err(CacheError::TooLarge { size, limit }) } else { Ok(()) }
     }
 
@@ -239,7 +241,8 @@ impl Cache {
             CacheError::Disk { path: temporary, source }
         })?;
         let mut index = self.index.lock();
-        let (size, last_use) = (bytes.len() as u64, index.uses);
+        let size = bytes.len() as u64;
+        let last_use = index.uses;
         index.insert(digest, Module { size, last_use, users: 0, owner: Owner::Customer });
         Ok(())
     }

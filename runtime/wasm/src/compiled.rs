@@ -188,7 +188,8 @@ impl Compiler {
                 Some(_) | None => {}
             }
         };
-        let (this, digest) = (Arc::clone(self), request.digest);
+        let this = Arc::clone(self);
+        let digest = request.digest;
         match (self.outside.clone(), step) {
             (Some(outside), Step::Compile { is_large }) => self.compile(outside, request, is_large, claim).await,
             (Some(outside), Step::Load(code)) => {
@@ -218,7 +219,8 @@ impl Compiler {
         is_large: bool,
         claim: Claim,
     ) -> Result<(), CompileError> {
-        let (digest, whole) = (request.digest, outside.process.budget());
+        let digest = request.digest;
+        let whole = outside.process.budget();
         let budget = if is_large {
             request.logs.note("compiling the component, which can take minutes");
             whole
@@ -227,7 +229,8 @@ impl Compiler {
             Budget { memory_bytes, seconds: whole.seconds.min(SMALL_BUDGET.seconds) }
         };
         let draft = outside.store.draft().map_err(CompileError::Disk)?;
-        let (module, result) = (self.cache.path(digest).into(), draft.0.clone().into());
+        let module = self.cache.path(digest).into();
+        let result = draft.0.clone().into();
         match outside.process.compile(&Order { module, digest, result, budget, has_low_priority: is_large }).await {
             Ok(()) => {
                 let adding = move || {
@@ -298,7 +301,8 @@ async fn fill_with(
     work: impl FnOnce() -> Result<Option<Compiled>, CompileError> + Send + 'static,
 ) -> Result<(), CompileError> {
     blocking(move || {
-        let (_turn, claim) = (turn, claim);
+        let _turn = turn;
+        let claim = claim;
         if let Some(compiled) = work()? {
             let _ = claim.0.compiled.set(compiled);
         }

@@ -72,7 +72,8 @@ impl Shares {
 
     /// Counts a workload whose module has `module_bytes`.
     pub(crate) fn admit(self: &Arc<Self>, customer: &str, spec: &Spec, module_bytes: u64) -> Result<Part, OverShare> {
-        let (digest, memory) = (spec.component, u128::from(spec.limits.memory_bytes));
+        let digest = spec.component;
+        let memory = u128::from(spec.limits.memory_bytes);
         let mut customers = self.customers.lock();
         let total = customers.get(customer).map_or(0, |share| share.others(digest, |used| used.module_bytes));
         // A module from before the limit was lowered may still run alone.
@@ -156,7 +157,8 @@ mod tests {
         let shares = Arc::new(Shares::new(100));
         let [first, replica, second] = [1, 1, 2].map(|module| shares.admit("ada", &spec(module, 10), 1).unwrap());
         assert_eq!((first.admit_code(CODE_ALLOWANCE), replica.admit_code(CODE_ALLOWANCE)), (Ok(()), Ok(())));
-        let (total, limit) = (CODE_ALLOWANCE + 31, CODE_ALLOWANCE + 30);
+        let total = CODE_ALLOWANCE + 31;
+        let limit = CODE_ALLOWANCE + 30;
         assert_eq!(second.admit_code(31), Err(OverShare::Code { total, limit }));
         assert_eq!(second.admit_code(30), Ok(()));
     }

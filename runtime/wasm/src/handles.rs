@@ -65,7 +65,8 @@ pub(crate) fn max_handles(memory: u64) -> usize {
 impl Handles {
     /// Creates the table of an instance; `has_files` if it can open files.
     pub(crate) fn new(has_files: bool) -> Self {
-        let (mut table, mut none) = (ResourceTable::new(), ResourceTable::new());
+        let mut table = ResourceTable::new();
+        let mut none = ResourceTable::new();
         table.set_max_capacity(u32::MAX as usize);
         none.set_max_capacity(0);
         Self { table, none, left: CALLS, taken: 0, has_files, is_over: false }
@@ -81,7 +82,9 @@ impl Handles {
     }
 
     fn measure(&mut self, share: &mut Share) {
-        let (mut handles, mut files, mut bytes) = (0, 0, 0);
+        let mut handles = 0;
+        let mut files = 0;
+        let mut bytes = 0;
         for entry in self.table.iter_mut() {
             handles += 1;
             // By far the most frequent type; it costs no more than the handle itself.

@@ -28,7 +28,8 @@ enum Name {
 
 /// Returns the intersection of two patterns as a pattern; `None` if it is empty.
 pub fn common_hosts(one: &str, other: &str) -> Option<String> {
-    let (one, other) = (HostPattern::read(one), HostPattern::read(other));
+    let one = HostPattern::read(one);
+    let other = HostPattern::read(other);
     let port = match (one.port, other.port) {
         (Some(one), Some(other)) if one != other => return None,
         (one, other) => one.or(other),

@@ -265,7 +265,8 @@ impl Backend for Wasm {
         let (customer, part) = match &self.customers {
             None => (id.clone(), None),
             Some(customers) => {
-                let (customer, size) = (customers.of(&id).await, self.cache.size(setup.spec.component).unwrap_or(0));
+                let customer = customers.of(&id).await;
+                let size = self.cache.size(setup.spec.component).unwrap_or(0);
                 let part = customer.as_ref().map(|customer| self.shares.admit(customer, &setup.spec, size)).transpose();
                 (customer.unwrap_or_default(), part.map_err(|error| StartError::Invalid(error.to_string()))?)
             }
@@ -284,7 +285,8 @@ impl Backend for Wasm {
                 well_after: self.config.well_after,
             },
         };
-        let (workloads, compiler) = (Arc::clone(&self.workloads), Arc::clone(&self.compiler));
+        let workloads = Arc::clone(&self.workloads);
+        let compiler = Arc::clone(&self.compiler);
         let task = async move {
             workload_task.run_until_stopped(module, part).await;
             compiler.trim();

@@ -89,7 +89,8 @@ impl Share {
         if granted {
             self.held += more;
         } else {
-            let (wanted, limit) = (bytes(more), bytes(self.budget.limit));
+            let wanted = bytes(more);
+            let limit = bytes(self.budget.limit);
             self.refuse(format!("out of memory: {wanted} more would exceed the limit of {limit}"));
         }
         granted
@@ -144,7 +145,8 @@ mod tests {
     #[test]
     fn instances_together_stay_within_the_budget_and_give_back_at_their_end() {
         let budget = Arc::new(Budget::new(100));
-        let (mut first, mut second) = (Share::new(Arc::clone(&budget)), Share::new(Arc::clone(&budget)));
+        let mut first = Share::new(Arc::clone(&budget));
+        let mut second = Share::new(Arc::clone(&budget));
         assert!(first.memory_growing(0, 60, None).unwrap());
         assert!(!second.memory_growing(0, 60, None).unwrap());
         assert!(second.memory_growing(0, 40, None).unwrap());

@@ -289,8 +289,8 @@ mod tests {
             }
         });
         let mut outgoing = outgoing(&["127.0.0.1"], 2);
-        let (first, _second) =
-            (sent(&mut outgoing, uri.clone()).await.unwrap(), sent(&mut outgoing, uri.clone()).await.unwrap());
+        let first = sent(&mut outgoing, uri.clone()).await.unwrap();
+        let _second = sent(&mut outgoing, uri.clone()).await.unwrap();
         let hurried = RequestOptions { connect_timeout: Some(Duration::from_millis(1)), ..Default::default() };
         let over = sent_with(&mut outgoing, uri.clone(), Some(hurried)).await;
         assert!(matches!(over, Err(Error::ConnectionLimitReached)));

@@ -151,7 +151,8 @@ mod tests {
     #[tokio::test]
     async fn directory_that_is_too_deep_to_measure_is_over_its_limit() {
         let root = tempfile::tempdir().unwrap();
-        let (top, next) = (root.path().join("top"), root.path().join("next"));
+        let top = root.path().join("top");
+        let next = root.path().join("next");
         std::fs::create_dir(&top).unwrap();
         for _ in 0..24 {
             std::fs::create_dir(&next).unwrap();
@@ -185,7 +186,8 @@ mod tests {
     #[cfg(unix)]
     #[tokio::test]
     async fn size_and_sweep_do_not_follow_links() {
-        let (root, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let root = tempfile::tempdir().unwrap();
+        let outside = tempfile::tempdir().unwrap();
         std::fs::write(outside.path().join("precious"), [0; 9000]).unwrap();
         let mine = directory_of(root.path(), "a");
         make(mine.clone()).await.unwrap();

@@ -34,7 +34,8 @@ pub(crate) struct TickerGuard(Arc<Shared>);
 impl Ticker {
     pub(crate) fn new(engine: &Engine) -> std::io::Result<Self> {
         let shared = Arc::new(Shared { state: Mutex::default(), changed: Condvar::new() });
-        let (engine, theirs) = (engine.clone(), Arc::clone(&shared));
+        let engine = engine.clone();
+        let theirs = Arc::clone(&shared);
         let thread = std::thread::Builder::new().name("wasm-ticker".into()).spawn(move || run(&engine, &theirs))?;
         Ok(Self { shared, thread: Some(thread) })
     }

@@ -228,7 +228,9 @@ pub(crate) fn unpack_input(archive: &Path, into: &Path) -> io::Result<()> {
     let mut source = File::open(archive)?;
     for entry in tar::Archive::new(File::open(archive)?).entries_with_seek()? {
         let mut entry = entry?;
-        let (header, size, path) = (entry.header(), entry.size(), into.join(entry.path()?));
+        let header = entry.header();
+        let size = entry.size();
+        let path = into.join(entry.path()?);
         let is_large = header.entry_type().is_file() && size >= LARGE_FILE;
         let create = || path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| File::create_new(&path));
         let Some(Ok(mut file)) = is_large.then(create) else {
@@ -247,7 +249,8 @@ pub(crate) fn unpack_input(archive: &Path, into: &Path) -> io::Result<()> {
 
 /// Returns where an archive has the contents of the files that it has put into a folder.
 pub(crate) fn extents(archive: &Path, folder: &Path) -> io::Result<Vec<(OsString, Extent)>> {
-    let (file, mut found) = (Arc::<Path>::from(archive), Vec::new());
+    let file = Arc::<Path>::from(archive);
+    let mut found = Vec::new();
     for entry in tar::Archive::new(File::open(archive)?).entries_with_seek()? {
         let entry = entry?;
         if entry.header().entry_type().is_file() {
@@ -263,7 +266,8 @@ pub(crate) fn extents(archive: &Path, folder: &Path) -> io::Result<Vec<(OsString
 /// # Errors
 /// If the archive can't be read.
 pub fn entries(archive: &Path) -> io::Result<Vec<(PathBuf, Range<u64>)>> {
-    let (mut start, mut found) = (0, Vec::new());
+    let mut start = 0;
+    let mut found = Vec::new();
     for entry in tar::Archive::new(File::open(archive)?).entries_with_seek()? {
         let entry = entry?;
         let end = entry.raw_file_position() + entry.size().next_multiple_of(BLOCK);

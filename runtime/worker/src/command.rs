@@ -116,7 +116,8 @@ impl Task<'_> {
 
     /// Replaces each placeholder. `append` gets the result so far, the text after the placeholder, and its words.
     fn replace(&self, text: &str, mut append: impl FnMut(&mut String, &str, Vec<String>)) -> String {
-        let (mut replaced, mut done) = (String::new(), 0);
+        let mut replaced = String::new();
+        let mut done = 0;
         for (at, _) in text.match_indices('{') {
             if let Some((length, words)) = self.at(text, at).filter(|_| at >= done) {
                 replaced += &text[done..at];
@@ -128,12 +129,14 @@ impl Task<'_> {
     }
 
     fn script(&self, script: &str, is_inlined: fn(&str) -> bool) -> io::Result<String> {
-        let (mut variables, mut is_misread) = (Vec::new(), false);
+        let mut variables = Vec::new();
+        let mut is_misread = false;
         let replaced = self.replace(script, |before, after, words| {
             let contexts = shell::contexts_after(before);
             let context = contexts.last().unwrap_or(&Context::Commands(None));
             if let Context::HereDocument(end @ Delimiter { is_quoted: true, .. }) = context {
-                let (start, value) = (before.rsplit('\n').next().unwrap_or_default(), words.join(" "));
+                let start = before.rsplit('\n').next().unwrap_or_default();
+                let value = words.join(" ");
                 let lines = format!("{start}{value}{}", self.literal(after.lines().next().unwrap_or_default()));
                 is_misread |= lines.split('\n').any(|line| end.is(line))
                     || end.strips_tabs && format!("\n{}{value}", start.trim_start_matches('\t')).contains("\n\t")
@@ -204,7 +207,8 @@ fn takes_argument(script: &str) -> bool {
 fn scripts_of(command: &[String]) -> Vec<usize> {
     let script_of = |shell: usize| {
         Path::new(&command[shell]).file_name().filter(|name| SHELLS.iter().any(|shell| name == shell))?;
-        let (mut at, mut has_script) = (shell + 1, false);
+        let mut at = shell + 1;
+        let mut has_script = false;
         while let Some(option) = command.get(at)?.strip_prefix(['-', '+']) {
             let is_short = !option.starts_with('-');
             has_script |= is_short && option.contains('c');

@@ -316,7 +316,8 @@ impl Folder {
     pub(crate) fn written(&self, is_reset: bool) -> Written {
         let mut written = Written::default();
         for (name, stamp) in self.list() {
-            let (before, is_named) = (self.before.get(&name), self.is_named(&name));
+            let before = self.before.get(&name);
+            let is_named = self.is_named(&name);
             let is_changed = before != Some(&stamp);
             if is_changed && !is_named && self.is_hidden(&self.path.join(&name)) {
                 written.hidden.extend((!name.ends_with("__pycache__")).then_some(name));

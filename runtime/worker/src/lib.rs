@@ -149,7 +149,8 @@ pub fn serve(settings: Settings, listener: TcpListener) -> io::Result<()> {
 }
 
 fn work(shared: &Arc<Shared>, listener: TcpListener) -> io::Result<()> {
-    let (server, watcher) = (Arc::clone(shared), Arc::clone(shared));
+    let server = Arc::clone(shared);
+    let watcher = Arc::clone(shared);
     thread::Builder::new().spawn(move || server::accept(&server, &listener))?;
     thread::Builder::new().spawn(move || checkpoints::watch(&watcher))?;
     runner::run(shared)

@@ -63,7 +63,8 @@ impl Parcel {
             movable.extend(closed.map(|item| &*item.path));
             fs::create_dir(self.parts_folder())?;
         }
-        let (files, mut moves) = (items.iter().map(|item| (&item.path, &item.name)), Vec::new());
+        let files = items.iter().map(|item| (&item.path, &item.name));
+        let mut moves = Vec::new();
         let packed =
             archive::pack_with(files, File::create(&self.0)?, fidelity, Layout::Compact, |path, contents, to| {
                 let contents = &mut archive::padded(contents);
@@ -88,7 +89,8 @@ impl Parcel {
 
     /// Writes the whole archive, from an offset on.
     pub(crate) fn send(&self, from: u64, to: &mut impl Write) -> io::Result<()> {
-        let (rest, mut position) = (File::open(&self.0)?, 0);
+        let rest = File::open(&self.0)?;
+        let mut position = 0;
         let mut send_until = |mut file: &File, end: u64| {
             let length = end.saturating_sub(position);
             let skipped = from.saturating_sub(position).min(length);

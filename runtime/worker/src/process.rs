@@ -193,7 +193,9 @@ impl Process<'_> {
 
     /// Waits for a started program.
     fn supervise(&self, family: &Family, pipes: [Option<File>; 2], kills: KillWatch<'static>) -> io::Result<Ended> {
-        let (has_exited, has_ended, stop) = (&AtomicBool::new(false), &AtomicBool::new(false), &OnceLock::new());
+        let has_exited = &AtomicBool::new(false);
+        let has_ended = &AtomicBool::new(false);
+        let stop = &OnceLock::new();
         let began = clock::now();
         let mut cut = OpenFiles::default();
         self.pause.attach(family.clone());
@@ -316,7 +318,8 @@ impl Process<'_> {
         let Watched { began, has_ended, .. } = *watched;
         let mut files = [None, None];
         let mut buffer = Vec::with_capacity(MAX_PIPE);
-        let (mut ended_at, mut next_measurement) = (None, began);
+        let mut ended_at = None;
+        let mut next_measurement = began;
         loop {
             self.pause.count_read();
             let is_open = pipes.iter().any(Option::is_some);

@@ -27,7 +27,8 @@ thread_local! {
 
 impl Waiter {
     fn start() -> io::Result<Self> {
-        let ((children, wanted), (ended, exits)) = (mpsc::sync_channel(1), mpsc::sync_channel(1));
+        let (children, wanted) = mpsc::sync_channel(1);
+        let (ended, exits) = mpsc::sync_channel(1);
         thread::Builder::new().spawn(move || wanted.into_iter().try_for_each(|child| ended.send(wait_for(child))))?;
         Ok(Self { children, exits })
     }

@@ -69,7 +69,8 @@ pub(crate) fn cause_of(error: &io::Error) -> Cause {
 
 /// Selects the written files that can come back. Together with the output, they must fit into `storage`.
 fn select(written: &Written, work: &Path, output: &Path, storage: u64) -> io::Result<Selection> {
-    let (mut files, mut special) = (Vec::new(), Vec::new());
+    let mut files = Vec::new();
+    let mut special = Vec::new();
     for (name, may_move) in &written.files {
         let path = work.join(name);
         let is_readable = || access(&path, Access::READ_OK).is_ok();

@@ -121,12 +121,14 @@ fn next(shared: &Shared) -> Option<(Running, Brief)> {
 
 impl Runner<'_> {
     fn run(&mut self, Running { attempt, run, .. }: Running) -> io::Result<()> {
-        let (shared, output) = (self.shared, self.shared.path("output"));
+        let shared = self.shared;
+        let output = self.shared.path("output");
         let supply = shared.state.lock().supply.take().transpose();
         let archive = supply.as_ref().map(|it| it.as_ref().map(|archive| &*archive.path));
         let prepared = archive.map_err(|reason| io::Error::other(reason.clone())).and_then(|it| self.prepare(it));
         let is_prepared = matches!(prepared, Ok(None));
-        let (started, began) = (clock::time(), clock::now());
+        let started = clock::time();
+        let began = clock::now();
         let task = Task { number: attempt.task, values: self.values.of(attempt.task) };
         let ran = prepared.and_then(|failure| failure.map_or_else(|| self.run_task(&task, attempt.number), Ok));
         let mut ended = ran.or_else(|error| note(&output, &error.to_string()).map(|()| failed(cause_of(&error))))?;
@@ -231,7 +233,8 @@ impl Runner<'_> {
 
     /// Creates the working folder, and records it unless the tasks share it.
     fn unpack(&mut self) -> io::Result<()> {
-        let (shared, settings) = (self.shared, &self.shared.settings);
+        let shared = self.shared;
+        let settings = &self.shared.settings;
         self.folder =
             Folder::create(shared.path("work"), &settings.input, &self.brief.out, &settings.command)?.map(Arc::new);
         if !settings.shares_folder {

@@ -80,7 +80,8 @@ fn serve(shared: &Shared, mut stream: TcpStream) -> io::Result<()> {
 /// Fetches scattered files as the tasks need them, until the connection breaks.
 fn ask_for_supplies(shared: &Shared, stream: &mut TcpStream) -> io::Result<()> {
     loop {
-        let (mut state, since) = (shared.state.lock(), clock::now());
+        let mut state = shared.state.lock();
+        let since = clock::now();
         let wanted = loop {
             let wanted = state.wanted_supplies();
             match heartbeat(state.lease()).checked_sub(clock::now() - since) {
@@ -91,7 +92,8 @@ fn ask_for_supplies(shared: &Shared, stream: &mut TcpStream) -> io::Result<()> {
         drop(state);
         messages::write(stream, &wanted)?;
         for supply in messages::read::<Vec<Supply>>(stream)? {
-            let (task, archive) = (supply.task, Archive::receive(supply, stream, &shared.path("supplies"))?);
+            let task = supply.task;
+            let archive = Archive::receive(supply, stream, &shared.path("supplies"))?;
             shared.change(|state| state.supplies.get_or_insert_default().insert(task, archive));
         }
     }
@@ -173,7 +175,8 @@ fn receive(shared: &Shared, stream: &TcpStream, connection: u64) -> io::Result<(
 
 fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Duration) -> io::Result<()> {
     let mut stream = BufWriter::new(stream);
-    let (mut progress, mut checkpoint) = (shared.state.lock().progress(), None);
+    let mut progress = shared.state.lock().progress();
+    let mut checkpoint = None;
     let mut reports = vec![Report::Progress(progress.clone())];
     let mut reports_leaving = false;
     loop {

@@ -29,7 +29,8 @@ impl Delimiter {
     /// Reads the text after `<<`.
     fn read(text: &str) -> Self {
         let mut found = Self { word: String::new(), is_quoted: false, strips_tabs: text.starts_with('-') };
-        let (mut letters, mut quote) = (text.strip_prefix('-').unwrap_or(text).trim_start().chars(), None);
+        let mut letters = text.strip_prefix('-').unwrap_or(text).trim_start().chars();
+        let mut quote = None;
         while let Some(letter) = letters.next() {
             found.is_quoted |= matches!(letter, '\'' | '"' | '\\');
             match (quote, letter) {
@@ -65,7 +66,9 @@ fn has_keyword(before: &str, rest: &str, keyword: &str) -> bool {
 /// Returns the contexts of the text that follows `script`, the innermost last.
 pub(crate) fn contexts_after(script: &str) -> Vec<Context> {
     use Context::{Arithmetic, Commands, Comment, DoubleQuotes, EscapingQuotes, HereDocument, Parameter, SingleQuotes};
-    let (mut open, mut documents, mut rest) = (Vec::new(), Vec::new(), script);
+    let mut open = Vec::new();
+    let mut documents = Vec::new();
+    let mut rest = script;
     while let Some(letter) = rest.chars().next() {
         let read = &script[..script.len() - rest.len()];
         let before = read.chars().next_back();

@@ -20,8 +20,8 @@ pub(crate) fn exit() -> ! {
 
 /// Handles the signals from now on.
 pub(crate) fn listen(shared: &Arc<Shared>) -> io::Result<()> {
-    let (mut signals, shared) =
-        (SignalsInfo::<WithOrigin>::new(STOPS.into_iter().chain([SIGXFSZ]))?, Arc::clone(shared));
+    let mut signals = SignalsInfo::<WithOrigin>::new(STOPS.into_iter().chain([SIGXFSZ]))?;
+    let shared = Arc::clone(shared);
     let handle = move || {
         // Only senders inside the container have a process id. A task's `pkill -f` matches the worker's command line too.
         for origin in signals.forever().filter(|origin| origin.process.is_none_or(|sender| sender.pid == 0)) {

@@ -97,9 +97,11 @@ impl Snapshot {
     ) -> io::Result<Self> {
         let mut found: Vec<_> = scan(&roots).into_iter().collect();
         found.sort_by_key(|(_, stamp)| stamp.size());
-        let (mut copies, store) = (File::create(store)?, Arc::<Path>::from(store));
+        let mut copies = File::create(store)?;
+        let store = Arc::<Path>::from(store);
         let mut save = |path: &OsString| {
-            let (found, offset) = (fs::symlink_metadata(path)?, copies.stream_position()?);
+            let found = fs::symlink_metadata(path)?;
+            let offset = copies.stream_position()?;
             io::Result::Ok(if found.is_dir() {
                 Content::Folder
             } else if found.is_symlink() {
@@ -217,7 +219,8 @@ fn create(path: &Path, stamp: &Stamp, content: &Content) -> io::Result<()> {
         Content::Folder => fs::create_dir_all(path)?,
         Content::Link(target) => return symlink(target, path),
         Content::File(Extent { file, offset, size }) => {
-            let (mut from, mut to) = (File::open(file)?, File::create_new(path)?);
+            let mut from = File::open(file)?;
+            let mut to = File::create_new(path)?;
             from.seek(SeekFrom::Start(*offset))?;
             if io::copy(&mut from.take(*size), &mut to)? != *size {
                 return Err(io::Error::other("its copy is damaged"));

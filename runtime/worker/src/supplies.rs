@@ -53,7 +53,8 @@ impl Archive {
             Err(reason) => return Ok(Err(reason)),
         };
         let archive = Self { path: folder.join(new_id().to_string()), size };
-        let (mut bytes, mut file) = (stream.take(size), File::create(&archive.path));
+        let mut bytes = stream.take(size);
+        let mut file = File::create(&archive.path);
         let mut piece = vec![0; 256 << 10];
         while let count @ 1.. = bytes.read(&mut piece)? {
             file = file.and_then(|mut file| file.write_all(&piece[..count]).map(|()| file));

@@ -150,7 +150,8 @@ fn each_result_has_only_the_output_and_the_wanted_files_of_its_task() {
         worker.connect(Brief { setup: Some("echo once >>made".to_owned()), ..brief(&["out", "app"]) });
     customer.plan(&[1, 2], Share::default());
     for (task, failure) in [("1", None), ("2", Some(Cause::Exited(1)))] {
-        let ((outcome, found), line) = (customer.result(), format!("{task}\n"));
+        let (outcome, found) = customer.result();
+        let line = format!("{task}\n");
         assert_eq!(outcome.end.failure, failure);
         assert_eq!(found, files(&[("stdout", "once\n"), ("files/app", &line), (&format!("files/out/{task}"), &line)]));
     }
@@ -212,7 +213,8 @@ fn large_result_is_fetched_from_any_offset_and_only_with_the_key() {
 #[test]
 fn task_starts_elsewhere_from_its_checkpoint_and_its_earlier_outputs() {
     let script = "cat $TOMBOLO_CHECKPOINT/state 2>/dev/null || { mkdir out/a; echo 1 >out/a/best; echo half >$TOMBOLO_CHECKPOINT/state; sleep 600; }";
-    let (first, second) = (Worker::start(script), Worker::start(script));
+    let first = Worker::start(script);
+    let second = Worker::start(script);
     let (mut customer, _) = first.connect(brief(&["out"]));
     customer.plan(&[4], Share::default());
     let id =

@@ -32,7 +32,8 @@ impl BareChain {
             if let Some(next) = &next {
                 handle.know(next.id(), next.listening().await);
             }
-            let (own, arrive) = (handle.clone(), Arc::clone(&arrive));
+            let own = handle.clone();
+            let arrive = Arc::clone(&arrive);
             tokio::spawn(async move {
                 while let Some(event) = events.next().await {
                     let Event::Opened { mut tunnel, .. } = event else { continue };
@@ -40,7 +41,8 @@ impl BareChain {
                         let _ = arrive.send(tunnel).await;
                         continue;
                     };
-                    let (own, next) = (own.clone(), next.id());
+                    let own = own.clone();
+                    let next = next.id();
                     tokio::spawn(async move {
                         if let Ok(mut further) = own.open(next).await {
                             let _ = copy_bidirectional_with_sizes(&mut tunnel, &mut further, BUFFER, BUFFER).await;

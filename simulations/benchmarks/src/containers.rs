@@ -36,7 +36,9 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
         format!("[vfabric]\nruntimes = [\"wasm\", \"oci\"]\n[runtime]\nshared-images = [\"{IMAGE}\"]\n{offer}");
     let provider = sandbox.create_domain("provider", "alpha", &settings).await?;
     let buyer = sandbox.join("buyer", &provider, "").await?;
-    let (mut own, mut bare, mut other) = (Vec::new(), Vec::new(), Vec::new());
+    let mut own = Vec::new();
+    let mut bare = Vec::new();
+    let mut other = Vec::new();
     for _ in 0..=RUNS {
         own.push(run(&sandbox, &buyer, 1).await?);
         bare.push(docker::run(1).await?);
@@ -46,7 +48,8 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     }
     // Only the first run creates images and folders.
     let median = |took: &mut [Duration]| percentile(&mut took[1..], 50);
-    let (own, page) = (median(&mut own), "the page of a container on another node answers, median");
+    let own = median(&mut own);
+    let page = "the page of a container on another node answers, median";
     let mut rows = vec![Row::beside(format!("{page}, beside docker run"), own, median(&mut bare), 1.7)];
     let used = Row::new("memory of its provider's daemon", memory(&provider)?, "MB", Aim::AtMost(45.0));
     if let Some(nomad) = &nomad {
@@ -56,7 +59,8 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
         eprintln!("left out: the comparison with Nomad needs `nomad` on the PATH");
         rows.push(used);
     }
-    let (own, bare) = (run(&sandbox, &buyer, MANY).await?, docker::run(MANY).await?);
+    let own = run(&sandbox, &buyer, MANY).await?;
+    let bare = docker::run(MANY).await?;
     rows.push(Row::beside(format!("{MANY} containers at once, beside docker run"), own, bare, 2.0));
     if let Some(nomad) = nomad {
         rows.push(Row::beside("the same, beside Nomad", own, nomad.run(MANY).await?, 1.0));
@@ -67,7 +71,8 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
 
 /// Submits an intent, and returns the time until all its replicas run and its page answers.
 async fn run(sandbox: &Sandbox, buyer: &Node, replicas: usize) -> anyhow::Result<Duration> {
-    let (file, script) = (sandbox.path().join("container.yaml"), server("8080"));
+    let file = sandbox.path().join("container.yaml");
+    let script = server("8080");
     fs::write(&file, format!("{INTENT}      replicas: {replicas}\n      args: [{BUSYBOX}, sh, -c, {script:?}]\n"))?;
     until_quiet().await?;
     let begun = Instant::now();

@@ -85,7 +85,8 @@ async fn intent(program: &Path) -> anyhow::Result<Row> {
         format!("listen = {}\nexternal-addresses = {}\n", at(NEAR), at(FAR))
     });
     let world = world.await?;
-    let (file, mut took) = (example(&world.sandbox)?, Vec::new());
+    let file = example(&world.sandbox)?;
+    let mut took = Vec::new();
     for _ in 0..=INTENTS {
         let phases = run_intent(&world.consumer, &file).await?.0["phasesMs"].take();
         let phase = |name: &str| Duration::from_millis(phases[name].as_u64().unwrap_or(0));
@@ -110,8 +111,10 @@ async fn start_link(delay: Duration, loss: f64) -> anyhow::Result<Child> {
 
 /// Returns the bytes per second from one end of a connection to the other.
 async fn rate(from: impl AsyncWrite + Unpin + Send + 'static, mut to: impl AsyncRead + Unpin) -> anyhow::Result<f64> {
-    let (writing, begun) = (tokio::spawn(fill(from)), Instant::now());
-    let (mut buffer, mut bytes) = (vec![0; 64 << 10], 0);
+    let writing = tokio::spawn(fill(from));
+    let begun = Instant::now();
+    let mut buffer = vec![0; 64 << 10];
+    let mut bytes = 0;
     while begun.elapsed() < TIME {
         let read = to.read(&mut buffer).await?;
         ensure!(read > 0, "the connection ended");

@@ -42,7 +42,8 @@ pub(crate) async fn is_installed() -> bool {
 }
 
 pub(crate) async fn create_image(folder: &Path) -> anyhow::Result<()> {
-    let (root, archive) = (folder.join("image"), folder.join("image.tar"));
+    let root = folder.join("image");
+    let archive = folder.join("image.tar");
     fs::create_dir_all(root.join("bin"))?;
     fs::copy(BUSYBOX, root.join("bin/busybox"))?;
     fs::write(root.join("index.html"), "hello")?;
@@ -64,7 +65,8 @@ pub(crate) fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
 /// Waits until the page answers at each address.
 pub(crate) async fn until_pages(addresses: &[String]) -> anyhow::Result<()> {
     let get = async |address: &str| {
-        let (mut stream, mut response) = (TcpStream::connect(address).await?, String::new());
+        let mut stream = TcpStream::connect(address).await?;
+        let mut response = String::new();
         stream.write_all(b"GET / HTTP/1.0\r\n\r\n").await?;
         stream.read_to_string(&mut response).await.map(|_| response)
     };
@@ -93,7 +95,8 @@ pub(crate) async fn until_quiet() -> anyhow::Result<()> {
 /// Starts containers at once, in the network of this machine and without limits. Returns the time until all their pages answer.
 pub(crate) async fn run(count: usize) -> anyhow::Result<Duration> {
     until_quiet().await?;
-    let (ports, begun) = (free_ports(count)?, Instant::now());
+    let ports = free_ports(count)?;
+    let begun = Instant::now();
     let runs = ports.into_iter().map(async |port| {
         let address = format!("127.0.0.1:{port}");
         let id =

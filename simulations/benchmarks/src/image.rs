@@ -45,7 +45,8 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
 
 /// Pushes an image with one layer of random bytes to the library, removes it from the engine, and returns its name.
 async fn publish(pair: &Pair) -> anyhow::Result<String> {
-    let (root, archive) = (pair.sandbox.path().join("image"), pair.sandbox.path().join("image.tar"));
+    let root = pair.sandbox.path().join("image");
+    let archive = pair.sandbox.path().join("image.tar");
     fs::create_dir_all(root.join("bin"))?;
     fs::copy(BUSYBOX, root.join("bin/busybox"))?;
     io::copy(&mut File::open("/dev/urandom")?.take(BYTES), &mut File::create(root.join("data"))?)?;

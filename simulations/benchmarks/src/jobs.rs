@@ -55,7 +55,8 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
 pub(crate) async fn measure_growth(program: &Path) -> anyhow::Result<Vec<Row>> {
     with_image(program, async |pair| {
         let used = || anyhow::Ok([memory(&pair.customer)?, memory(&pair.provider)?]);
-        let (before, mut growth) = (used()?, 0.0_f64);
+        let before = used()?;
+        let mut growth = 0.0_f64;
         let jobs = async {
             // The sizes don't alternate, so that the disk writes after a large input can't slow down a small one.
             let small = medians(async || input(pair, INPUT).await).await?;
@@ -116,7 +117,8 @@ async fn input(pair: &Pair, bytes: u64) -> anyhow::Result<[Duration; 3]> {
     io::copy(&mut File::open("/dev/urandom")?.take(bytes), &mut data)?;
     data.sync_all()?;
     let run = async || job(pair, &folder, &["--in=data"], READ).await;
-    let (new, unchanged) = (run().await?, run().await?);
+    let new = run().await?;
+    let unchanged = run().await?;
     until_quiet().await?;
     let begun = Instant::now();
     fs::copy(folder.join("data"), folder.join("out/data"))?;
@@ -125,7 +127,8 @@ async fn input(pair: &Pair, bytes: u64) -> anyhow::Result<[Duration; 3]> {
 }
 
 async fn tasks(pair: &Pair, count: usize, task: &[&str]) -> anyhow::Result<Duration> {
-    let (folder, number) = (empty_folder(pair)?, format!("--tasks={count}"));
+    let folder = empty_folder(pair)?;
+    let number = format!("--tasks={count}");
     let options: Vec<_> = [&*number].into_iter().chain((task == WRITE).then_some("--out=out:out")).collect();
     let took = job(pair, &folder, &options, task).await?;
     ensure!(task != WRITE || fs::read_dir(folder.join("out"))?.count() >= count, "the files of some tasks are missing");

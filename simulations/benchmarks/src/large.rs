@@ -186,10 +186,12 @@ async fn measure(size: &str, sandbox: &Sandbox, node: &mut Node, full: &Full) ->
 
 /// Runs a command; returns its time, and its highest memory in MB as last seen.
 async fn run(sandbox: &Sandbox, node: &Node, command: &str) -> anyhow::Result<(Duration, f64)> {
-    let (mut program, begun) = (node.program(), Instant::now());
+    let mut program = node.program();
+    let begun = Instant::now();
     program.args(command.split(' ')).current_dir(sandbox.path()).stdout(Stdio::null()).stderr(Stdio::piped());
     let child = program.spawn()?;
-    let (id, mut highest) = (child.id().context("the command runs")?, 0.0);
+    let id = child.id().context("the command runs")?;
+    let mut highest = 0.0;
     let mut ending = std::pin::pin!(child.wait_with_output());
     let ended = loop {
         highest = process_memory(id, "VmHWM:").unwrap_or(highest);

@@ -60,7 +60,9 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     eprintln!("{} members, {INTENTS} intents, {:.0} MB", members.len(), memory(&node)?);
 
     let client = node.client().context("the node runs")?;
-    let (mut alone, mut scraped, mut scrapes) = (Vec::new(), Vec::new(), Vec::new());
+    let mut alone = Vec::new();
+    let mut scraped = Vec::new();
+    let mut scrapes = Vec::new();
     for _ in 0..ROUNDS {
         alone.extend(run_for(&node, &file, ROUND).await?);
         let scraping = async {

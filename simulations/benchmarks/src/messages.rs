@@ -32,7 +32,8 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     tokio::spawn(async move { while events.next().await.is_some() {} });
     let supernode = handle.dial(&world.consumer_supernode.addresses()[0]).await?;
     let mut number = 0u64;
-    let (mut medians, mut sizes) = (Vec::new(), (0, 0));
+    let mut medians = Vec::new();
+    let mut sizes = (0, 0);
     // The supernode knows one offer itself. For more, it asks its partner.
     for limit in [1, 64] {
         let mut took = Vec::with_capacity(REQUESTS);

@@ -32,7 +32,8 @@ services:
 
 pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let image = |variable, usual: &str| std::env::var(variable).unwrap_or_else(|_| usual.to_owned());
-    let (db, cache) = (image("POSTGRES_IMAGE", "postgres:17"), image("REDIS_IMAGE", "redis:7"));
+    let db = image("POSTGRES_IMAGE", "postgres:17");
+    let cache = image("REDIS_IMAGE", "redis:7");
     if docker(&["compose", "version"]).await.is_err() || docker(&["image", "inspect", &db, &cache]).await.is_err() {
         eprintln!("left out: this part needs Docker Compose, and the images {db} and {cache}");
         return Ok(Vec::new());

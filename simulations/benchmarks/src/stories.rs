@@ -28,7 +28,8 @@ const SIGNATURES: u32 = 6;
 pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let world = World::start(program).await?;
     let file = example(&world.sandbox)?;
-    let (mut contracts, mut totals) = (Vec::new(), Vec::new());
+    let mut contracts = Vec::new();
+    let mut totals = Vec::new();
     for run in 0..=RUNS {
         let (intent, _) = run_intent(&world.consumer, &file).await?;
         let phase = |name: &str| Duration::from_millis(intent["phasesMs"][name].as_u64().unwrap_or(0));

@@ -42,7 +42,8 @@ pub(crate) async fn throughput(
     let writing = tokio::spawn(fill(from));
     let mut buffer = vec![0; 64 << 10];
     // The first bytes pay for the growth of windows.
-    let (mut rest, mut begun) = (BYTES + BYTES / 8, Instant::now());
+    let mut rest = BYTES + BYTES / 8;
+    let mut begun = Instant::now();
     while rest > 0 {
         let read = to.read(&mut buffer).await?;
         anyhow::ensure!(read > 0, "the connection ended");

@@ -72,7 +72,8 @@ pub(crate) fn example(sandbox: &Sandbox) -> anyhow::Result<String> {
 
 /// Does the same with another name.
 pub(crate) fn named_example(sandbox: &Sandbox, name: &str) -> anyhow::Result<String> {
-    let (component, file) = (sandbox.path().join("hello.wasm"), sandbox.path().join(format!("{name}.yaml")));
+    let component = sandbox.path().join("hello.wasm");
+    let file = sandbox.path().join(format!("{name}.yaml"));
     // A command may be reading it.
     if !component.exists() {
         fs::write(component, COMPONENT)?;

@@ -33,7 +33,8 @@ pub(crate) fn manifests(bytes: &[u8]) {
         Ok(manifest) => manifest,
         Err(error) => return assert!(!error.to_string().is_empty()),
     };
-    let (files, blobs) = (manifest.files(), manifest.blobs());
+    let files = manifest.files();
+    let blobs = manifest.blobs();
     assert!(files.len() <= MAX_FILES);
     for (name, digest) in files {
         let path = Path::new(name.as_str());

@@ -58,7 +58,10 @@ pub(crate) fn messages() -> Vec<Vec<u8>> {
 pub(crate) fn library() -> Vec<Vec<u8>> {
     let (Ok(item), Ok(revision)) = ("team/heart".parse(), "v1.2".parse()) else { return Vec::new() };
     let signer = Signer::from_secret(&[7; 32]);
-    let (node, key, at, expires) = (signer.id(), DomainKey(signer.id().0), Time(1_000), Time(9_000_000));
+    let node = signer.id();
+    let key = DomainKey(signer.id().0);
+    let at = Time(1_000);
+    let expires = Time(9_000_000);
     let domain = Domain { name: "alpha".to_owned(), key };
     let list = IssuerList { domain, issuers: vec![node], number: 1, expires, extensions: Default::default() };
     let extensions = Default::default();
@@ -77,7 +80,8 @@ pub(crate) fn library() -> Vec<Vec<u8>> {
         description: String::new(),
         extensions: Default::default(),
     };
-    let (item, revision) = (release.item.clone(), release.revision.clone());
+    let item = release.item.clone();
+    let revision = release.revision.clone();
     let changes = vec![
         Change::Withdrawn { item: item.clone(), revision, reason: "it is wrong".to_owned() },
         Change::Gone { item: item.clone(), revision: None },
@@ -100,7 +104,8 @@ pub(crate) fn images() -> Vec<Vec<u8>> {
     let digest = manifest::digest_text(layer.digest);
     let described =
         |kind: &str| format!(r#"{{"mediaType": "application/vnd.{kind}+json", "digest": "{digest}", "size": 5}}"#);
-    let (config, image) = (described("oci.image.config.v1"), described("oci.image.manifest.v1"));
+    let config = described("oci.image.config.v1");
+    let image = described("oci.image.manifest.v1");
     let mut seeds: Vec<_> = [files, component].into_iter().flatten().map(|built| built.manifest).collect();
     seeds.extend(texts(&[
         &format!(r#"{{"schemaVersion": 2, "config": {config}, "layers": [{config}], "subject": {image}}}"#),

@@ -51,7 +51,8 @@ impl Borders {
     /// must have registered it.
     pub(super) fn record_open_zones(&mut self, world: &World, node: NodeNo) {
         let Some(managers) = world.managers(node) else { return };
-        let (interconnect, now) = (managers.federation.interconnect(), world.now());
+        let interconnect = managers.federation.interconnect();
+        let now = world.now();
         let mut open = BTreeSet::new();
         for (partner, link) in interconnect.links() {
             let viewer = (0..world.count()).find(|it| world.domain_key(*it) == *partner).map(|it| world.domain(it));
@@ -153,7 +154,8 @@ impl Borders {
         {
             return Ok(());
         }
-        let (name, to) = (world.name(owner), &world.plan().domains[viewer as usize].name);
+        let name = world.name(owner);
+        let to = &world.plan().domains[viewer as usize].name;
         failed("invariant 5", node, format!("domain {to} must not see flavour {} of {name}", flavour.id))
     }
 }

@@ -138,7 +138,8 @@ impl Liveness {
             return failed("liveness", tracked.node, format!("intent {intent} was lost without being deleted"));
         }
         tracked.known |= phase.is_some();
-        let (now, within) = (world.now(), if tracked.deleted { DELETED_WITHIN } else { self.stated_within });
+        let now = world.now();
+        let within = if tracked.deleted { DELETED_WITHIN } else { self.stated_within };
         if is_stated(phase, tracked.deleted) {
             tracked.set_deadline(&mut self.due, intent, None);
             if matches!(phase, None | Some(Phase::Deleted)) {

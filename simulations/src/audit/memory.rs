@@ -25,14 +25,15 @@ pub fn check_memory(world: &World, node: NodeNo) -> Result<(), String> {
     let has_lost_slots = |id: &IntentId| orchestrator.tasks(id).is_some() && orchestrator.lost_replicas(id) > 0;
     let silent = |id: &IntentId| has_lost_slots(id) || orchestrator.workloads(id).iter().any(|it| it.silence.is_some());
     let silent: BTreeSet<_> = managers.orchestrator.ids().filter(silent).collect();
-    let (in_memory, on_disk) =
-        (durable_state(managers, now, &silent), durable_state(restored.managers(), now, &silent));
+    let in_memory = durable_state(managers, now, &silent);
+    let on_disk = durable_state(restored.managers(), now, &silent);
     // A restored agent reads renewals only when it starts, so the check counts their rows instead.
     let disk = world.pending_rows(node);
     for contract in managers.contract.contracts() {
         let renewed = disk.count(Table::Renewals, contract.id.as_bytes());
         if renewed != contract.renewals {
-            let (id, renewals) = (contract.id, contract.renewals);
+            let id = contract.id;
+            let renewals = contract.renewals;
             return Err(format!("contract {id}: {renewed} renewals on disk, {renewals} in memory"));
         }
     }
@@ -58,7 +59,8 @@ fn durable_state(managers: &Managers, now: Time, silent: &BTreeSet<IntentId>) ->
     let books = managers.rear.books().map(|it| format!("flavour {} {} taken {}", it.flavour, it.base, it.taken));
     let orchestrator = &managers.orchestrator;
     let intents = orchestrator.ids().filter_map(|id| {
-        let (phase, (_, reason)) = (orchestrator.phase(&id)?, orchestrator.times(&id)?);
+        let phase = orchestrator.phase(&id)?;
+        let (_, reason) = orchestrator.times(&id)?;
         // Of an intent that is being deleted only the places are stored, and their contracts are listed above.
         if phase == Phase::Deleted || reason == Some("it is being deleted") {
             return None;

@@ -113,7 +113,8 @@ impl Model {
     /// Records the promises that have ended.
     fn record_ends(&mut self, world: &World, node: NodeNo) {
         let Some(managers) = world.managers(node) else { return };
-        let (now, clock) = (world.now(), world.clock(node));
+        let now = world.now();
+        let clock = world.clock(node);
         for ((buyer, key), promise) in &mut self.nodes[node as usize] {
             if promise.ended.is_none() && !is_live(managers, buyer, key, promise, clock) {
                 promise.ended = Some(now);

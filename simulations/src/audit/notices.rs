@@ -60,7 +60,8 @@ impl Notices {
     }
 
     pub(super) fn update<'a>(&mut self, world: &World, node: NodeNo, managers: &'a Managers) -> Changes<'a> {
-        let (before, staying) = (std::mem::take(&mut self.guests), std::mem::take(&mut self.staying));
+        let before = std::mem::take(&mut self.guests);
+        let staying = std::mem::take(&mut self.staying);
         let mut changes = Changes::default();
         for allocation in managers.rear.guests() {
             changes.arrived.extend((!before.contains_key(&allocation.id)).then_some(allocation));

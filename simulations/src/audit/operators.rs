@@ -22,7 +22,8 @@ pub(super) struct Operators {
 /// Checks that all sales to partners count against their quotas, at domains that show offers only through zones.
 pub(super) fn check_accounted(world: &World, node: NodeNo, managers: &Managers) -> Checked {
     let plan = world.plan();
-    let (own_domain, role) = (world.domain(node), plan.nodes[node as usize].role);
+    let own_domain = world.domain(node);
+    let role = plan.nodes[node as usize].role;
     if role != Role::Supernode || !plan.domains[own_domain as usize].config.discovery.expose.is_empty() {
         return Ok(());
     }

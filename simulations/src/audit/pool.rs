@@ -91,7 +91,8 @@ impl PoolChecks {
         managers: &Managers,
         it: &ContractView,
     ) -> Checked {
-        let (contracts, id) = (&managers.contract, it.id);
+        let contracts = &managers.contract;
+        let id = it.id;
         let foreigner = |it: &ContractView| {
             let parties = [it.buyer, it.seller].into_iter().filter_map(|party| world.index(&party));
             parties.into_iter().find(|party| world.domain(*party) != world.domain(node))
@@ -129,7 +130,8 @@ impl PoolChecks {
                 && knows_removal(world, pool, node, other)
                 && let Some(left) = sales(world, managers, other).next()
             {
-                let (id, name) = (left.id, world.name(other));
+                let id = left.id;
+                let name = world.name(other);
                 return failed(
                     "pool",
                     node,
@@ -176,7 +178,8 @@ pub(super) fn check_quiet(world: &World) -> Checked {
     let founder = pool.lab(FOUNDER).node;
     let members: BTreeSet<NodeNo> = pool.members().map(|domain| pool.lab(domain).node).collect();
     for lab in &pool.labs {
-        let (node, must_be_member) = (lab.node, members.contains(&lab.node));
+        let node = lab.node;
+        let must_be_member = members.contains(&lab.node);
         let is_member =
             world.pool_membership(founder).is_some_and(|it| it.members.contains_key(&world.domain_key(node)));
         if is_member != must_be_member {
@@ -190,7 +193,8 @@ pub(super) fn check_quiet(world: &World) -> Checked {
     }
     for (node, lender) in pool.labs.iter().flat_map(|one| pool.labs.iter().map(|other| (one.node, other))) {
         let Some(managers) = world.managers(node).filter(|_| node != lender.node) else { continue };
-        let (name, are_members) = (world.name(lender.node), members.contains(&node) && members.contains(&lender.node));
+        let name = world.name(lender.node);
+        let are_members = members.contains(&node) && members.contains(&lender.node);
         if are_members && !world.has_as_partner(node, lender.node) {
             return failed("pool", node, format!("{name} is in the same pool, but has not become a partner"));
         }

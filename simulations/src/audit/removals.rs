@@ -150,7 +150,8 @@ fn dealing_with(output: &Output, with: &NodeId) -> Option<&'static str> {
 
 /// Checks that a node has ended its contracts and holds with a node that it knows to be removed.
 fn check_ended(world: &World, node: NodeNo, managers: &Managers, removed: NodeNo) -> Checked {
-    let (id, name) = (world.id(removed), world.name(removed));
+    let id = world.id(removed);
+    let name = world.name(removed);
     let mut live = managers.contract.contracts().filter(|it| it.state.is_live());
     if let Some(contract) = live.find(|it| it.buyer == id || it.seller == id) {
         return failed("removal", node, format!("contract {} with the removed node {name} is still live", contract.id));

@@ -154,7 +154,8 @@ impl Tasks {
             );
             return failed("slots", node, detail);
         }
-        let (least, most) = (job.confirmed.len(), job.reported.len());
+        let least = job.confirmed.len();
+        let most = job.reported.len();
         if !(least..=most).contains(&(succeeded as usize)) || succeeded + given_up > count {
             let detail =
                 format!("job {id} counts {succeeded} successes and {given_up} failures among its {count} tasks");
@@ -246,7 +247,8 @@ impl Tasks {
                 return failed("tasks", node, format!("job {id} keeps starting workers, but gives them no tasks"));
             }
             if job.stalled > job.stall_limit {
-                let (left, limit) = (tasks.count - tasks.succeeded - tasks.failed, Span::secs(job.stall_limit));
+                let left = tasks.count - tasks.succeeded - tasks.failed;
+                let limit = Span::secs(job.stall_limit);
                 let detail = format!("job {id} has {left} tasks left, but none has finished for {limit}");
                 return failed("tasks", node, detail);
             }

@@ -82,7 +82,9 @@ pub(super) fn check_quiet(world: &World) -> Checked {
                 if own_governance != Some(&membership) {
                     let own_governance = own_governance
                         .map_or("nothing".to_owned(), |it| format!("epoch {} after {} decisions", it.epoch, it.count));
-                    let (informed, epoch, count) = (world.name(informed), membership.epoch, membership.count);
+                    let informed = world.name(informed);
+                    let epoch = membership.epoch;
+                    let count = membership.count;
                     let detail = format!(
                         "federation {id}: two nodes disagree about its membership: this node has recorded \
                          {own_governance}, but {informed} has recorded epoch {epoch} after {count} decisions"
@@ -107,9 +109,11 @@ fn groups(world: &World, membership: &Membership) -> Vec<BTreeSet<DomainNo>> {
     let is_member = |node: &NodeNo| membership.members.contains_key(&world.domain_key(*node));
     let mut unvisited: BTreeSet<DomainNo> =
         (0..world.count()).filter(is_member).map(|node| world.domain(node)).collect();
-    let (partners, mut groups) = (world.partner_pairs(), Vec::new());
+    let partners = world.partner_pairs();
+    let mut groups = Vec::new();
     while let Some(first) = unvisited.pop_first() {
-        let (mut group, mut open) = (BTreeSet::from([first]), vec![first]);
+        let mut group = BTreeSet::from([first]);
+        let mut open = vec![first];
         while let Some(one) = open.pop() {
             for &(a, b) in &partners {
                 let other = if a == one { b } else { a };

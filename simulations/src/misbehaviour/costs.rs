@@ -83,7 +83,8 @@ impl Costs {
                 self.longest_delay = self.longest_delay.max(delay);
             }
             if delay > self.bound && violation.is_none() {
-                let (bound, at_ms) = (self.bound, intent.at.plus(usual).plus(self.bound).0);
+                let bound = self.bound;
+                let at_ms = intent.at.plus(usual).plus(self.bound).0;
                 let how = if intent.ran_after.is_some() { "ran" } else { "had not run" };
                 let detail = format!(
                     "intent-{number} {how} {delay} later than in a run with only honest nodes; \
@@ -116,7 +117,8 @@ mod tests {
     fn an_intent_must_run_within_the_bound_unless_its_user_deletes_it_before() {
         let compare = |ran_after: Option<u64>, lives| {
             let time = |ran_after: Option<u64>| {
-                let (lives, ran_after) = (Span::secs(lives), ran_after.map(Span::secs));
+                let lives = Span::secs(lives);
+                let ran_after = ran_after.map(Span::secs);
                 BTreeMap::from([(7, IntentTime { at: Span::ZERO, lives, ran_after })])
             };
             let mut costs = Costs { bound: Span::secs(10), ..Costs::default() };

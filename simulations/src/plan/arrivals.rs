@@ -120,7 +120,8 @@ fn database(ends: bool) -> Pod {
 
 /// Draws an amount of memory, in whole mebibytes if the least amount is at least one.
 fn memory(range: &Range<Quantity>, rng: &mut Rng) -> Quantity {
-    let (least, most) = (range.least.to_units(), range.most.to_units());
+    let least = range.least.to_units();
+    let most = range.most.to_units();
     if least < MEBI {
         return range.draw(rng);
     }
@@ -174,7 +175,8 @@ fn exponential(rng: &mut Rng) -> f64 {
     let mut whole = 0.0;
     loop {
         let first = rng.number() >> 11;
-        let (mut last, mut run) = (first, 1u32);
+        let mut last = first;
+        let mut run = 1u32;
         loop {
             let next = rng.number() >> 11;
             if next >= last {
@@ -209,7 +211,8 @@ impl Arrival {
             Placement::Abroad => (Vec::new(), home()),
         };
         // One database in four exits with code 0: in turn as a server that shuts down, and as a job without ports.
-        let (ends, is_job) = (self.number % 4 == 3, self.number % 8 == 7);
+        let ends = self.number % 4 == 3;
+        let is_job = self.number % 8 == 7;
         let image = match self.program {
             Program::Page | Program::Job | Program::Schedule | Program::Client | Program::Tasks(_) => {
                 Image::Wasm { digest, size, mounts: Default::default() }

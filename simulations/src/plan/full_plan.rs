@@ -29,7 +29,8 @@ pub(super) fn full_plan(scenario: &Scenario) -> FullPlan {
     let mut domains = Vec::new();
     for (domain, domain_name) in scenario.all_domains().enumerate() {
         let of = &scenario.domains[domain_name.kind];
-        let (offering, dialling) = (millionths(of.offering), millionths(of.dial_out));
+        let offering = millionths(of.offering);
+        let dialling = millionths(of.dial_out);
         // The share of nodes that can only dial out is the same among nodes with and without offers.
         let mut groups = [0u64; 2];
         for (role, number) in ROLES.into_iter().flat_map(|role| (1..=of.of(role)).map(move |number| (role, number))) {

@@ -173,7 +173,8 @@ pub(super) fn partners(
                 (0..count).filter(named).collect()
             };
             for (one, other) in named {
-                let (ones, others) = (of(one), of(other));
+                let ones = of(one);
+                let others = of(other);
                 ones.iter().for_each(|one| others.iter().for_each(|other| pair(*one, *other)));
             }
         }

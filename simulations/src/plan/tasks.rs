@@ -59,7 +59,8 @@ impl TaskLoad {
             workload.restart = if self.once { Restart::Never } else { Restart::OnFailure };
             workload.retries = Some(self.retries);
             if self.worker {
-                let (name, image) = ("task".to_owned(), "task:1".to_owned());
+                let name = "task".to_owned();
+                let image = "task:1".to_owned();
                 let container = Container { name, image, args: args.clone(), ..Container::default() };
                 workload.image = Image::Pod(Box::new(Pod::single(container)));
                 workload.resources.storage = Quantity::bytes(SLOT_BYTES);

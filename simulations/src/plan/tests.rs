@@ -106,7 +106,8 @@ fn offers_are_valid_and_match_the_shares() {
     for node in offering {
         let offer = &node.offers[0];
         offer.check().unwrap();
-        let (cpu, memory) = (offer.base.cpu.to_millis(), offer.base.memory.to_units());
+        let cpu = offer.base.cpu.to_millis();
+        let memory = offer.base.memory.to_units();
         assert!((1000..=7000).contains(&cpu) && cpu.is_multiple_of(100), "{cpu}");
         assert!((992 << 20..=3 << 30).contains(&memory) && memory.is_multiple_of(16 << 20), "{memory}");
     }

@@ -83,7 +83,8 @@ pub(super) fn keep(scenario: &Scenario, whole: &FullPlan, most: Option<u32>) -> 
         node_numbers: Vec::with_capacity(whole.nodes.len()),
     };
     for (at, domain) in whole.domains.iter().enumerate() {
-        let (kind, of) = (domain.kind, &scenario.domains[domain.kind]);
+        let kind = domain.kind;
+        let of = &scenario.domains[domain.kind];
         copies[kind] += 1;
         let is_kept = copies[kind] <= domains.down(of.count, 1);
         kept.domain_numbers.push(is_kept.then(|| DomainNo::try_from(kept.domains.len()).unwrap_or(0)));
@@ -103,7 +104,8 @@ pub(super) fn keep(scenario: &Scenario, whole: &FullPlan, most: Option<u32>) -> 
 
 /// Returns the largest number from 0 to `most` for which `is` returns `true`, by bisection; 0 if there is none.
 fn largest(most: u64, is: impl Fn(u64) -> bool) -> u64 {
-    let (mut yes, mut no) = (0, most + 1);
+    let mut yes = 0;
+    let mut no = most + 1;
     while no - yes > 1 {
         let middle = yes + (no - yes) / 2;
         if is(middle) {

@@ -181,7 +181,8 @@ fn one_curve(
 
 fn traffic(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let title = "Messages";
-    let (all, lists) = (per_second(measures, "messages"), per_second(measures, "lists"));
+    let all = per_second(measures, "messages");
+    let lists = per_second(measures, "lists");
     if all.iter().all(|value| *value <= 0.0) {
         return Ok(None);
     }

@@ -108,7 +108,8 @@ impl Page<'_> {
     fn plots(&self, html: &mut String) {
         html.push_str("<h2>Measures</h2>\n<div class=\"figures\">\n");
         for figure in self.figures {
-            let (title, note) = (text::escape(figure.title), text::escape(&figure.note));
+            let title = text::escape(figure.title);
+            let note = text::escape(&figure.note);
             html.push_str(&format!("<figure>\n<figcaption><b>{title}</b><span class=\"note\">{note}</span>"));
             if !figure.legend.is_empty() {
                 html.push_str("<span class=\"legend\">");
@@ -125,10 +126,12 @@ impl Page<'_> {
 
     fn digests(&self, html: &mut String) {
         let Some(without) = self.without_digests else { return };
-        let (one, other) = (self.shown.figures(), without.figures());
+        let one = self.shown.figures();
+        let other = without.figures();
         html.push_str("<h2>With and without capacity digests</h2>\n");
         let row = |name: &str, of: fn(&Figures) -> f64, show: fn(f64) -> String| {
-            let (with, without) = (of(&one), of(&other));
+            let with = of(&one);
+            let without = of(&other);
             let change = if without > 0.0 { signed(with / without - 1.0) } else { "—".to_owned() };
             (name.to_owned(), show(with), show(without), change)
         };

@@ -114,7 +114,8 @@ fn written(runs: &[Outcome], without: Option<&Outcome>, command: &str) -> (Strin
 
 #[test]
 fn report_has_all_plots_and_is_self_contained() {
-    let (with, mut without) = (made_up(7, "city"), made_up(7, "city"));
+    let with = made_up(7, "city");
+    let mut without = made_up(7, "city");
     without.measures.messages.insert("LIST_FLAVOURS".to_owned(), (48_000, 5_200_000));
     let (page, data) = written(std::slice::from_ref(&with), Some(&without), "tombolo sim city --seed 7");
     for title in [

@@ -13,7 +13,9 @@ pub(super) fn check(conditions: &Conditions, age: Span, intents: &Tally, measure
         |what: &str, detail: String| Violation { what: what.to_owned(), at_ms: age.0, node: String::new(), detail };
     let mut violations = Vec::new();
     #[allow(clippy::cast_precision_loss, reason = "a share")]
-    let (total, running) = (intents.total as f64, intents.running as f64);
+    let total = intents.total as f64;
+    #[allow(clippy::cast_precision_loss, reason = "a share")]
+    let running = intents.running as f64;
     if running < conditions.running * total {
         let percent = conditions.running * 100.0;
         let detail =

@@ -82,7 +82,8 @@ impl<T: Draw> Range<T> {
 
     fn read(text: &str) -> Result<Self, String> {
         let (least, most) = text.split_once("..").unwrap_or((text, text));
-        let (least, most) = (T::read(least.trim())?, T::read(most.trim())?);
+        let least = T::read(least.trim())?;
+        let most = T::read(most.trim())?;
         if least > most {
             Err(format!("the range '{text}' must begin with the lower value"))
         } else {

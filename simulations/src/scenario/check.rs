@@ -365,7 +365,8 @@ impl Scenario {
 
     /// Returns the number of nodes that a fault may concern, and the size of the largest of their domains.
     fn count_targets(&self, target: &FaultTarget) -> Result<(u64, u64), Invalid> {
-        let (mut target_count, mut largest) = (0u64, 0);
+        let mut target_count = 0u64;
+        let mut largest = 0;
         for domain in self.all_domains() {
             let domains = &self.domains[domain.kind];
             let count: u64 = match target {

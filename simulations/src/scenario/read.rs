@@ -125,7 +125,8 @@ fn line_at(text: &str, at: usize) -> usize {
 /// Returns the line of a path such as `faults[2].lasts`, or of its longest prefix that is in the file.
 fn line_of_path(text: &str, path: &str) -> Option<usize> {
     let table = DeTable::parse(text).ok()?;
-    let (mut value, mut at): (Option<&DeValue<'_>>, _) = (None, None);
+    let mut value: Option<&DeValue<'_>> = None;
+    let mut at = None;
     for step in path.split(['.', '[']).filter(|step| !step.is_empty()) {
         let next = match (value, step.strip_suffix(']')) {
             (None, _) => table.get_ref().get_key_value(step).map(|(key, value)| (key.span(), value.get_ref())),

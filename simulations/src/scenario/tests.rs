@@ -239,7 +239,8 @@ proptest! {
         let names: Vec<_> = shipped::names().collect();
         let text = shipped::text(names[which % names.len()]).unwrap();
         let at = at % text.len();
-        let (begin, end) = (text.floor_char_boundary(at), text.floor_char_boundary((at + cut).min(text.len())));
+        let begin = text.floor_char_boundary(at);
+        let end = text.floor_char_boundary((at + cut).min(text.len()));
         let text = [&text[..begin], &with, &text[end..]].concat();
         if let Err(error) = Scenario::read("any", &text) {
             prop_assert!(!error.to_string().contains('\n'), "{error}");

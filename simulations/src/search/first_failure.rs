@@ -37,7 +37,10 @@ pub(super) fn first_failure<A: Send>(
     thread::scope(|scope| {
         for _ in 0..threads {
             let alive = alive.clone();
-            let (next, lowest, stopped, best) = (&next, &lowest, &stopped, &best);
+            let next = &next;
+            let lowest = &lowest;
+            let stopped = &stopped;
+            let best = &best;
             scope.spawn(move || {
                 loop {
                     let number = next.fetch_add(1, Ordering::Relaxed);

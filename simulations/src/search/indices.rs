@@ -57,7 +57,8 @@ impl FromStr for Indices {
         for part in text.split(',') {
             let (first, last) = part.split_once('-').unwrap_or((part, part));
             let read = |text: &str| text.trim().parse::<u32>().map_err(|_| error());
-            let (first, last) = (read(first)?, read(last)?);
+            let first = read(first)?;
+            let last = read(last)?;
             let further = last.checked_sub(first).ok_or_else(error)?;
             if indices.len().saturating_add(usize::try_from(further).unwrap_or(MOST)) >= MOST {
                 return Err(error());

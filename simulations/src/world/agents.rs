@@ -135,7 +135,8 @@ impl World {
     // -- starts -----------------------------------------------------------------------------------------
 
     pub(super) fn restore_agent(&self, node: NodeNo, rows: &Rows, rng: Rng) -> Result<Agent, rear_proto::RecordError> {
-        let (it, plan) = (self.node(node), &self.plan.nodes[node as usize]);
+        let it = self.node(node);
+        let plan = &self.plan.nodes[node as usize];
         let mut config = self.plan.domains[plan.domain as usize].config.clone();
         // Assigned, not cloned into the existing list: that would allocate spare capacity.
         config.rear.offers = plan.offers.clone();
@@ -158,7 +159,8 @@ impl World {
         if self.node(node).agent.is_some() || self.node(node).gone {
             return;
         }
-        let (rng, shuffle) = (self.rng.fork(), self.rng.fork());
+        let rng = self.rng.fork();
+        let shuffle = self.rng.fork();
         let mut agent = match self.restore_agent(node, &self.node(node).disk.rows, rng) {
             Ok(agent) => agent,
             Err(error) => {
@@ -172,7 +174,8 @@ impl World {
         let it = self.node_mut(node);
         it.starts += 1;
         let correction = it.clock.resume(now);
-        let (run, clock_time) = (it.starts, it.clock.read_and_store(now));
+        let run = it.starts;
+        let clock_time = it.clock.read_and_store(now);
         let correction = correction.map(|correction| agent.handle(clock_time, correction));
         let batch = agent.start(clock_time, run);
         it.agent = Some(Box::new(agent));

@@ -72,7 +72,8 @@ impl World {
 
     /// Returns whether a node has a router that accepts another node's messages under a contract.
     pub(super) fn accepts(&self, at: NodeNo, from: NodeNo, contract: &ContractId) -> bool {
-        let (now, peer) = (&self.node(at).running, self.node(from).id);
+        let now = &self.node(at).running;
+        let peer = self.node(from).id;
         let junction = || now.junctions.get(contract).and_then(|junction| next_hop(junction, *contract, &peer));
         now.routes.get(contract).is_some_and(|route| route.peer.node == peer) || junction().is_some()
     }

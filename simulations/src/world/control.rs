@@ -56,7 +56,8 @@ impl World {
     pub fn send_command(&mut self, node: NodeNo, command: Command) -> Option<Ticket> {
         match &command {
             Command::Submit { id, intent, .. } => {
-                let (arrival, taken) = (self.plan.arrivals.len() as u32 + self.controls.submitted, self.is_up(node));
+                let arrival = self.plan.arrivals.len() as u32 + self.controls.submitted;
+                let taken = self.is_up(node);
                 self.controls.submitted += 1;
                 self.node_mut(node).modules.extend(components(intent));
                 self.notify_observers(&WorldEvent::Submitted { node, arrival, intent: *id, taken });
@@ -71,7 +72,8 @@ impl World {
 
     /// Records that the domains of two nodes are partners from now on; the test itself must make them partners.
     pub fn expect_partners(&mut self, one: NodeNo, other: NodeNo) {
-        let (one, other) = (self.domain(one), self.domain(other));
+        let one = self.domain(one);
+        let other = self.domain(other);
         self.plan.partners.push((one.min(other), one.max(other)));
     }
 

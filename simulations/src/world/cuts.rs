@@ -58,7 +58,8 @@ impl World {
     }
 
     fn begin_cut(&mut self, cut: Cut, nodes: &[NodeNo]) {
-        let (act, delays) = (cut.act, cut.delayed.is_some());
+        let act = cut.act;
+        let delays = cut.delayed.is_some();
         let mut across = Vec::new();
         for &node in nodes {
             let peers = self.node(node).running.peers.iter().filter(|(of, _)| cut.separates(node, **of));
@@ -91,7 +92,8 @@ impl World {
 
     /// Keeps a message that can't be delivered until its cut ends, or drops it.
     pub(super) fn hold_or_drop(&mut self, message: Message) {
-        let (from, to) = (message.from, message.to);
+        let from = message.from;
+        let to = message.to;
         if let Some(delayed) =
             self.cuts.iter_mut().find(|cut| cut.separates(from, to)).and_then(|cut| cut.delayed.as_mut())
         {

@@ -98,7 +98,8 @@ impl World {
 
     /// Puts a message on the link.
     pub(super) fn post(&mut self, what: &'static str, bytes: &[u8], later: Span, message: Message) {
-        let (from, to) = (message.from, message.to);
+        let from = message.from;
+        let to = message.to;
         let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         self.trace.record(Mark::Sent, self.now, [from, to], bytes);
         self.notify_observers(&WorldEvent::Sent { from, to, what, bytes: length });
@@ -148,7 +149,9 @@ impl World {
     // -- receiving --------------------------------------------------------------------------------------
 
     pub(super) fn deliver(&mut self, message: Message) {
-        let (from, to, conn) = (message.from, message.to, message.conn);
+        let from = message.from;
+        let to = message.to;
+        let conn = message.conn;
         // Messages over a closed connection are lost.
         let link = self.node(to).running.peers.get(&from);
         let is_open = self.node(to).agent.is_some() && link.is_some_and(|link| link.conn == conn);
@@ -269,7 +272,8 @@ impl World {
         if !self.is_in_run(waiter.node, waiter.start) {
             return;
         }
-        let (node, id) = (waiter.node, waiter.request);
+        let node = waiter.node;
+        let id = waiter.request;
         let now = &mut self.node_mut(node).running;
         if inside && now.sent_channel_requests.remove(&id).is_some() {
             self.handle_event(node, Event::ContractResponse { id, response: Err(code.into()) });

@@ -17,11 +17,13 @@ impl World {
     pub(super) fn publish(&mut self, node: NodeNo, drawn: u64) {
         let (Ok(item), Ok(revision)) = ("model".parse(), format!("{drawn:x}").parse()) else { return };
         let blobs = vec![Blob { digest: Digest::of(&drawn.to_le_bytes()), size: 8 }];
-        let (licence, description) = ("MIT".to_owned(), String::new());
+        let licence = "MIT".to_owned();
+        let description = String::new();
         let store = library::Command::Store { item: Clone::clone(&item), revision: Clone::clone(&revision), blobs };
         self.change_library(node, store);
         self.change_library(node, library::Command::Release { item: item.clone(), revision, licence, description });
-        let (own, publisher) = (self.domain(node), self.domain_key(node));
+        let own = self.domain(node);
+        let publisher = self.domain_key(node);
         let pairs = self.plan.partners.iter().filter(|(one, other)| *one == own || *other == own);
         let partners: Vec<_> = pairs.filter_map(|(one, other)| self.issuer(one + other - own)).collect();
         for subscriber in partners {
@@ -29,8 +31,11 @@ impl World {
             self.change_library(node, library::Command::Share { item: item.clone(), partner, may_pass_on: false });
             let Some(managers) = self.managers(subscriber).filter(|_| !self.is_asleep(subscriber)) else { continue };
             if managers.library.subscriptions().all(|(_, known)| known.partner != publisher) {
-                let (partner, pattern, criteria) = (publisher, "*".to_owned(), Box::default());
-                let (every, keep) = (EVERY, KEEP);
+                let partner = publisher;
+                let pattern = "*".to_owned();
+                let criteria = Box::default();
+                let every = EVERY;
+                let keep = KEEP;
                 let subscribe =
                     library::Command::Subscribe { partner, pattern, criteria, every, copies_files: false, keep };
                 self.change_library(subscriber, subscribe);

@@ -39,7 +39,8 @@ pub(crate) struct Connected {
 impl World {
     /// Returns the properties of the link between two nodes.
     pub(super) fn link_spec(&self, a: NodeNo, b: NodeNo) -> LinkSpec {
-        let (from, to) = (self.node(a), self.node(b));
+        let from = self.node(a);
+        let to = self.node(b);
         let changed = from.link_spec.or(to.link_spec).map(|(_, link)| link);
         let usual = || if self.domain(a) == self.domain(b) { self.links.inside } else { self.links.between };
         changed.unwrap_or_else(usual)

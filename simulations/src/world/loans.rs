@@ -17,7 +17,8 @@ use crate::plan::NodeNo;
 impl World {
     /// Lends a random machine to a random partner. If that has it already, the loan ends one time in three.
     pub(super) fn act_on_loans(&mut self, node: NodeNo, drawn: u64) {
-        let (mut rng, lender) = (Rng::from_number(drawn), self.domain(node));
+        let mut rng = Rng::from_number(drawn);
+        let lender = self.domain(node);
         let pairs = self.plan.partners.iter().flat_map(|&(one, other)| [(one, other), (other, one)]);
         let partners = pairs.filter(|(one, _)| *one == lender).map(|(_, other)| other);
         let Some(borrower) = pick(partners.collect(), &mut rng) else { return };

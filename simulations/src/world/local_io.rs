@@ -128,7 +128,8 @@ impl World {
 
     /// Carries out a call to a partner after a random delay.
     fn schedule_call(&mut self, node: NodeNo, call: Call) {
-        let (run, delay) = (self.node(node).starts, Span::millis(5 + self.rng.below(2000)));
+        let run = self.node(node).starts;
+        let delay = Span::millis(5 + self.rng.below(2000));
         self.schedule_after(delay, ScheduledEvent::Call { node, run, call });
     }
 

@@ -35,13 +35,15 @@ impl World {
 
     /// Sends the late messages of a misbehaving node, and gives its commands.
     pub(super) fn misbehave(&mut self, node: NodeNo, run: u32) {
-        let (now, it) = (self.now, &mut self.nodes[node as usize]);
+        let now = self.now;
+        let it = &mut self.nodes[node as usize];
         let (Some(byzantine), Some(agent)) = (&mut it.running.byzantine, &it.agent) else { return };
         if it.starts != run || byzantine.is_over(now) {
             return;
         }
         if it.sleep.is_none() {
-            let (outputs, commands) = (byzantine.due(now), byzantine.commands(now, agent.managers()));
+            let outputs = byzantine.due(now);
+            let commands = byzantine.commands(now, agent.managers());
             outputs.into_iter().for_each(|output| self.perform(node, output));
             for command in commands {
                 self.command(node, command, None);

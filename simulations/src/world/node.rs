@@ -279,7 +279,8 @@ impl Clock {
 impl Disk {
     /// Returns the rows as they will be after all pending syncs.
     pub(crate) fn all(&self) -> Rows {
-        let (mut all, mut shared) = (self.rows.clone(), SharedRows::default());
+        let mut all = self.rows.clone();
+        let mut shared = SharedRows::default();
         self.waiting.iter().flat_map(|(rows, _)| rows).for_each(|row| all.apply(row, &mut shared));
         all
     }

@@ -81,7 +81,8 @@ impl World {
             None => {
                 let mut members: Vec<Domain> = self.domains().collect();
                 members.sort_by_key(|member| member.key);
-                let (name, description) = (format!("league-{}", rng.below(100)), String::new());
+                let name = format!("league-{}", rng.below(100));
+                let description = String::new();
                 let purpose = Change::CreateFederation { name, description, statute, members };
                 FederationAction::Propose { federation: None, purpose, lasts }
             }

@@ -161,7 +161,8 @@ impl World {
 
     /// Carries out an event, and schedules its repetition. After the scenario's length, operators only finish what they have begun.
     pub(super) fn run_pool_event(&mut self, event: PoolEvent) -> Option<()> {
-        let (spec, is_over) = (self.pool()?.spec, self.age() >= self.plan.length);
+        let spec = self.pool()?.spec;
+        let is_over = self.age() >= self.plan.length;
         let interval = match event {
             PoolEvent::Attend(lab) => {
                 self.attend(lab);
@@ -229,8 +230,11 @@ impl World {
     /// Takes the next step for a domain, if one is due.
     fn attend(&mut self, lab: DomainNo) -> Option<()> {
         let pool = self.pool()?;
-        let (it, founder) = (pool.lab(lab), pool.lab(FOUNDER).node);
-        let (node, stage, token) = (it.node, it.stage, it.token.clone());
+        let it = pool.lab(lab);
+        let founder = pool.lab(FOUNDER).node;
+        let node = it.node;
+        let stage = it.stage;
+        let token = it.token.clone();
         let Some(id) = pool.id else { return self.found_pool(founder) };
         self.vote_for_removals(node, id);
         match (stage, token) {
@@ -281,7 +285,8 @@ impl World {
         if is_member(founder) == Some(false) && self.is_synced(founder) {
             let pool = self.pool.as_mut()?;
             let strangers = pool.at(|stage| stage == Stage::Outside).collect();
-            let (return_after, it) = (pool.spec.return_after, pool.lab_mut(lab));
+            let return_after = pool.spec.return_after;
+            let it = pool.lab_mut(lab);
             (it.stage, it.strangers) = (Stage::Former, strangers);
             self.schedule_within(ATTEND_INTERVAL, PoolEvent::Intrude(lab));
             return self.schedule_within(return_after?, PoolEvent::Return(lab));
@@ -310,12 +315,15 @@ impl World {
     /// Returns `None` if it has been invited again.
     fn intrude(&mut self, lab: DomainNo) -> Option<()> {
         let pool = self.pool.as_mut().filter(|it| it.lab(lab).stage == Stage::Former)?;
-        let (it, founder) = (pool.lab(lab), pool.lab(FOUNDER).node);
-        let (node, token) = (it.node, it.token.clone()?);
+        let it = pool.lab(lab);
+        let founder = pool.lab(FOUNDER).node;
+        let node = it.node;
+        let token = it.token.clone()?;
         let newcomers = it.strangers.iter().map(|it| pool.lab(*it)).filter(|it| it.stage == Stage::Joined);
         if let Some(newcomer) = pick(newcomers.map(|it| it.node).collect(), &mut pool.rng) {
             let at = Party { node: self.id(newcomer), addresses: self.addresses(newcomer).to_vec() };
-            let (name, domain) = (self.plan.domain_of(newcomer).to_owned(), self.domain_key(newcomer));
+            let name = self.plan.domain_of(newcomer).to_owned();
+            let domain = self.domain_key(newcomer);
             let request = OperatorCommand::Request { name, domain, at, message: String::new() };
             self.operate(node, Command::Operate(request), None);
         }

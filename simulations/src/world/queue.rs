@@ -81,7 +81,8 @@ impl<T> Queue<T> {
     /// Returns the distance to the next occupied slot.
     fn next_full(&self) -> Option<usize> {
         let first = slot(self.now);
-        let (word, bit) = (first / 64, first % 64);
+        let word = first / 64;
+        let bit = first % 64;
         let in_word = self.full[word] & (u64::MAX << bit);
         if in_word != 0 {
             return Some(in_word.trailing_zeros() as usize - bit);

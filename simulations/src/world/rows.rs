@@ -144,7 +144,9 @@ mod tests {
                 0..200,
             ),
         ) {
-            let (mut disks, mut model, mut shared) = ([Rows::default(), Rows::default()], Model::new(), SharedRows::default());
+            let mut disks = [Rows::default(), Rows::default()];
+            let mut model = Model::new();
+            let mut shared = SharedRows::default();
             for (table, key, value) in rows {
                 let row = row(table, key, value);
                 disks.iter_mut().for_each(|disk| disk.apply(&row, &mut shared));
@@ -167,7 +169,9 @@ mod tests {
 
     #[test]
     fn equal_rows_are_shared_and_dropped_when_unused() {
-        let (mut a, mut b, mut shared) = (Rows::default(), Rows::default(), SharedRows::default());
+        let mut a = Rows::default();
+        let mut b = Rows::default();
+        let mut shared = SharedRows::default();
         let member = |n: usize| row(Table::Members as usize, n.to_le_bytes().to_vec(), Some(vec![7; 100]));
         a.apply(&member(1), &mut shared);
         b.apply(&member(1), &mut shared);

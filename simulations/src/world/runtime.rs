@@ -71,7 +71,8 @@ impl World {
     pub(super) fn stop_instance(&mut self, node: NodeNo, instance: Instance, keep: Keep) {
         self.jobs.end_processes(node, |it| *it == instance);
         let longest = self.controls.stop_time.unwrap_or(STOP_TIME);
-        let (run, delay) = (self.node(node).starts, Span::millis(1 + self.rng.below(longest.0)));
+        let run = self.node(node).starts;
+        let delay = Span::millis(1 + self.rng.below(longest.0));
         self.schedule_after(delay, ScheduledEvent::Stopped { node, run, instance: Box::new(instance), keep });
     }
 

@@ -29,7 +29,9 @@ impl World {
 
     pub(super) fn submit(&mut self, number: u32) {
         let Some(arrival) = self.plan.arrivals.get(number as usize) else { return };
-        let (node, lives, id) = (arrival.node, arrival.lives, Self::intent(number));
+        let node = arrival.node;
+        let lives = arrival.lives;
+        let id = Self::intent(number);
         let intent = arrival.intent(&format!("intent-{number}"), self.plan.domain_of(node));
         let is_changed = arrival.program == Program::Database && number % 3 == 1;
         let taken = self.node(node).agent.is_some();
@@ -74,7 +76,8 @@ impl World {
     /// Deletes an intent for its user; retries while the node is down, or if it crashed before it responded.
     pub(super) fn delete(&mut self, number: u32) {
         let Some(arrival) = self.plan.arrivals.get(number as usize) else { return };
-        let (node, intent) = (arrival.node, Self::intent(number));
+        let node = arrival.node;
+        let intent = Self::intent(number);
         let command =
             if arrival.is_deleted_with_data() { Command::DeleteWithData(intent) } else { Command::Delete(intent) };
         if self.node(node).gone {

@@ -54,7 +54,8 @@ pub(crate) struct FaultSchedule {
 impl FaultSchedule {
     /// Creates the schedule of a plan that starts after `settle`. All faults end at `end` at the latest.
     pub(crate) fn new(plan: &Plan, settle: Duration, end: Duration) -> Self {
-        let (mut changes, mut left_out) = (Vec::new(), Vec::new());
+        let mut changes = Vec::new();
+        let mut left_out = Vec::new();
         for planned in &plan.acts {
             let at = (settle + planned.at.to_std()).min(end);
             let after = |lasts: &Span| (at + lasts.to_std()).min(end);

@@ -98,7 +98,8 @@ impl Backend for PageDriver {
             }
             running.insert(id.clone(), RunningWorkload { spec, serves: false, log: Arc::new(Logs::new(0, None)) });
         }
-        let (reports, running) = (self.reports.clone(), Arc::clone(&self.running));
+        let reports = self.reports.clone();
+        let running = Arc::clone(&self.running);
         tokio::spawn(async move {
             let _ = reports.send(Event { id: id.clone(), status: Status::Starting }).await;
             tokio::time::sleep(START_TIME).await;

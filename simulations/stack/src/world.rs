@@ -71,7 +71,8 @@ pub struct Report {
 pub fn run(input: &SimulationInput, seed: u64, text: Option<Text>) -> anyhow::Result<Report> {
     let stopwatch = Stopwatch::start();
     let mut world = World::new(input, seed, text)?;
-    let (settle, quiet) = (input.phases.settle.to_std(), input.phases.quiet.to_std());
+    let settle = input.phases.settle.to_std();
+    let quiet = input.phases.quiet.to_std();
     let length = settle + input.plan.length.to_std();
     let honest: Vec<_> = world.machines.iter().filter(|machine| machine.misbehaviour.is_empty()).cloned().collect();
     let mut violations = Vec::new();
@@ -96,7 +97,8 @@ pub fn run(input: &SimulationInput, seed: u64, text: Option<Text>) -> anyhow::Re
         let usual = run(&SimulationInput { misbehaving: Misbehaving::default(), ..input.clone() }, seed, None)?;
         let (watch, exceeded) = witness.finish(world.machines.iter().map(|machine| machine.observed()));
         let (mut costs, unrated) = watch.finish();
-        let (with, without) = (intent_times(input, &intents), intent_times(input, &usual.intents));
+        let with = intent_times(input, &intents);
+        let without = intent_times(input, &usual.intents);
         let late = costs.compare(&with, &without, input.plan.length);
         violations.extend([exceeded, late, unrated].into_iter().flatten());
         measures.misbehaviour = Some(costs);
@@ -279,7 +281,9 @@ fn machines(
     events: &Arc<AtomicU64>,
     rng: &mut Rng,
 ) -> anyhow::Result<Vec<Arc<Machine>>> {
-    let (mut plan, disks, settle) = (input.plan.clone(), &input.disks, input.phases.settle.to_std());
+    let mut plan = input.plan.clone();
+    let disks = &input.disks;
+    let settle = input.phases.settle.to_std();
     input.misbehaving.add_offers(&mut plan);
     let plan = &plan;
     let ips: Vec<IpAddr> = (0..plan.nodes.len()).map(ip).collect();
@@ -384,7 +388,8 @@ fn domains(plan: &Plan, created: &[membership::InitialNode]) -> anyhow::Result<V
 fn intents_of(plan: &Plan, node: usize, settle: Duration) -> Vec<PlannedIntent> {
     let here = plan.arrivals.iter().filter(|arrival| arrival.node as usize == node);
     here.map(|arrival| {
-        let (number, home) = (arrival.number, &plan.domains[plan.nodes[node].domain as usize].name);
+        let number = arrival.number;
+        let home = &plan.domains[plan.nodes[node].domain as usize].name;
         let name = format!("intent-{number}");
         let intent = arrival.intent_for(&name, home, Digest::of(COMPONENT), COMPONENT.len() as u64);
         let at = settle + arrival.at.to_std();

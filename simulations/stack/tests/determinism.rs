@@ -35,7 +35,8 @@ fn the_same_seed_gives_the_same_run_in_another_process() {
         (report["traceHash"].as_str().unwrap().to_owned(), report)
     };
     let ((first, report), again, other) = std::thread::scope(|scope| {
-        let (again, other) = (scope.spawn(|| run("7").0), scope.spawn(|| run("8").0));
+        let again = scope.spawn(|| run("7").0);
+        let other = scope.spawn(|| run("8").0);
         (run("7"), again.join().unwrap(), other.join().unwrap())
     });
     assert_eq!(first, again);

@@ -40,7 +40,11 @@ fn hold(world: &mut World) {
     world.command(2, Command::Discover { selector: Selector::default(), k: 8, explain: false });
     world.run(Span::millis(100));
     let flavour = offer(resources("1500m", "192Mi")).flavour(&world.id(0));
-    let (provider, need, exactly, mode, activate_within) = (None, one(), false, Mode::Hold, Span::secs(4));
+    let provider = None;
+    let need = one();
+    let exactly = false;
+    let mode = Mode::Hold;
+    let activate_within = Span::secs(4);
     let key = Key([9; 16]);
     let reserve = Command::Reserve { flavour, provider, need, exactly, mode, term: TERM, activate_within, key };
     world.command(2, reserve);
@@ -64,7 +68,9 @@ fn live_ahead(world: &mut World) {
 /// of it. Past usage keeps its date, too.
 fn left_behind(world: &World, node: NodeNo) -> Vec<String> {
     let text = format!("{:?}", world.managers_of(node));
-    let (now, mut remaining, mut found) = (world.now().0, text.as_str(), Vec::new());
+    let now = world.now().0;
+    let mut remaining = text.as_str();
+    let mut found = Vec::new();
     while let Some(at) = remaining.find("Time(").into_iter().chain(remaining.find("Signed(")).min() {
         let (before, after) = remaining.split_at(at);
         if let Some(signed) = after.strip_prefix("Signed(") {
@@ -159,8 +165,8 @@ fn failed_intent_names_the_wrong_clock() {
     world.run(Span::secs(2));
     world.submit(1, id(1), intent("web", 1, TERM));
     world.run(Span::secs(2));
-    let (reason, status) =
-        (world.managers_of(1).orchestrator.intent(&id(1)).unwrap().reason.unwrap_or_default(), warnings(&world, 1));
+    let reason = world.managers_of(1).orchestrator.intent(&id(1)).unwrap().reason.unwrap_or_default();
+    let status = warnings(&world, 1);
     let trouble = "this node's clock is 2h ahead of the clocks of 2 of 2 connected nodes";
     assert!(reason.contains(trouble) && reason.contains("NTP"), "{reason}");
     assert!(status.contains(trouble), "{status}");

@@ -83,7 +83,8 @@ fn story(seed: u64, digests: bool) -> (Vec<(Phase, Option<NodeNo>)>, PartnerQuer
 #[test]
 fn digests_save_queries_without_losing_offers() {
     for seed in 1..=3 {
-        let ((with, few), (without, all)) = (story(seed, true), story(seed, false));
+        let (with, few) = story(seed, true);
+        let (without, all) = story(seed, false);
         let providers: Vec<_> = with.iter().map(|(_, provider)| *provider).collect();
         assert_eq!(providers, [Some(P), Some(P), Some(P), Some(Q), Some(Q), None, Some(P)], "{with:?}");
         assert_eq!(with, without);

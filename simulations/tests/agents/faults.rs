@@ -51,7 +51,9 @@ fn reserve(world: &mut World, node: NodeNo, key: Key, mode: Mode, activate_withi
     world.run(Span::millis(100));
     let flavour = offer(resources("1500m", "192Mi")).flavour(&world.id(0));
     let need = one();
-    let (provider, exactly, term) = (None, false, TERM);
+    let provider = None;
+    let exactly = false;
+    let term = TERM;
     let reserve = Command::Reserve { flavour, provider, need, exactly, mode, term, activate_within, key };
     let ticket = world.command(node, reserve);
     world.run(Span::millis(200));
@@ -250,7 +252,8 @@ fn crash_at_any_moment_is_corrected_by_messages_alone() {
                 None | Some(Phase::Failed) => 0,
                 Some(_) => 2,
             };
-            let (taken, instances) = (world.managers_of(0).rear.living().count(), world.instances(0).count());
+            let taken = world.managers_of(0).rear.living().count();
+            let instances = world.instances(0).count();
             if (taken, instances) != (runs, runs) {
                 fail(&format!("{phase:?}, {taken} allocations, {instances} instances"));
             }

@@ -100,7 +100,8 @@ fn capacity_is_guaranteed_once_across_zones() {
     assert_eq!(share(&mut world, "both-nodes", OTHER, 2), Ok(CommandResult::Done));
     assert!(share(&mut world, "wide-zone", ONE, 2).is_err());
     // An unshared zone guarantees nothing; sharing it again with its old quota needs enough capacity.
-    let (partner, quota) = (world.domain_name(ONE.0), None);
+    let partner = world.domain_name(ONE.0);
+    let quota = None;
     let unshare = OperatorCommand::Unshare { zone: "wide-zone".parse().unwrap(), partner: partner.clone() };
     assert_eq!(world.operate(HOME, unshare), Ok(CommandResult::Done));
     assert_eq!(share(&mut world, "both-nodes", OTHER, 3), Ok(CommandResult::Done));

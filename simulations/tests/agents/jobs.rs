@@ -57,7 +57,8 @@ fn log(world: &mut World) -> Vec<String> {
 
 fn check_ended(world: &mut World) {
     world.run(Span::secs(30));
-    let (managers, provider) = (world.all_managers(), world.managers_of(0));
+    let managers = world.all_managers();
+    let provider = world.managers_of(0);
     let live = managers.iter().flat_map(|it| it.contract.contracts()).filter(|it| it.state.is_live()).count();
     let taken = provider.rear.books().any(|book| !book.taken.is_zero());
     if live > 0 || taken || provider.vfabric.provider().workloads().count() > 0 {
@@ -93,7 +94,9 @@ fn finished_job_frees_capacity_and_keeps_its_log() {
 /// Stops a party after each of its batches in turn, from the submission of a job until it is over. The world fails if a
 /// job that may run only once is started again.
 fn restart_at_each_step(victim: NodeNo, restart: Restart) {
-    let (mut moments, mut succeeded, mut lost) = (0, 0, 0);
+    let mut moments = 0;
+    let mut succeeded = 0;
+    let mut lost = 0;
     for after in seeds::moments(1) {
         let mut world = world(2);
         world.kill_after = Some((victim, after));
@@ -109,7 +112,8 @@ fn restart_at_each_step(victim: NodeNo, restart: Restart) {
         world.run(Span::millis(300));
         world.revive(victim);
         run_to_the_end(&mut world);
-        let (phase, runs) = (phase(&world), world.outputs.borrow().runs.get("job").copied().unwrap_or(0));
+        let phase = phase(&world);
+        let runs = world.outputs.borrow().runs.get("job").copied().unwrap_or(0);
         match phase {
             Some(Phase::Succeeded) => {
                 succeeded += 1;

@@ -127,7 +127,8 @@ impl MaliciousMember {
 
     fn act(&mut self, world: &mut World) {
         let now = self.time(world.now());
-        let (deadline, extensions) = (self.span(), Default::default());
+        let deadline = self.span();
+        let extensions = Default::default();
         let digests = self.digests(world);
         let digest = self.one_of(&digests);
         let signer = world.identity(MALICIOUS).signer.clone();
@@ -160,7 +161,8 @@ impl MaliciousMember {
             }
             5 => {
                 let n = self.one_of(&[0, 1, 1, 1, 2, 3, u32::MAX]);
-                let (term, ceiling) = (self.span(), self.ceiling());
+                let term = self.span();
+                let ceiling = self.ceiling();
                 let renewal = RenewalRequest { contract: digest, n, term, ceiling, extensions: Default::default() };
                 Request::Renew(Renew { now, deadline, request: Signed::new(renewal, &signer), extensions })
             }
@@ -185,7 +187,8 @@ impl MaliciousMember {
                 extensions,
             }),
             9 => {
-                let (secret, node) = (self.rng.bytes(), world.id(MALICIOUS));
+                let secret = self.rng.bytes();
+                let node = world.id(MALICIOUS);
                 Request::Join(Join { secret, node, role: Role::Supernode, extensions })
             }
             _ => return self.send_in_channel(world, ContractId::from(digest)),

@@ -72,7 +72,8 @@ fn check(seed: u64, filter: Option<Box<dyn MessageFilter>>, rated: bool) {
         let view = world.managers_of(C).orchestrator.intent(&id(1));
         world.fail(format!("the intent must run at the honest partner: {view:#?}"));
     }
-    let (liar_score, honest_score) = (score(&world, SC, SP), score(&world, SC, SG));
+    let liar_score = score(&world, SC, SP);
+    let honest_score = score(&world, SC, SG);
     assert!(
         !rated || liar_score < honest_score,
         "the malicious partner must have the lower rating: {liar_score} and {honest_score}"

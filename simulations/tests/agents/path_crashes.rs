@@ -123,7 +123,8 @@ fn two_paths(seed: u64, faults: Faults) -> World {
 /// Returns the path of an intent of node [`C`], from its seller to its provider.
 fn path_of(world: &World, number: u64) -> Vec<NodeNo> {
     let mut contract = world.managers_of(C).orchestrator.intent(&id(number)).unwrap().workloads[0].contract.unwrap();
-    let (mut at, mut path) = (C, Vec::new());
+    let mut at = C;
+    let mut path = Vec::new();
     loop {
         let seller = world.managers_of(at).contract.contract(&contract).unwrap().seller;
         at = world.index(&seller).unwrap();

@@ -214,7 +214,8 @@ impl Run {
                 self.world.cut(a, b, span);
             }
             Act::Jump => {
-                let (node, is_backwards) = (self.below(3) as NodeNo, self.rng.below(3) == 0);
+                let node = self.below(3) as NodeNo;
+                let is_backwards = self.rng.below(3) == 0;
                 let most = if self.rng.below(2) == 0 { 4000 } else { 45_000 };
                 let by = Span::millis(self.rng.below(most));
                 self.world.jump(node, by, is_backwards);
@@ -241,7 +242,8 @@ impl Run {
         let node = if self.rng.below(8) == 0 { self.provider } else { self.consumer() };
         self.submitted += 1;
         let number = self.submitted;
-        let (replicas, term) = (1 + self.rng.below(3), 3 + self.rng.below(20));
+        let replicas = 1 + self.rng.below(3);
+        let term = 3 + self.rng.below(20);
         let mut intent = hasty(&format!("web-{number}"), u32::try_from(replicas).unwrap(), Span::secs(term));
         if number.is_multiple_of(4) {
             // Every second job may run only once.

@@ -79,7 +79,8 @@ fn check_quiet(world: &mut World) {
 fn each_task_runs_once_in_at_most_so_many_slots() {
     for worker in [true, false] {
         let mut world = submitted(1, &load(40, worker));
-        let (began, mut most) = (world.now(), 0);
+        let began = world.now();
+        let mut most = 0;
         while !counts(&world).unwrap().has_ended && world.now() < began + Span::secs(15) {
             world.run(Span::millis(10));
             most = most.max((0..CUSTOMER).map(|node| world.instances(node).count()).sum());
@@ -103,7 +104,8 @@ fn failed_tasks_repeat_up_to_their_limit() {
 
 /// Crashes any node every few seconds; returns the world and the final counts.
 fn with_crashes(seed: u64, tasks: &TaskLoad) -> (World, TasksView) {
-    let (mut world, mut rng) = (submitted(seed, tasks), Rng::from_number(seed));
+    let mut world = submitted(seed, tasks);
+    let mut rng = Rng::from_number(seed);
     for victim in [CUSTOMER, 0, 1, CUSTOMER, 2, rng.below(4) as NodeNo] {
         world.run(Span::millis(100 + rng.below(4000)));
         world.crash(victim, if rng.below(3) == 0 { CrashKind::Unseen } else { CrashKind::Seen });
@@ -276,7 +278,9 @@ fn hundred_thousand_tasks_end_with_a_hundred_rows() {
     let scenario = shipped::by_name("hundred-thousand-tasks").unwrap();
     let plan = Plan::new(&scenario, 1, &Trim::default()).unwrap();
     let large = plan.arrivals.iter().find(|arrival| arrival.program == scenario.load[0].program).unwrap();
-    let (customer, job, nodes) = (large.node, Engine::intent(large.number), plan.nodes.len());
+    let customer = large.node;
+    let job = Engine::intent(large.number);
+    let nodes = plan.nodes.len();
     let mut engine = Engine::new(&scenario, plan, 1).unwrap();
     engine.add_observer(Box::new(Auditor::new(&scenario, nodes)));
     let written = count_rows(&mut engine, customer);

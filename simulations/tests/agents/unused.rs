@@ -49,7 +49,11 @@ fn flavour(world: &mut World, buyer: NodeNo) -> FlavourId {
 /// Reserves cores by hand; returns the code of a refusal.
 fn reserve(world: &mut World, buyer: NodeNo, flavour: FlavourId, key: u8, cpu: &str, within: Span) -> Option<Code> {
     let need = kernel::Resources { pods: kernel::Quantity::units(1), ..resources(cpu, "64Mi") };
-    let (provider, exactly, mode, term, key) = (None, false, Mode::Direct, LONG.times(2), Key([key; 16]));
+    let provider = None;
+    let exactly = false;
+    let mode = Mode::Direct;
+    let term = LONG.times(2);
+    let key = Key([key; 16]);
     let order = Command::Reserve { flavour, provider, need, exactly, mode, term, activate_within: within, key };
     let ticket = world.command(buyer, order);
     world.run(Span::secs(3));

@@ -49,7 +49,8 @@ fn run(world: &mut World, number: u64) -> Phase {
 
 /// Returns the processors in live contracts between the provider's supernode and the consumer's.
 fn sold(world: &World) -> Quantity {
-    let (buyer, managers) = (world.id(SC), world.managers_of(SP));
+    let buyer = world.id(SC);
+    let managers = world.managers_of(SP);
     let live = managers.contract.contracts().filter(|it| it.state.is_live() && it.role == Side::Provider);
     let sum =
         live.filter(|it| it.buyer == buyer).try_fold(Resources::default(), |sum, it| sum.checked_add(&it.partition));
@@ -225,7 +226,8 @@ fn partner_cannot_order_from_a_deregistered_zone() {
         let mut inside = all.filter(|it| it.flavour.properties.additional.get("zone").is_some_and(|it| it == zone));
         inside.next().map(|it| it.flavour.id)
     };
-    let (allowed, other) = (visible_cpu(&world, ZONE).unwrap(), visible_cpu(&world, OTHER_ZONE).unwrap());
+    let allowed = visible_cpu(&world, ZONE).unwrap();
+    let other = visible_cpu(&world, OTHER_ZONE).unwrap();
     let partner = world.domain_name(SP);
     // It orders by the known id before it learns that the zone is closed.
     world.command(SC, Command::Operate(OperatorCommand::DeregisterZone { zone: OTHER_ZONE.parse().unwrap(), partner }));

@@ -86,7 +86,8 @@ pub fn main() -> ExitCode {
 
 /// Runs the simulation on a thread of its own, until it ends or the user interrupts it.
 async fn simulate(cli: Cli) -> anyhow::Result<()> {
-    let (args, json) = (cli.args, cli.global.json());
+    let args = cli.args;
+    let json = cli.global.json();
     let Some(name) = args.scenario.clone() else { return show::list(json) };
     if args.text {
         return select::print_text(&name);
@@ -398,6 +399,7 @@ fn simulation(outcome: &Outcome, command: &str) -> anyhow::Result<Value> {
 /// Returns an error with a run's first violation, if it has one.
 fn check_violations(outcome: &Outcome) -> anyhow::Result<()> {
     let Some(Violation { what, detail, .. }) = outcome.violations.first() else { return Ok(()) };
-    let (scenario, seed) = (terminal::escape_controls(&outcome.scenario), outcome.seed);
+    let scenario = terminal::escape_controls(&outcome.scenario);
+    let seed = outcome.seed;
     bail!("{scenario} failed for seed {seed}: {what}: {}", terminal::escape_controls(detail));
 }

@@ -25,7 +25,9 @@ pub(super) fn list(json: bool) -> anyhow::Result<()> {
         let rows: Vec<_> = all
             .iter()
             .map(|it| {
-                let (nodes, domains, length) = (it.nodes(), it.domain_count(), it.length.as_secs());
+                let nodes = it.nodes();
+                let domains = it.domain_count();
+                let length = it.length.as_secs();
                 json!({ "name": it.name, "story": it.about, "nodes": nodes, "domains": domains, "lengthS": length })
             })
             .collect();
@@ -100,7 +102,9 @@ pub(super) fn outcome(outcome: &Outcome) -> io::Result<()> {
         row("byzantine", &costs.to_string())?;
         for it in costs.nodes.iter().take(MOST) {
             let rating = or_dash(it.rating.map(|rating| format!("{rating:.2}")).unwrap_or_default());
-            let (node, kinds, share) = (clean(&it.node), it.kinds.join(", "), it.unused_share * 100.0);
+            let node = clean(&it.node);
+            let kinds = it.kinds.join(", ");
+            let share = it.unused_share * 100.0;
             let kept = format!(
                 "other nodes store up to {} of its offers, {} unused orders ({share:.0} % of capacity) \
                  and {} database rows",
@@ -134,7 +138,8 @@ pub(super) fn violations(violations: &[Violation]) -> io::Result<()> {
     for violation in violations.iter().take(MOST) {
         let at = short(Span(violation.at_ms));
         let node = if violation.node.is_empty() { String::new() } else { format!(" at {}", clean(&violation.node)) };
-        let (what, detail) = (clean(&violation.what), clean(&violation.detail));
+        let what = clean(&violation.what);
+        let detail = clean(&violation.detail);
         terminal::print_line(&format!("{BAD}{what}{BAD:#} after {at}{node}: {detail}"))?;
     }
     match violations.len().saturating_sub(MOST) {
@@ -146,7 +151,9 @@ pub(super) fn violations(violations: &[Violation]) -> io::Result<()> {
 /// Prints how much smaller a failure became, and the faults and intents that remain.
 pub(super) fn shrunk(scenario: &Scenario, seed: u64, shrunk: &Shrunk) -> io::Result<()> {
     let size = |size: &Size| {
-        let (nodes, acts, arrivals) = (size.nodes, size.acts, size.arrivals);
+        let nodes = size.nodes;
+        let acts = size.acts;
+        let arrivals = size.arrivals;
         format!("{nodes} nodes, {}, {acts} faults, {arrivals} intents", size.length)
     };
     let end = if shrunk.done { "" } else { "; the search for a smaller run stopped early" };
@@ -161,7 +168,9 @@ pub(super) fn shrunk(scenario: &Scenario, seed: u64, shrunk: &Shrunk) -> io::Res
     }
     for arrival in plan.arrivals.iter().take(MOST) {
         let node = plan.nodes.get(arrival.node as usize).map_or("?", |node| node.name.as_str());
-        let (number, at, replicas) = (arrival.number, short(arrival.at), arrival.replicas);
+        let number = arrival.number;
+        let at = short(arrival.at);
+        let replicas = arrival.replicas;
         let lives = short(arrival.lives);
         row(
             "intent",

@@ -21,7 +21,8 @@ use tombolo_sim::processes::{Processes, RunResult};
 fn small_city(seed: u64) -> Plan {
     let mut rng = Rng::from_number(seed);
     let length = Span::secs(18);
-    let (from, lasts) = (|rng: &mut Rng, at: u64| at + rng.below(1500), |rng: &mut Rng| Span(500 + rng.below(2500)));
+    let from = |rng: &mut Rng, at: u64| at + rng.below(1500);
+    let lasts = |rng: &mut Rng| Span(500 + rng.below(2500));
     let faults = vec![
         (from(&mut rng, 2000), FaultAct::Crash { node: 1, back_after: lasts(&mut rng) }),
         (from(&mut rng, 5000), FaultAct::Hold { side: vec![2], lasts: lasts(&mut rng) }),

@@ -80,7 +80,8 @@ fn a_failed_run_is_reduced_and_the_printed_command_repeats_it() {
     fs::write(dir.path().join("town.toml"), scenario("1ms")).unwrap();
     let (code, search) = json(dir.path(), "town.toml --seeds 4");
     assert_eq!((code, search["seeds"].as_u64()), (Some(1), Some(4)));
-    let (failed, smaller) = (&search["failed"], &search["smaller"]);
+    let failed = &search["failed"];
+    let smaller = &search["smaller"];
     assert!(smaller["intents"]["total"].as_u64() < failed["intents"]["total"].as_u64());
     let command = search["command"].as_str().unwrap();
     let (code, repeated) = json(dir.path(), command.strip_prefix("tombolo sim ").unwrap());

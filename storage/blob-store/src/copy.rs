@@ -150,7 +150,9 @@ impl Store {
         let saved = {
             let pieces = transfer.pieces.lock();
             let (front, beyond) = pieces.complete();
-            let (size, piece, beyond) = (transfer.blob.size, pieces.length(), beyond.clone());
+            let size = transfer.blob.size;
+            let piece = pieces.length();
+            let beyond = beyond.clone();
             Saved { size, piece, front, beyond, last_progress }
         };
         let path = transfer.path.with_extension(PROGRESS);
@@ -210,7 +212,8 @@ impl Copy {
     pub fn finish(&self) -> Result<Blob, StoreError> {
         let mut stage = self.transfer.stage.write();
         let Transfer { blob, path, .. } = &*self.transfer;
-        let (digest, size) = (blob.digest, blob.size);
+        let digest = blob.digest;
+        let size = blob.size;
         if self.transfer.has_ended(&stage)? {
             return Ok(*blob);
         }
@@ -302,7 +305,8 @@ impl Drop for Copy {
 
 impl Transfer {
     fn new(blob: Blob, path: PathBuf, stage: Stage, pieces: Pieces) -> Self {
-        let (stage, pieces) = (RwLock::new(stage), Mutex::new(pieces));
+        let stage = RwLock::new(stage);
+        let pieces = Mutex::new(pieces);
         Self { blob, path, stage, pieces, prefix: Mutex::default(), saving: Mutex::new(()) }
     }
 

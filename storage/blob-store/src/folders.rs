@@ -42,7 +42,9 @@ pub(crate) struct Folders {
 impl Folders {
     pub(crate) fn new(root: &Path) -> Self {
         let folder = |name| root.join(name);
-        let (blobs, partial, files) = (folder(BLOBS), folder("partial"), folder("files"));
+        let blobs = folder(BLOBS);
+        let partial = folder("partial");
+        let files = folder("files");
         Self { blobs, partial, files, temporaries: AtomicU64::new(0) }
     }
 

@@ -34,7 +34,8 @@ impl Store {
         let stored: u64 = digests.iter().filter_map(|digest| state.blobs.get(digest)).map(|blob| blob.size).sum();
         let copies: Vec<_> =
             digests.iter().filter_map(|it| Some(Arc::clone(&state.copies.get(it)?.transfer))).collect();
-        let (free, free_on_disk) = (state.free(), state.free_on_disk());
+        let free = state.free();
+        let free_on_disk = state.free_on_disk();
         drop(state);
         let reserved: u64 = copies.iter().map(|copy| copy.blob.size).sum();
         let written: u64 = copies.iter().map(|copy| copy.received()).sum();

@@ -163,7 +163,8 @@ impl Manifest {
         let Received { artifact_type, config, layers, manifests, subject, annotations, .. } = received;
         let describe = |received: ReceivedDescriptor| received.describe(kind);
         let all = |received: Option<Vec<_>>| received.unwrap_or_default().into_iter().map(describe).collect();
-        let (layers, manifests): (Result<Vec<_>, _>, Result<Vec<_>, _>) = (all(layers), all(manifests));
+        let layers: Result<Vec<_>, _> = all(layers);
+        let manifests: Result<Vec<_>, _> = all(manifests);
         let manifest = Self {
             kind,
             config: config.map(|config| config.describe(Kind::Image)).transpose()?,

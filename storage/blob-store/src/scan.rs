@@ -54,7 +54,8 @@ fn read_partial(folder: &Path, state: &mut State) -> io::Result<()> {
     let mut notes = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
-        let (path, length) = (entry.path(), entry.metadata()?.len());
+        let path = entry.path();
+        let length = entry.metadata()?.len();
         let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
         match path.extension().and_then(|extension| extension.to_str()) {
             Some(COPY) => {

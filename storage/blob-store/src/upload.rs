@@ -110,7 +110,8 @@ impl Store {
     pub(crate) fn end_upload(&self, id: UploadId, expected: Option<Digest>, time: LastUse) -> Result<Blob, StoreError> {
         let upload = self.upload(id)?;
         let mut upload = upload.lock();
-        let (path, size) = (self.folders.upload(id), upload.length);
+        let path = self.folders.upload(id);
+        let size = upload.length;
         let checked = File::open(&path).and_then(|file| {
             let checked = upload.prefix.get_or_insert_default().check(&file, size, expected)?;
             self.sync(id, &file)?;

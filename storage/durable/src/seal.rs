@@ -57,7 +57,8 @@ mod tests {
     #[test]
     fn a_write_or_another_name_breaks_the_seal() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, digest) = (dir.path().join("file"), Digest::of(b"heart"));
+        let path = dir.path().join("file");
+        let digest = Digest::of(b"heart");
         let sealed = |digest| is_sealed(&fs::metadata(&path).unwrap(), digest);
         fs::write(&path, "heart").unwrap();
         assert!(!sealed(digest));

@@ -99,7 +99,8 @@ impl SmallFile {
 
     /// Moves a damaged file, or a folder in its place, aside, with a line in the log.
     pub fn set_aside(&self, problem: impl Display) {
-        let (path, aside) = (self.shown(), self.aside.display());
+        let path = self.shown();
+        let aside = self.aside.display();
         match atomic::remove(&self.aside).and_then(|()| fs::rename(&self.path, &self.aside)) {
             Ok(()) => tracing::warn!("{path} was damaged ({problem}): moved it to {aside}"),
             Err(error) => tracing::warn!(%error, "{path} is damaged ({problem}), and cannot be moved to {aside}"),

@@ -76,7 +76,8 @@ pub struct Options {
 impl Default for Options {
     fn default() -> Self {
         // The largest frame that all versions read. 64 MiB: takes about a second to read.
-        let (max_frame, compact_above) = (frame::BODY_MAX, 64 * 1024 * 1024);
+        let max_frame = frame::BODY_MAX;
+        let compact_above = 64 * 1024 * 1024;
         Self { max_frame, compact_above, lock_timeout: Duration::ZERO }
     }
 }
@@ -224,7 +225,9 @@ impl Ledger {
                 Step::Torn(tail) => break Some(tail),
             }
         };
-        let (len, last, head) = (scanner.offset(), scanner.last(), scanner.head());
+        let len = scanner.offset();
+        let last = scanner.last();
+        let head = scanner.head();
         drop(scanner);
 
         if let Some(TornTail { offset, bytes }) = torn {
@@ -237,7 +240,8 @@ impl Ledger {
         if torn.is_some() || !unsure.is_empty() {
             file.sync().map_err(io("sync"))?;
         }
-        let (compact_at, live) = (options.compact_above, LiveRows::of(&rows));
+        let compact_at = options.compact_above;
+        let live = LiveRows::of(&rows);
         let opened = Opened { rows, last_seq: last, torn };
         let ledger =
             Self { disk, file, options, len, last, durable: last, head, live, compact_at, poisoned: None, _lock: None };
@@ -252,7 +256,9 @@ impl Ledger {
     /// closes it.
     pub fn append<'a>(&mut self, batches: impl IntoIterator<Item = &'a [Row]>) -> Result<Seq, AppendError> {
         self.usable()?;
-        let (mut last, mut head, mut bytes) = (self.last, self.head, Vec::new());
+        let mut last = self.last;
+        let mut head = self.head;
+        let mut bytes = Vec::new();
         let max = self.options.max_frame;
         let batches: Vec<&[Row]> = batches.into_iter().collect();
         for rows in &batches {

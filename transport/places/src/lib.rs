@@ -81,7 +81,8 @@ impl ListenerPlaces {
 
     /// Takes a free place, or that of another connection. With `None`, the caller closes the new connection.
     pub fn try_enter(&self, from: IpAddr) -> Option<ListenerPlace> {
-        let (origin, mut taken) = (Origin::of(from), self.0.taken.lock());
+        let origin = Origin::of(from);
+        let mut taken = self.0.taken.lock();
         if taken.occupants.len() >= self.0.most && !taken.displace_for(origin, 0) {
             return None;
         }
@@ -115,7 +116,8 @@ impl Taken {
             *counts.entry(occupant.origin).or_default() += 1;
         }
         let count = |origin| counts.get(&origin).copied().unwrap_or(0);
-        let (own, now) = (count(newcomer), clock::now());
+        let own = count(newcomer);
+        let now = clock::now();
         let all = self.occupants.iter().map(|(number, it)| (count(it.origin), *it.idle_from.lock(), *number));
         let weakest = all
             .filter(|(has, idle_from, _)| *has > share && (*has > own + 1 || *has >= own && *idle_from <= now))

@@ -43,12 +43,15 @@ async fn a_busy_address_does_not_displace_the_slow_connection_of_another() {
 
 #[tokio::test(start_paused = true)]
 async fn a_local_program_waits_until_a_connection_is_idle() {
-    let (places, local, start) = (ListenerPlaces::new(2, PATIENCE), Ipv4Addr::LOCALHOST.into(), clock::now());
+    let places = ListenerPlaces::new(2, PATIENCE);
+    let local = Ipv4Addr::LOCALHOST.into();
+    let start = clock::now();
     let seat = |place: Option<ListenerPlace>| {
         let (client, stream) = duplex(8);
         (client, Seated::new(stream, place.unwrap()))
     };
-    let ((_client, mut used), (_other, mut mute)) = (seat(places.try_enter(local)), seat(places.try_enter(local)));
+    let (_client, mut used) = seat(places.try_enter(local));
+    let (_other, mut mute) = seat(places.try_enter(local));
     used.write_u8(1).await.unwrap();
     let (third, read) = tokio::join!(places.enter(local), mute.read_u8());
     assert_eq!(

@@ -46,7 +46,8 @@ impl Default for IdleBudget {
 impl IdleBudget {
     /// Returns a check for [`IdleLimit::new`], which takes a part of the budget when it is first called.
     pub fn claim(&self) -> impl FnMut() -> bool + use<> {
-        let (budget, mut permit) = (Arc::clone(&self.0), None);
+        let budget = Arc::clone(&self.0);
+        let mut permit = None;
         move || {
             permit = permit.take().or_else(|| Arc::clone(&budget).try_acquire_owned().ok());
             permit.is_some()

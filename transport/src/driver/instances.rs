@@ -65,7 +65,8 @@ impl Driver {
             })
             .collect();
         self.last_query += 1;
-        let (query, query_results) = (self.last_query, self.query_results.0.clone());
+        let query = self.last_query;
+        let query_results = self.query_results.0.clone();
         if let Some(state) = self.peers.get_mut(&peer) {
             state.query = Some(query);
         }
@@ -233,7 +234,8 @@ impl Driver {
     pub(super) fn release_streams(&mut self, peer: NodeId) {
         let Some(state) = self.peers.get_mut(&peer) else { return };
         state.query = None;
-        let (held, waiting) = (std::mem::take(&mut state.held), std::mem::take(&mut state.waiting));
+        let held = std::mem::take(&mut state.held);
+        let waiting = std::mem::take(&mut state.waiting);
         for link in self.links.values_mut().filter(|link| link.peer == peer) {
             link.is_settled = true;
             // A probe beside a late connection (`moves.rs`) carries the new streams from now on, so it must stay.
@@ -273,7 +275,8 @@ impl Driver {
                 such messages are already being handled");
         };
         let own = InstanceStatus { was_refused: self.was_refused, instance: self.shared.config.instance };
-        let (shared, query_results) = (self.shared.clone(), self.query_results.0.clone());
+        let shared = self.shared.clone();
+        let query_results = self.query_results.0.clone();
         self.serving.spawn(async move {
             let _permit = permit;
             if let Some(Message::Duplicate { refused, address }) =

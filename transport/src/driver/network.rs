@@ -154,7 +154,8 @@ impl Driver {
         if let Ok((bare, Some(_))) = address_book::split(address.clone()) {
             address = bare;
         }
-        let (dialled, was_relayed) = (endpoint.is_dialer(), self.relay_of(&peer).is_some());
+        let dialled = endpoint.is_dialer();
+        let was_relayed = self.relay_of(&peer).is_some();
         let has_dialled_address = dialled && relay.is_none();
         let dial = self.dials.remove(&connection);
         let is_punched = dial.is_none()
@@ -369,7 +370,8 @@ impl Driver {
                     of_others: Arc::clone(&self.untrusted_requests),
                     is_trusted: Arc::clone(&state.is_trusted),
                 };
-                let (queue, shared) = (queue.clone(), self.shared.clone());
+                let queue = queue.clone();
+                let shared = self.shared.clone();
                 self.sessions.spawn(async move {
                     let _permit = permit;
                     tokio::select! {

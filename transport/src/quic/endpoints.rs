@@ -130,7 +130,8 @@ fn enlarge(socket: &Socket) {
         let text = fs::read_to_string(format!("/proc/sys/net/core/{limit}")).ok();
         text.and_then(|text| text.trim().parse().ok()).unwrap_or(BUFFER).min(BUFFER)
     };
-    let (receive, send) = (allowed("rmem_max"), allowed("wmem_max"));
+    let receive = allowed("rmem_max");
+    let send = allowed("wmem_max");
     if socket.recv_buffer_size().is_ok_and(|size| size < 2 * receive) {
         let _ = socket.set_recv_buffer_size(receive);
     }
@@ -151,7 +152,8 @@ mod tests {
     #[tokio::test]
     async fn a_restarted_node_resets_the_connections_of_its_killed_run() {
         let start = |key: &Keypair| Endpoints::new(&Config::new([1; 32]), key).unwrap();
-        let (key, loopback) = (Keypair::generate_ed25519(), "127.0.0.1:0".parse().unwrap());
+        let key = Keypair::generate_ed25519();
+        let loopback = "127.0.0.1:0".parse().unwrap();
         let run = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let entered = run.handle().enter();
         let listener = start(&key).listener(loopback).unwrap();

@@ -130,7 +130,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Paced<S> {
         loop {
             if self.written == self.frame.len() {
                 (self.frame, self.written) = (Vec::new(), 0);
-                let (is_marked, confirmed) = (self.window.take_mark(), u8::try_from(self.arrived).unwrap_or(u8::MAX));
+                let is_marked = self.window.take_mark();
+                let confirmed = u8::try_from(self.arrived).unwrap_or(u8::MAX);
                 if !is_marked && confirmed == 0 {
                     return Poll::Ready(Ok(()));
                 }
@@ -277,7 +278,9 @@ mod tests {
         const UNIT: usize = 16 << 10;
         const PER_SECOND: usize = 100 * UNIT;
         let (near, far) = duplex(64 << 20);
-        let (mut near, mut far, sent) = (Paced::new(near), Paced::new(far), Arc::new(AtomicUsize::new(0)));
+        let mut near = Paced::new(near);
+        let mut far = Paced::new(far);
+        let sent = Arc::new(AtomicUsize::new(0));
         let counter = Arc::clone(&sent);
         tokio::spawn(async move {
             while let Ok(bytes) = near.write(&[7; UNIT]).await {
@@ -297,7 +300,8 @@ mod tests {
     async fn both_ends_can_write_before_they_read() {
         let data: Vec<u8> = (0..1 << 20).map(|number: u32| (number % 251) as u8).collect();
         let exchange = async |stream| {
-            let (mut stream, mut read) = (Paced::new(stream), vec![0; data.len()]);
+            let mut stream = Paced::new(stream);
+            let mut read = vec![0; data.len()];
             stream.write_all(&data).await.unwrap();
             let (mut reader, mut writer) = tokio::io::split(stream);
             tokio::try_join!(reader.read_exact(&mut read), writer.flush()).unwrap();

@@ -105,7 +105,8 @@ pub(crate) async fn serve(
         Ok::<_, io::Error>(())
     };
     let writing = async {
-        let (mut served, mut sending) = (FuturesUnordered::new(), VecDeque::<Sending>::new());
+        let mut served = FuturesUnordered::new();
+        let mut sending = VecDeque::<Sending>::new();
         // The requests whose response the peer still wants.
         let mut wanted = BTreeSet::new();
         loop {

@@ -38,7 +38,8 @@ pub(super) struct Inbound {
 
 impl Inbound {
     pub(super) fn new(limit: Limit) -> Self {
-        let (splitter, pieces) = (Splitter::default(), VecDeque::new());
+        let splitter = Splitter::default();
+        let pieces = VecDeque::new();
         Self { limit, splitter, pieces, start: 0, unread: 0, has_ended: false, error: None }
     }
 

@@ -173,7 +173,8 @@ impl Pump {
             self.reader = Some(cx.waker().clone());
             return Poll::Pending;
         }
-        let (was_full, granted) = (self.inbound.room() == 0, self.inbound.read(buf));
+        let was_full = self.inbound.room() == 0;
+        let granted = self.inbound.read(buf);
         if granted > 0 {
             self.outbound.grant(granted);
             self.send();

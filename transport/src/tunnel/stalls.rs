@@ -107,7 +107,8 @@ impl Lag {
     fn stall(&self) -> State {
         let mut lists = self.stalls.0.lock();
         lists.last_number += 1;
-        let (number, (keeps, reset)) = (lists.last_number, oneshot::channel());
+        let number = lists.last_number;
+        let (keeps, reset) = oneshot::channel();
         let list = lists.of_peer.entry(self.peer).or_default();
         list.push(Stall { number, group: self.group, _keeps: keeps });
         if list.len() > if self.peer.1 == Flow::Quic { QUIC_STALLS } else { YAMUX_STALLS } {

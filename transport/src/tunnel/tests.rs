@@ -41,8 +41,10 @@ fn pair((far, near): (DuplexStream, DuplexStream), unread: &Unread, group: u8) -
 
 /// Returns a pipe with a round trip of `ROUND_TRIP`, and no limit of speed.
 fn distant() -> (DuplexStream, DuplexStream) {
-    let ((one, first), (other, second)) = (duplex(1 << 20), duplex(1 << 20));
-    let (first, second) = (split(first), split(second));
+    let (one, first) = duplex(1 << 20);
+    let (other, second) = duplex(1 << 20);
+    let first = split(first);
+    let second = split(second);
     for (mut from, mut to) in [(first.0, second.1), (second.0, first.1)] {
         let (sent, mut on_the_way) = mpsc::channel(1 << 16);
         tokio::spawn(async move {
@@ -63,7 +65,8 @@ fn distant() -> (DuplexStream, DuplexStream) {
 
 /// Writes until the writer has to wait or fails, and returns the number of bytes.
 async fn fill(stream: &mut (impl AsyncWrite + Unpin)) -> usize {
-    let (mut all, piece) = (0, vec![0; 16 << 10]);
+    let mut all = 0;
+    let piece = vec![0; 16 << 10];
     while let Ok(Ok(written)) = timeout(MOMENT, stream.write(&piece)).await {
         all += written;
     }
@@ -72,7 +75,10 @@ async fn fill(stream: &mut (impl AsyncWrite + Unpin)) -> usize {
 
 /// Sends bytes, and returns how long that took.
 async fn transfer((from, to): &mut (Tunnel, Tunnel), bytes: usize) -> Duration {
-    let (start, data, mut wanted, mut sink) = (Instant::now(), vec![0; bytes], to.take(bytes as u64), sink());
+    let start = Instant::now();
+    let data = vec![0; bytes];
+    let mut wanted = to.take(bytes as u64);
+    let mut sink = sink();
     let (sent, received) = tokio::join!(from.write_all(&data), tokio::io::copy(&mut wanted, &mut sink));
     assert_eq!((sent.unwrap(), received.unwrap()), ((), bytes as u64));
     start.elapsed()
@@ -102,7 +108,8 @@ async fn tunnels_without_readers_hold_only_the_budget_of_their_group() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_few_tunnels_of_a_group_wait_at_a_busy_connection() {
-    let (unread, turns) = (Unread::default(), Arc::<SendQueues>::default());
+    let unread = Unread::default();
+    let turns = Arc::<SendQueues>::default();
     // Nothing empties the pipes, so a tunnel that has begun to send a large piece keeps its turn.
     let send = async |group, bytes| {
         let (near, far) = duplex(1024);
@@ -111,7 +118,8 @@ async fn only_a_few_tunnels_of_a_group_wait_at_a_busy_connection() {
         (near, far)
     };
     let has_begun = async |far: &mut DuplexStream| timeout(MOMENT, far.read_u8()).await.is_ok();
-    let (mut busy, mut begun) = (Vec::new(), Vec::new());
+    let mut busy = Vec::new();
+    let mut begun = Vec::new();
     for number in 0..SENDERS + 3 {
         busy.push(send(1, LEAST_WINDOW).await);
         begun.push(has_begun(&mut busy[number].1).await);
@@ -171,7 +179,8 @@ async fn a_peer_that_exceeds_its_credit_loses_the_tunnel() {
 #[tokio::test(start_paused = true)]
 async fn an_earlier_version_loses_the_oldest_stalled_tunnels_of_its_largest_group() {
     for (flow, most) in [(Flow::Quic, QUIC_STALLS), (Flow::Yamux, YAMUX_STALLS)] {
-        let (unread, mut pairs) = (Unread::default(), Vec::new());
+        let unread = Unread::default();
+        let mut pairs = Vec::new();
         for number in 0..most + 2 {
             let (mut far, near) = duplex(1024);
             let near = tunnel(near, flow, &unread, number.min(1) as u8);
@@ -192,7 +201,8 @@ async fn an_earlier_version_keeps_all_tunnels_whose_readers_keep_up() {
     let unread = Unread::default();
     let transfers = (0..4 * QUIC_STALLS).map(|_| async {
         let (mut far, near) = duplex(64 << 10);
-        let (mut near, mut piece) = (tunnel(near, Flow::Quic, &unread, 1), vec![0; 16 << 10]);
+        let mut near = tunnel(near, Flow::Quic, &unread, 1);
+        let mut piece = vec![0; 16 << 10];
         tokio::spawn(async move { fill(&mut far).await });
         for _ in 0..64 {
             sleep(Duration::from_millis(10)).await;
@@ -219,9 +229,12 @@ proptest! {
         run(async {
             let data = |side: usize| (0..writes[side].iter().map(|write| write.0).sum()).map(|at: usize| (at % 251) as u8);
             let (one, other) = pair(duplex(pipe), &Unread::default(), 1);
-            let (writes, data) = (&writes, &data);
+            let writes = &writes;
+            let data = &data;
             let ends = [one, other].into_iter().enumerate().map(|(side, tunnel)| async move {
-                let ((mut reader, mut writer), mut rest, mut read) = (split(tunnel), data(side), Vec::new());
+                let (mut reader, mut writer) = split(tunnel);
+                let mut rest = data(side);
+                let mut read = Vec::new();
                 let writing = async {
                     for (bytes, pause) in &writes[side] {
                         writer.write_all(&rest.by_ref().take(*bytes).collect::<Vec<_>>()).await.unwrap();
@@ -243,7 +256,8 @@ proptest! {
     #[test]
     fn any_frames_end_in_data_or_an_error(frames in prop::collection::vec((0..5_u8, 0..2_u8, any::<[u8; 2]>()), 0..40)) {
         run(async {
-            let (unread, (mut far, near)) = (Unread::default(), duplex(1 << 20));
+            let unread = Unread::default();
+            let (mut far, near) = duplex(1 << 20);
             let mut near = tunnel(near, Flow::Credit, &unread, 1);
             near.write_u8(0).await.unwrap();
             for (kind, high, [middle, low]) in frames {

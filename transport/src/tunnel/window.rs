@@ -42,7 +42,8 @@ enum State {
 
 impl Window {
     pub(super) const fn new(account: Account) -> Self {
-        let (size, credit) = (LEAST_WINDOW, LEAST_WINDOW);
+        let size = LEAST_WINDOW;
+        let credit = LEAST_WINDOW;
         Self { account, size, credit, unread: 0, read_since_renewal: 0, read_since_wait: 0, state: State::New }
     }
 
@@ -119,7 +120,8 @@ impl Window {
     }
 
     fn renew(&mut self, need: Need, wanted: usize) -> usize {
-        let (held, above_least) = (self.credit + self.unread, |bytes: usize| bytes.saturating_sub(LEAST_WINDOW));
+        let held = self.credit + self.unread;
+        let above_least = |bytes: usize| bytes.saturating_sub(LEAST_WINDOW);
         self.size = LEAST_WINDOW + self.account.resize(need, above_least(wanted), above_least(held));
         let granted = self.size.saturating_sub(held);
         self.credit += granted;

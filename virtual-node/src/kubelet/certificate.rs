@@ -94,8 +94,8 @@ impl Certificate {
     /// Requests a certificate from each signer until one signs it; returns how long it is valid.
     async fn request(&self, client: &Client) -> Result<Duration, Failure> {
         let requests = Api::<CertificateSigningRequest>::all(client.clone());
-        let (mut pending, mut failure) =
-            (Vec::new(), Failure::from("none of the cluster's signers accepted the certificate signing request"));
+        let mut pending = Vec::new();
+        let mut failure = Failure::from("none of the cluster's signers accepted the certificate signing request");
         for (signer, limit) in SIGNERS.into_iter().zip([SIGNER_TIMEOUT, SIGNATURE_TIMEOUT]) {
             match self.submit(&requests, signer).await {
                 Ok(request) => pending.push(request),

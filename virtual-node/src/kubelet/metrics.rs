@@ -83,7 +83,8 @@ fn written(now: Time, times: &CpuTimes, known: &[(RemotePod, PodUsage)]) -> Stri
     let mut metric = |name: &str, kind: &str, value: &dyn Fn(&RemotePod, &ContainerUsage) -> Option<String>| {
         let _ = writeln!(text, "# TYPE {name} {kind}");
         for (remote, usage) in known {
-            let (namespace, pod) = (remote.pod.namespace().unwrap_or_default(), remote.pod.name_any());
+            let namespace = remote.pod.namespace().unwrap_or_default();
+            let pod = remote.pod.name_any();
             for container in &usage.containers {
                 let Some(value) = value(remote, container) else { continue };
                 let name_of = &container.name;
@@ -120,7 +121,9 @@ mod tests {
 
     #[test]
     fn rate_adds_up_to_processor_time() {
-        let (times, pod, start) = (CpuTimes::default(), PodId(IntentId([1; 16])), Time(1_000_000));
+        let times = CpuTimes::default();
+        let pod = PodId(IntentId([1; 16]));
+        let start = Time(1_000_000);
         let usage = |cpu_rate| ContainerUsage { name: "main".to_owned(), cpu_rate, ..ContainerUsage::default() };
         assert_eq!(times.of(start, pod, &usage(500)), 1000);
         assert_eq!(times.of(start + Span::secs(10), pod, &usage(500)), 6000);

@@ -18,7 +18,9 @@ pub(super) fn allocatable(
     daemon_pods: &[PodSize],
 ) -> Resources {
     let free = capacity.saturating_sub(&sum(running.iter().map(|pod| pod.limits)));
-    let (mut left, mut further, mut unused) = (free, 0, Resources::default());
+    let mut left = free;
+    let mut further = 0;
+    let mut unused = Resources::default();
     for PodSize { requests, limits } in daemon_pods {
         further += 1;
         let (rest, used) = left.checked_sub(limits).map_or((left, Resources::default()), |rest| (rest, *limits));
@@ -91,7 +93,8 @@ mod tests {
 
     #[test]
     fn pod_of_a_daemon_set_has_capacity_beside_the_others() {
-        let (agent, web) = (size(10, 1), size(50, 1));
+        let agent = size(10, 1);
+        let web = size(50, 1);
         let pods = |memory: u64| {
             let capacity = Resources { memory: Quantity::bytes(memory << 20), ..size(60, 2) };
             let agent = PodSize { requests: agent, limits: agent };

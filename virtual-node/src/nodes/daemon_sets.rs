@@ -53,7 +53,8 @@ impl DaemonPod {
             return None;
         }
         let follows_gpus = GpuRequest::of(spec).needless_label().is_some();
-        let (requests, reaches_liqo) = (kubernetes::requested(spec), reaches_liqo(spec));
+        let requests = kubernetes::requested(spec);
+        let reaches_liqo = reaches_liqo(spec);
         Some(Self { requests, capacity: capacity_request(&pod).ok(), follows_gpus, reaches_liqo, needs_room: false })
     }
 

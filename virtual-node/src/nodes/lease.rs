@@ -36,7 +36,8 @@ pub(super) async fn renew_regularly(context: Arc<Context>, node: Arc<Node>) {
     }
 }
 async fn renew(context: &Context, node: &Node) -> Result<(), Error> {
-    let (name, owner) = (node.name_any(), node.owner_ref(&()));
+    let name = node.name_any();
+    let owner = node.owner_ref(&());
     let lease = Lease {
         metadata: ObjectMeta {
             name: Some(name.clone()),

@@ -91,7 +91,8 @@ impl Liqo {
         self.follow_pods(&slices).await;
         let pods = self.pods.iter().map(|(id, pods)| (*id, pods.all())).collect();
         let objects = LiqoObjects { slices, nodes: self.nodes.all(), pods };
-        let (now, mut actions) = (self.context.now(), Vec::new());
+        let now = self.context.now();
+        let mut actions = Vec::new();
         for step in self.manager.decide(now, &observed.claims, &observed.pending, &objects) {
             match with_timeout(self.carry_out(step, &mut actions)).await {
                 // The next decision sees the object as it is.
@@ -111,7 +112,8 @@ impl Liqo {
 
     /// Returns the slices of this program; `None` if the API server doesn't tell.
     async fn slices(&mut self) -> Option<Vec<Arc<DynamicObject>>> {
-        let (client, own) = (&self.context.client, format!("{OWNER}={}", self.context.settings.owner));
+        let client = &self.context.client;
+        let own = format!("{OWNER}={}", self.context.settings.owner);
         self.nodes.ready().await;
         if self.slices.is_none() {
             // A watch would wait for ever in a cluster without Liqo.
@@ -140,7 +142,9 @@ impl Liqo {
         };
         let new: Vec<_> = observed.claims.iter().filter(is_new).collect();
         self.choices.retain(|id, _| new.iter().any(|claim| claim.id == *id));
-        let (context, namespace, mut open) = (&self.context, &self.namespace, Vec::new());
+        let context = &self.context;
+        let namespace = &self.namespace;
+        let mut open = Vec::new();
         for claim in new {
             let first = || Choice::Open(context.now(), own.pods_of(&claim.id).map(<[_]>::to_vec));
             let Choice::Open(since, uids) = self.choices.entry(claim.id).or_insert_with(first).clone() else {
@@ -193,7 +197,8 @@ impl Liqo {
 
     /// Carries out a step, or adds it to the actions.
     async fn carry_out(&self, step: Step, actions: &mut Vec<Action>) -> Result<(), Error> {
-        let (client, parameters) = (&self.context.client, PatchParams::default());
+        let client = &self.context.client;
+        let parameters = PatchParams::default();
         let slices = |slice: &DynamicObject| Kind::ResourceSlice.beside(client, slice);
         let result = match step {
             Step::Act(action) => {

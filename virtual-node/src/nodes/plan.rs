@@ -59,7 +59,8 @@ pub(crate) fn plan(
     size: &Resources,
     is_due: impl Fn(&str) -> bool,
 ) -> (Vec<Purchase>, Vec<String>) {
-    let (mut purchases, mut too_large): (Vec<Purchase>, _) = (Vec::new(), Vec::new());
+    let mut purchases: Vec<Purchase> = Vec::new();
+    let mut too_large = Vec::new();
     for request in requests {
         let CapacityRequest { uid, resources, place, max_price, max_gpu_price, needs_own_node, .. } = request;
         let is_usable = |it: &&mut Coming| {
@@ -168,7 +169,8 @@ mod tests {
     fn purchase_has_room_for_smaller_pods_that_the_scheduler_may_bind_there() {
         let requests = [request("small", 1, None), request("same", 4, None), request("large", 4, None)];
         let purchase = |size: &Resources| {
-            let (resources, pods) = (cores(4), vec!["large".to_owned()]);
+            let resources = cores(4);
+            let pods = vec!["large".to_owned()];
             let mut purchase = Purchase { resources, pods, ..Purchase::default() };
             purchase.add_smaller(&requests, &["large".to_owned()], size);
             (purchase.resources.cpu, purchase.pods.join(" "))

@@ -70,7 +70,8 @@ impl Purchases {
 
     /// Returns whether to wait for more pods that need a node.
     fn awaits_more(&mut self, now: Time, waiting: usize) -> bool {
-        let (last, before) = (self.burst.0, std::mem::replace(&mut self.burst.1, waiting));
+        let last = self.burst.0;
+        let before = std::mem::replace(&mut self.burst.1, waiting);
         waiting > before && last.is_some_and(|last| now.since(last) < BURST_TIME)
     }
 
@@ -167,7 +168,8 @@ impl Purchases {
             let time = now.0.to_le_bytes();
             let parts: Vec<_> = purchase.pods.iter().map(String::as_bytes).chain([&time[..]]).collect();
             let id = IntentId::derive("virtual node", &parts);
-            let (pods, intent) = (purchase.pods.clone(), intent(&id, purchase, limits));
+            let pods = purchase.pods.clone();
+            let intent = intent(&id, purchase, limits);
             if intent.ceiling.zip(intent.gpu_ceiling).is_some_and(|(all, each)| all.currency != each.currency) {
                 let reason = "the maximum prices for the pod's virtual node and for each GPU are in different \
                      currencies: use the same currency";

@@ -64,7 +64,8 @@ mod tests {
             Effect::Rear(ToRear::Acquire { request, .. } | ToRear::LookUp { request, .. }) => Some(*request),
             _ => None,
         });
-        let (request, contract) = (request.unwrap_or(RequestId(0)), ContractId([3; 16]));
+        let request = request.unwrap_or(RequestId(0));
+        let contract = ContractId([3; 16]);
         let price = "0.1EUR/h".parse().unwrap_or_else(|_| unreachable!());
         let ready = ToOrchestrator::Ready {
             request,

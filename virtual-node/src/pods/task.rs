@@ -85,7 +85,9 @@ impl PodTask {
             } else if !observed.is_removed {
                 self.context.pods.remove(pod);
             }
-            let (mut is_due, mut has_failed, had_stopped) = (false, false, self.has_stopped);
+            let mut is_due = false;
+            let mut has_failed = false;
+            let had_stopped = self.has_stopped;
             for action in actions {
                 let is_start = action == Action::Start;
                 let is_end = matches!(action, Action::Confirm | Action::Forget);
@@ -198,7 +200,8 @@ impl PodTask {
             return;
         }
         let sent = FileState::Known(files.digest, started);
-        let (contract, workload) = (self.contract, self.id.workload());
+        let contract = self.contract;
+        let workload = self.id.workload();
         match self.context.pool.refresh(contract, &workload, files.volumes, files.bundle).await {
             Ok(()) => self.files = sent,
             Err(refusal) => {

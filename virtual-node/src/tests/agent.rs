@@ -142,7 +142,8 @@ impl State {
 
     /// Lets the provider run a pod, unless it does already.
     fn run(&mut self, id: &IntentId) {
-        let (intent, workload) = (&self.pods[id], workload_of(id));
+        let intent = &self.pods[id];
+        let workload = workload_of(id);
         let Image::Pod(pod) = &intent.workloads[0].workload.image else { return };
         let is_too_large = intent.workloads[0].workload.resources.cpu == Quantity::MAX;
         if self.is_provider_lost
@@ -260,7 +261,8 @@ impl Pool for Agent {
         mut names: watch::Receiver<BTreeSet<String>>,
         reports: mpsc::Sender<(String, PodReport)>,
     ) -> Result<(), Refusal> {
-        let (mut changes, mut sent) = (self.changes(), BTreeMap::new());
+        let mut changes = self.changes();
+        let mut sent = BTreeMap::new();
         loop {
             changes.mark_unchanged();
             let wanted = names.borrow_and_update().clone();
@@ -297,7 +299,8 @@ impl Pool for Agent {
     }
 
     async fn call(&self, _: ContractId, pod: &str, call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
-        let (upgrade, is_usage) = (call.upgrade.clone(), call.action == PodAction::Usage);
+        let upgrade = call.upgrade.clone();
+        let is_usage = call.action == PodAction::Usage;
         self.change(|state| state.calls.push((pod.to_owned(), call)));
         let Some(upgrade) = upgrade else {
             let (mut provider, stream) = duplex(64);

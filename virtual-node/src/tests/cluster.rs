@@ -85,7 +85,8 @@ impl Cluster {
             clock: Arc::clone(&self.clock),
         };
         let started = VirtualNodes::new(self.api.client(), settings, Arc::clone(&self.agent) as _).await.unwrap();
-        let (context, services) = (Arc::clone(&started.context), started.cluster_services());
+        let context = Arc::clone(&started.context);
+        let services = started.cluster_services();
         let running = AbortOnDropHandle::new(tokio::spawn(started.run()));
         self.program = Some(Program { context, services, _running: running });
     }
@@ -171,7 +172,8 @@ impl Cluster {
 
     /// Waits for a condition, which the API server or the agent fulfils.
     pub(crate) async fn until(&self, claim: &str, is_fulfilled: impl Fn() -> bool) {
-        let (mut objects, mut agent) = (self.api.changes(), self.agent.activity());
+        let mut objects = self.api.changes();
+        let mut agent = self.agent.activity();
         let waiting = async {
             while !is_fulfilled() {
                 tokio::select! {

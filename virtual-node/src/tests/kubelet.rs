@@ -193,7 +193,8 @@ async fn api_server_runs_a_command_by_its_certificate() {
 
 /// Returns the authority of a cluster's certificates, and the certificate of a user with rights.
 fn certificates() -> (String, Identity) {
-    let (authority_key, key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    let authority_key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate().unwrap();
     let mut authority = CertificateParams::default();
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let authority = authority.self_signed(&authority_key).unwrap();

@@ -57,7 +57,8 @@ async fn tables_are_visible_although_the_api_server_failed_at_the_start() {
 #[tokio::test(start_paused = true)]
 async fn deletion_of_a_nodes_intent_ends_its_pods_first() {
     let cluster = cluster().await;
-    let (id, claim) = (cluster.id("web"), claim(&cluster));
+    let id = cluster.id("web");
+    let claim = claim(&cluster);
     cluster.agent.lose_provider();
     cluster.delete(&claim);
     cluster.until("its pod is being stopped", || cluster.agent.state().lost_stops >= 1).await;

@@ -59,7 +59,8 @@ async fn event(cluster: &mut Cluster, random: &mut Rng, number: u64) {
 async fn random_events_leave_no_pod_behind() {
     let first = std::env::var("PROPTEST_RNG_SEED").map_or(0, |seed| seed.parse().unwrap());
     for seed in first..first + SEEDS {
-        let (mut cluster, mut random) = (Cluster::start().await, Rng::from_number(seed));
+        let mut cluster = Cluster::start().await;
+        let mut random = Rng::from_number(seed);
         for number in 0..EVENTS {
             event(&mut cluster, &mut random, number).await;
         }

@@ -29,7 +29,8 @@ async fn purchase_continues_after_a_restart() {
 #[tokio::test(start_paused = true)]
 async fn stop_survives_a_restart_of_the_program_and_the_agent() {
     let mut cluster = Cluster::with_pod("web").await;
-    let (id, path) = (cluster.id("web"), format!("{PODS}/web"));
+    let id = cluster.id("web");
+    let path = format!("{PODS}/web");
     cluster.agent.lose_provider();
     cluster.delete(&path);
     cluster.until("the provider misses the stop", || cluster.agent.state().lost_stops >= 1).await;
@@ -69,7 +70,8 @@ async fn stop_after_a_forced_deletion_survives_a_restart() {
 #[tokio::test(start_paused = true)]
 async fn successor_of_the_same_name_keeps_its_entry() {
     let cluster = Cluster::with_pod("web").await;
-    let (before, pods) = (cluster.id("web"), &cluster.context().pods);
+    let before = cluster.id("web");
+    let pods = &cluster.context().pods;
     force(&cluster);
     cluster.create("web");
     cluster.until_running("web").await;

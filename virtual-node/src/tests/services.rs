@@ -94,7 +94,8 @@ async fn endpoints_of_an_earlier_run_are_removed_and_others_stay() {
         cluster.api.create(&path, json!({"metadata": {"labels": labels}})).unwrap();
         path
     };
-    let (own, other) = (create("own", "me"), create("other", "you"));
+    let own = create("own", "me");
+    let other = create("other", "you");
     cluster.restart().await;
     cluster.until_gone(&own).await;
     assert!(cluster.api.find(&other).is_some());

@@ -97,7 +97,8 @@ impl Tokens {
 
     /// Returns the rights of a token; `None` for one that is unknown or has expired.
     pub(crate) fn caller(&self, sent: &str) -> Option<Caller> {
-        let (hash, now) = (Digest::of(sent.as_bytes()), (self.clock)());
+        let hash = Digest::of(sent.as_bytes());
+        let now = (self.clock)();
         if same(sent.as_bytes(), self.admin.as_bytes()) {
             return Some(Caller { name: None, scope: Scope::Admin, user: None, hash });
         }
@@ -169,7 +170,9 @@ impl Tokens {
         let created = (self.clock)();
         let expires = created + ttl;
         let hash = Digest::of(secret.as_bytes());
-        let (code, login, is_of_this_run) = (None, None, true);
+        let code = None;
+        let login = None;
+        let is_of_this_run = true;
         let new = StoredToken {
             name: name.clone(),
             scope,

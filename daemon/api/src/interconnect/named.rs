@@ -44,7 +44,8 @@ impl NamedOperator<'_> {
                  `tombolo federator set` first",
             ));
         };
-        let (id, country) = (own.id.to_string(), own.country.to_string());
+        let id = own.id.to_string();
+        let country = own.country.to_string();
         let checks = [
             ("operator", self.operator, own.operator.as_str()),
             ("federation id", self.federation, id.as_str()),
@@ -84,7 +85,8 @@ impl InterconnectBody {
     /// When the call names no partner, or its name and id belong to different ones.
     pub(super) async fn partner(&self, state: &State) -> Result<NamedPartner, Problem> {
         let named = text(&self.name).or(text(&self.federationname)).map(str::to_owned);
-        let (id, operator) = (text(&self.federationid).map(str::to_owned), text(&self.operatorid).map(str::to_owned));
+        let id = text(&self.federationid).map(str::to_owned);
+        let operator = text(&self.operatorid).map(str::to_owned);
         let Some(written) = named else {
             let wanted = id.clone().ok_or_else(|| Problem::malformed("missing federation name"))?;
             let query = move |managers: &Managers, _: Time| {

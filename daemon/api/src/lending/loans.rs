@@ -41,7 +41,11 @@ pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Len
     let (node, id) = machine(&state, body.node.as_deref()).await?;
     let nodes = Nodes::Listed([node].into());
     zones::check_members(&state, [node].into()).await?;
-    let (geo, city, region, locality, country) = (None, None, None, None, None);
+    let geo = None;
+    let city = None;
+    let region = None;
+    let locality = None;
+    let country = None;
     let extensions = Extensions::new();
     let info = ZoneInfo { id: id.clone(), geo, city, state: region, locality, country, nodes: 1, extensions };
     let whole = body.limit.map(|limit| limit.or(Quota::UNLIMITED));
@@ -71,7 +75,9 @@ pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Len
     }
     let (loan, others) = find(&state, &id, borrower).await?;
     let loan = loan.ok_or_else(unexpected_result)?;
-    let (mut other_zones, mut reconnection, mut inherits) = (Vec::new(), None, false);
+    let mut other_zones = Vec::new();
+    let mut reconnection = None;
+    let mut inherits = false;
     if !loan.is_pool {
         other_zones = shared_zones(&state, node, loan.to.clone()).await?;
         other_zones.retain(|zone| zone != id.as_str());
@@ -182,7 +188,8 @@ pub(crate) async fn end(state: State, Json(body): Json<EndLoanBody>) -> Answer<L
     };
     let kept = if node == state.0.id { Some(state.0.agent.read(count).await?) } else { None };
     let mut other_zones = shared_zones(&state, node, to.clone()).await?;
-    let (id, borrower) = (zone.clone(), to.clone());
+    let id = zone.clone();
+    let borrower = to.clone();
     let query = move |managers: &Managers, _| {
         managers.federation.loans(&id).into_iter().find(|it| it.borrower == borrower)?.pool
     };
@@ -225,7 +232,8 @@ async fn end_for_pool(state: &State, zone: ZoneId, pool: PoolView) -> Answer<Loa
     let _ = timeout(END_TIMEOUT, ended).await;
     let (_, others) = find(state, &zone, Borrower::Pool(&pool.name)).await?;
     let still_lent_to = others.into_iter().filter(|it| it.partner && !it.is_pool).map(|it| it.to).collect();
-    let (to, other_zones) = (pool.name, Vec::new());
+    let to = pool.name;
+    let other_zones = Vec::new();
     Ok(axum::Json(LoanEnded {
         through_pool: None,
         still_lent_to,
@@ -247,7 +255,8 @@ fn keys_of(managers: &Managers, borrower: &str) -> BTreeSet<DomainKey> {
 
 /// Returns what a borrower occupies on this machine under a loan, including kept data.
 async fn sales(state: &State, borrower: &str, zone: &ZoneId) -> Result<Vec<AllocationId>, Problem> {
-    let (borrower, zone) = (borrower.to_owned(), zone.clone());
+    let borrower = borrower.to_owned();
+    let zone = zone.clone();
     let query = move |managers: &Managers, _: Time| {
         let keys = keys_of(managers, &borrower);
         let is_meant =
@@ -319,7 +328,8 @@ async fn find(state: &State, zone: &ZoneId, borrower: Borrower<'_>) -> Result<(O
 async fn shared_zones(state: &State, node: NodeId, partner: String) -> Result<Vec<String>, Problem> {
     let me = state.0.id;
     let query = move |managers: &Managers, _: Time| {
-        let (interconnect, offers) = (managers.federation.interconnect(), offers_of(managers, node, me));
+        let interconnect = managers.federation.interconnect();
+        let offers = offers_of(managers, node, me);
         let link = interconnect.named(&partner).and_then(|partner| interconnect.link(&partner));
         let shared = interconnect.zones().filter(|(id, _)| link.is_some_and(|link| link.shared().any(|it| it == *id)));
         let with_machine = shared.filter(|(_, zone)| offers.iter().any(|offer| zone.nodes.contain(offer)));

@@ -33,7 +33,8 @@ pub(crate) async fn invite(
     Json(body): Json<PoolInvitationBody>,
 ) -> Answer<PoolInvitation> {
     limits::partner_name(&body.to)?;
-    let (before, ttl) = (find(&state, pool.clone()).await?, body.ttl());
+    let before = find(&state, pool.clone()).await?;
+    let ttl = body.ttl();
     if body.replace {
         operate(&state, OperatorCommand::ReplaceInPool { pool: before.id, name: body.to.clone() }).await?;
     }
@@ -42,7 +43,8 @@ pub(crate) async fn invite(
             .await?;
     let was_invited = before.invited.contains(&body.to);
     let reconnection = invitations::reconnection(&state, body.to, ttl).await?;
-    let (is_partner, reconnection) = (reconnection.is_some(), reconnection.filter(|_| token.is_none()));
+    let is_partner = reconnection.is_some();
+    let reconnection = reconnection.filter(|_| token.is_none());
     let addresses = token.as_ref().or(reconnection.as_ref().map(|(token, _)| token)).map(|it| &it.inviter.addresses);
     Ok(axum::Json(PoolInvitation {
         pool: find(&state, pool).await?,

@@ -33,7 +33,8 @@ pub(crate) async fn archive(state: State, Json(body): Json<ArchiveBody>) -> Answ
 
 pub(crate) async fn receipts(state: State, UrlQuery(query): UrlQuery<ReceiptQuery>) -> Answer<Vec<Receipt>> {
     let [from, to] = [query.from, query.to].map(|text| text.as_deref().map(month_of).transpose());
-    let (from, to) = (from.map_err(Problem::malformed)?, to.map_err(Problem::malformed)?);
+    let from = from.map_err(Problem::malformed)?;
+    let to = to.map_err(Problem::malformed)?;
     let read = move |managers: &Managers, now: Time| {
         let is_meant = |it: &federation::receipt::UsageStatement| {
             from.is_none_or(|from| from <= it.month)

@@ -67,7 +67,8 @@ fn calls(document: &Value) -> String {
         } else {
             names.iter().map(|name| format!("{}{name}=", if *name == names[0] { "?" } else { "&" })).collect()
         };
-        let (body, response) = (content(&operation["requestBody"]), content(&operation["responses"]["200"]));
+        let body = content(&operation["requestBody"]);
+        let response = content(&operation["responses"]["200"]);
         let scope = route.scope.map_or_else(String::new, |scope| scope.to_string());
         let row =
             format!("| `{} {}{query}` | {} | {body} | {response} | {scope} |\n", route.method, route.path, route.text);

@@ -244,7 +244,8 @@ async fn member_of(state: &State, id: &FederationId, name: &str) -> Result<Domai
     if let Ok(partner) = domain(state, name).await {
         return Ok(partner.key);
     }
-    let (id, wanted) = (*id, name.to_owned());
+    let id = *id;
+    let wanted = name.to_owned();
     let query = move |managers: &Managers, _: Time| {
         let members = &membership(managers, &id)?.members;
         let is_it = |(key, member): &(&DomainKey, &federation::governance::Member)| {
@@ -258,7 +259,8 @@ async fn member_of(state: &State, id: &FederationId, name: &str) -> Result<Domai
 
 /// Returns the id of a federation's network; of several with this name, the one that this domain uses.
 async fn network(state: &State, id: FederationId, name: &str) -> Result<Digest, Problem> {
-    let (me, wanted) = (state.0.domain, name.to_owned());
+    let me = state.0.domain;
+    let wanted = name.to_owned();
     let query = move |managers: &Managers, _: Time| {
         let federation = membership(managers, &id)?;
         let any = || federation.networks.iter().find(|(_, network)| network.name == wanted);

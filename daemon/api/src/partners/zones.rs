@@ -208,7 +208,8 @@ pub(crate) async fn share_with_federation(
     Path((zone, which)): Path<(String, String)>,
     Json(body): Json<FederationShareBody>,
 ) -> Answer<Done> {
-    let (zone, limit) = (parsed(&zone)?, body.limit.map(|limit| limit.or(Quota::UNLIMITED)));
+    let zone = parsed(&zone)?;
+    let limit = body.limit.map(|limit| limit.or(Quota::UNLIMITED));
     let federation = federation_of_supernode(&state, &which).await?;
     done(&state, OperatorCommand::ShareWithFederation { zone, federation, limit }).await
 }
@@ -302,7 +303,8 @@ fn table(managers: &Managers) -> Vec<Zone> {
     let partners = interconnect.links().filter(|(_, link)| link.federation(Role::Consumer) != Phase::Planned);
     let offered = partners.flat_map(|(_, link)| link.offered().map(move |(id, info)| (link, id, info)));
     let offered = offered.map(|(link, id, info)| {
-        let (phase, grant) = (link.registration(Role::Consumer, id), link.granted(id));
+        let phase = link.registration(Role::Consumer, id);
+        let grant = link.granted(id);
         let shown = zone_at(info, link.name(), ZoneState::from(&phase));
         let reason = if let Phase::Refused(why) = phase { Some(why) } else { None };
         let offered = OfferedZone {

@@ -91,7 +91,8 @@ pub fn read(
         let project = Project::new(vec![(source.name.clone().into(), source.text.clone())], None);
         return Ok(vec![read_compose(Project { name, ..project }, &Memory::default())?]);
     }
-    let (mut described, mut objects) = (Vec::new(), Vec::new());
+    let mut described = Vec::new();
+    let mut objects = Vec::new();
     for (number, Source { name, text }) in sources.into_iter().enumerate() {
         if manifests::is_kubernetes(&text) {
             objects.push((name, text));

@@ -54,7 +54,8 @@ async fn check_architectures(state: &State, intent: &Intent) -> Result<(), Probl
     else {
         return Ok(());
     };
-    let (remedy, needed) = (rebuild_remedy(needed, offered), needed.join(" or "));
+    let remedy = rebuild_remedy(needed, offered);
+    let needed = needed.join(" or ");
     Err(Problem::malformed(format!(
         "the image of '{name}' is built for {needed}, but no known node has that architecture: {remedy}"
     )))

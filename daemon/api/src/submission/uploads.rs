@@ -33,7 +33,8 @@ pub(crate) async fn upload(state: State, Raw(bytes): Raw) -> Answer<Uploaded> {
 
 /// Stores the contents of ConfigMaps and Secrets for an intent that follows.
 pub(crate) async fn upload_bundle(state: State, Raw(bytes): Raw) -> Answer<Uploaded> {
-    let (size, bundles) = (bytes.len(), Arc::clone(&state.0.bundles));
+    let size = bytes.len();
+    let bundles = Arc::clone(&state.0.bundles);
     let digest = tokio::task::spawn_blocking(move || bundles.put(&bytes)).await??;
     Ok(axum::Json(Uploaded { digest, size }))
 }

@@ -286,7 +286,8 @@ impl ReadCache {
         if self.intents_at.is_none_or(|at| at < arrived) {
             let since = self.intents.latest;
             let read = move |managers: &Managers, now| {
-                let (changes, names) = (managers.orchestrator.changes(since), Names::new(managers, now));
+                let changes = managers.orchestrator.changes(since);
+                let names = Names::new(managers, now);
                 (changes.changed.iter().map(|view| names.providers(view)).collect(), changes)
             };
             let ((providers, changes), at) = self.read_tables(read).await?;

@@ -179,7 +179,8 @@ fn ambiguous<T>(kind: &str, wanted: &str, many: &[&NamedObject<T>]) -> String {
     });
     let listed: Vec<_> = listed.collect();
     let more = if many.len() > MAX_LISTED { format!(" and {} more", many.len() - MAX_LISTED) } else { String::new() };
-    let (count, listed) = (many.len(), listed.join(", "));
+    let count = many.len();
+    let listed = listed.join(", ");
     format!("'{}' matches {count} {kind}s: {listed}{more}; use one of these ids", shortened(wanted))
 }
 

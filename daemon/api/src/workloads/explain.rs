@@ -127,7 +127,8 @@ async fn workload(
         other => return Err(unexpected(&other)),
     };
     let Discovered { candidates, ruled_out, .. } = found;
-    let (wanted, matching) = (selector.clone(), candidates.clone());
+    let wanted = selector.clone();
+    let matching = candidates.clone();
     let read = move |managers: &Managers, now: Time| {
         let own = managers.federation.status(now).map(|own| (own.node, own.domain.key));
         let latencies = managers.discovery.endpoints().filter_map(|it| Some((it.node, it.round_trip_ms?))).collect();

@@ -152,7 +152,8 @@ pub(crate) async fn stored(
     Path(id): Path<String>,
     UrlQuery(StoredQuery { verify }): UrlQuery<StoredQuery>,
 ) -> Answer<StoredResults> {
-    let (id, jobs) = (resolve::intent(&state, &id).await?, jobs(&state)?);
+    let id = resolve::intent(&state, &id).await?;
+    let jobs = jobs(&state)?;
     tasks(&state, id).await?;
     let missing = check(jobs, id, verify).await?;
     let checkpoints = jobs.checkpoints(id).into_iter().filter_map(|(task, path)| {
@@ -172,7 +173,8 @@ pub(crate) async fn scattered(state: State, Path(id): Path<String>) -> Answer<Sc
 }
 
 pub(crate) async fn checkpoint(state: State, Path((id, task)): Path<(String, String)>) -> Result<Body, Problem> {
-    let (id, task) = (resolve::intent(&state, &id).await?, parsed::<u32>(&task)?);
+    let id = resolve::intent(&state, &id).await?;
+    let task = parsed::<u32>(&task)?;
     let absent = || Problem::not_found(format!("task {task} of workload {id} has no checkpoint"));
     let path = jobs(&state)?.checkpoints(id).remove(&task).ok_or_else(absent)?;
     tokio::fs::File::open(path).await.map(contents).map_err(|_| absent())
@@ -200,8 +202,10 @@ pub(crate) async fn results(
     Path(id): Path<String>,
     UrlQuery(ResultsQuery { after, task, wait_ms }): UrlQuery<ResultsQuery>,
 ) -> Answer<Results> {
-    let (id, jobs) = (resolve::intent(&state, &id).await?, jobs(&state)?);
-    let (version, wait) = (state.0.seen.of(&id), Duration::from_millis(wait_ms).min(MAX_WAIT));
+    let id = resolve::intent(&state, &id).await?;
+    let jobs = jobs(&state)?;
+    let version = state.0.seen.of(&id);
+    let wait = Duration::from_millis(wait_ms).min(MAX_WAIT);
     let TasksView { has_ended, resets_folder, count, .. } = tasks(&state, id).await?;
     let page = if has_ended {
         // The response follows all orders to store ends that the agent has counted.
@@ -222,7 +226,8 @@ pub(crate) async fn results(
 
 pub(crate) fn result(Entry { outcome, node, inline }: Entry, needs_reset: bool) -> TaskResult {
     let data = (!inline.is_empty()).then(|| BASE64_STANDARD.encode(inline));
-    let (mut details, failure) = (outcome.details, outcome.end.failure.map(daemon_views::jobs::failure));
+    let mut details = outcome.details;
+    let failure = outcome.end.failure.map(daemon_views::jobs::failure);
     if needs_reset && details.version.is_none() && failure.is_none() {
         details.notes.push(OLD_WORKER.to_owned());
     }
@@ -245,7 +250,8 @@ pub(crate) fn result(Entry { outcome, node, inline }: Entry, needs_reset: bool) 
 }
 
 pub(crate) async fn archive(state: State, Path((id, digest)): Path<(String, String)>) -> Result<Body, Problem> {
-    let (id, digest) = (resolve::intent(&state, &id).await?, parsed::<Digest>(&digest)?);
+    let id = resolve::intent(&state, &id).await?;
+    let digest = parsed::<Digest>(&digest)?;
     let file = tokio::fs::File::open(jobs(&state)?.archive(id, digest)).await;
     file.map(contents).map_err(|_| Problem::not_found(format!("workload {id} has no result {digest}")))
 }

@@ -189,7 +189,9 @@ impl SoldServices {
             return true;
         }
         sale.open = None;
-        let (lock, this, instance) = (Arc::clone(&sale.lock), Arc::clone(self), instance.clone());
+        let lock = Arc::clone(&sale.lock);
+        let this = Arc::clone(self);
+        let instance = instance.clone();
         self.tasks.spawn(async move {
             let _lock = lock.lock().await;
             let keeps_data = deletion.is_none() && this.has_own_account(instance.allocation);

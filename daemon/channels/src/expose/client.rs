@@ -257,7 +257,8 @@ mod tests {
             assert_eq!((copied.is_ok(), client.is_redirected()), (reaches, !reaches));
             drop(stream_end);
             client.redirect().await.unwrap();
-            let (mut received, mut response) = (String::new(), String::new());
+            let mut received = String::new();
+            let mut response = String::new();
             workload.read_to_string(&mut received).await.unwrap();
             browser.read_to_string(&mut response).await.unwrap();
             assert_eq!(received, if reaches { &request } else { "" });

@@ -37,7 +37,8 @@ impl Expose {
         destination: &Destination,
     ) -> Option<(OpenPort, SocketAddr)> {
         let claim = claim?;
-        let (owner, holder) = (owner.clone(), claim.holder.clone());
+        let owner = owner.clone();
+        let holder = claim.holder.clone();
         if !self.agent.read(move |managers, _| owner.succeeds(&holder, &managers.orchestrator)).await.ok()? {
             return None;
         }

@@ -59,7 +59,8 @@ impl Spread {
     ) -> io::Result<Box<dyn Stream>> {
         let mut failure = io::Error::new(io::ErrorKind::ConnectionRefused, "no replica is accepting connections");
         let trying = async {
-            let (mut changes, mut pause) = (self.ready.subscribe(), RETRY_PAUSES.0);
+            let mut changes = self.ready.subscribe();
+            let mut pause = RETRY_PAUSES.0;
             loop {
                 let order = self.order(&changes.borrow_and_update());
                 let patience = ACCEPT_TIMEOUT.min(max_wait / 2);
@@ -183,7 +184,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn connections_skip_failed_replicas_and_reach_the_others_in_turn() {
-        let (spread, replicas) = (Spread::default(), Replicas::default());
+        let spread = Spread::default();
+        let replicas = Replicas::default();
         spread.update(backends(&[GONE, SILENT, 80, 81]));
         let mut reached = Vec::new();
         for _ in 0..6 {
@@ -196,7 +198,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn connection_waits_for_a_replica_and_otherwise_gets_the_last_failure() {
-        let (spread, replicas) = (Spread::default(), Replicas::default());
+        let spread = Spread::default();
+        let replicas = Replicas::default();
         spread.update(backends(&[GONE]));
         assert_eq!(visit(&spread, &replicas).await.unwrap_err().to_string(), "it has gone");
         let (reached, ()) = tokio::join!(visit(&spread, &replicas), async { spread.update(backends(&[80])) });

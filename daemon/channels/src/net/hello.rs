@@ -63,7 +63,8 @@ mod tests {
 
     #[tokio::test]
     async fn waiting_succeeds_only_with_a_timely_hello() {
-        let (hellos, peer) = (HelloTracker::default(), NodeId([1; 32]));
+        let hellos = HelloTracker::default();
+        let peer = NodeId([1; 32]);
         assert!(
             !hellos.awaits_hello(&peer) && !hellos.wait(&peer).await,
             "must not wait for a peer that is not connected"

@@ -121,7 +121,8 @@ mod tests {
     #[test]
     fn remembered_addresses_are_read_after_a_restart() {
         let folder = tempfile::tempdir().unwrap();
-        let (file, addresses) = (folder.path().join("listened"), texts(&["/ip4/127.0.0.1/tcp/1", "/ip6/::1/tcp/2"]));
+        let file = folder.path().join("listened");
+        let addresses = texts(&["/ip4/127.0.0.1/tcp/1", "/ip6/::1/tcp/2"]);
         assert!(last(&file).is_empty(), "must be empty before the first run");
         std::fs::write(&file, "").unwrap();
         assert!(last(&file).is_empty() && file.exists(), "an empty file must not count as damaged");

@@ -41,7 +41,8 @@ const LOG_BUFFER: usize = 16 << 10;
 
 /// Writes the stored output of a workload, and all further lines if the reader follows it.
 async fn write_log(backends: Arc<Backends>, instance: String, lines: LogLines, mut writer: DuplexStream) {
-    let (mut known, mut next) = (Vec::new(), 0);
+    let mut known = Vec::new();
+    let mut next = 0;
     loop {
         let chunk = backends.read_log(&instance, next);
         if chunk.lines.is_empty() {

@@ -46,7 +46,8 @@ struct Direction {
 
 /// Joins the ends of two streams.
 pub(super) fn join<A, B>(one: A, other: B) -> (JointEnd<A>, JointEnd<B>) {
-    let (first, second) = (Arc::<Direction>::default(), Arc::<Direction>::default());
+    let first = Arc::<Direction>::default();
+    let second = Arc::<Direction>::default();
     let one = JointEnd { stream: one, own: Arc::clone(&first), other: Arc::clone(&second), grace: None };
     (one, JointEnd { stream: other, own: second, other: first, grace: None })
 }

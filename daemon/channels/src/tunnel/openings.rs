@@ -53,7 +53,8 @@ mod tests {
     fn a_workload_that_accepts_nothing_leaves_turns_to_others() {
         let openings = Openings::new();
         let take_all = |workload| std::iter::from_fn(|| openings.turn(workload).now_or_never()).collect::<Vec<_>>();
-        let (hung, other) = (take_all("hung"), take_all("other"));
+        let hung = take_all("hung");
+        let other = take_all("other");
         assert_eq!((hung.len(), other.len()), (48, 8));
         drop(hung);
         assert_eq!(take_all("third").len(), 48);

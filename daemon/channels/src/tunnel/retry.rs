@@ -21,7 +21,8 @@ where
     F: Future<Output = Result<T, Failure>>,
 {
     let mut deadline = pin!(sleep(max_wait));
-    let (mut pause, mut limit) = (FIRST_RETRY_PAUSE, FIRST_TIMEOUT);
+    let mut pause = FIRST_RETRY_PAUSE;
+    let mut limit = FIRST_TIMEOUT;
     loop {
         let failure = match timeout(limit, attempt()).await {
             Ok(Ok(reached)) => return Ok(reached),
@@ -45,7 +46,8 @@ pub(super) async fn while_busy<T, F>(max_wait: Duration, mut attempt: impl FnMut
 where
     F: Future<Output = Result<T, Failure>>,
 {
-    let (mut pause, mut waited) = (FIRST_RETRY_PAUSE, Duration::ZERO);
+    let mut pause = FIRST_RETRY_PAUSE;
+    let mut waited = Duration::ZERO;
     loop {
         match attempt().await {
             Err(Failure::ClosedEarly(_) | Failure::Busy) if waited < max_wait => {}

@@ -288,7 +288,8 @@ mod tests {
     #[tokio::test]
     async fn senders_of_datagrams_get_a_quarter_of_the_connections_until_their_streams_end() {
         let routers = Routers::new(Arc::default(), CancellationToken::new());
-        let (contract, peer) = (ContractId([7; 16]), Party { node: NodeId([1; 32]), addresses: Vec::new() });
+        let contract = ContractId([7; 16]);
+        let peer = Party { node: NodeId([1; 32]), addresses: Vec::new() };
         routers.install(Route {
             contract,
             side: Side::Consumer,

@@ -292,7 +292,8 @@ async fn receive(
         return Err(Failure::Refused(Refusal::new(Code::TooLarge, text)));
     }
     // Take the peer's slot first: a component that waits for it must not occupy one of the node's slots.
-    let (of_peer, of_node) = (router.module.for_size(size), state.modules.for_size(size));
+    let of_peer = router.module.for_size(size);
+    let of_node = state.modules.for_size(size);
     let slots = async { Ok::<_, AcquireError>((of_peer.acquire().await?, of_node.acquire().await?)) };
     let Ok(Ok(_slots)) = timeout(MODULE_SLOT_TIMEOUT, slots).await else {
         return Err(Failure::Refused(Refusal::from(Code::Overloaded).retry_after(RETRY_AFTER)));

@@ -358,7 +358,8 @@ fn route(side: Side) -> Route {
 
 /// Returns both ends, connected with each other but without routes.
 fn strangers(timeouts: Timeouts) -> (End, End) {
-    let (consumer, provider) = (End::new(CONSUMER, timeouts), End::new(PROVIDER, timeouts));
+    let consumer = End::new(CONSUMER, timeouts);
+    let provider = End::new(PROVIDER, timeouts);
     consumer.reaches(&provider);
     provider.reaches(&consumer);
     (consumer, provider)

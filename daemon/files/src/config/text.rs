@@ -90,7 +90,8 @@ impl Section {
 impl Config {
     /// Returns the text of the configuration file; [`read`](Self::read) parses it.
     pub fn to_text(&self) -> String {
-        let (mut values, defaults) = (table(self), table(&Self::default()));
+        let mut values = table(self);
+        let defaults = table(&Self::default());
         // Offers are written as tables, not as a plain key.
         values.remove("offer");
         let mut text = HEADER.to_owned();
@@ -220,7 +221,8 @@ mod tests {
 
     #[test]
     fn every_setting_is_written_once() {
-        let (mut there, mut written) = (Vec::new(), Vec::new());
+        let mut there = Vec::new();
+        let mut written = Vec::new();
         paths("", &table(&Config::default()), &mut there);
         there.retain(|path| path != "offer");
         // A key that is there twice is an error.
@@ -257,7 +259,8 @@ mod tests {
 
     #[test]
     fn changed_settings_are_active_and_read_back() {
-        let (config, text) = (changed(), changed().to_text());
+        let config = changed();
+        let text = changed().to_text();
         for line in ["api = \"127.0.0.1:7400\"", "ping-failures = 5", "lease = \"1s\"", "fit = 9", "[[offer]]"] {
             assert!(text.lines().any(|other| other == line), "{line} is not in:\n{text}");
         }

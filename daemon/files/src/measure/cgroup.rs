@@ -87,8 +87,11 @@ struct Mount<'a> {
 impl<'a> Mount<'a> {
     fn read(line: &'a str) -> Option<Self> {
         let (place, system) = line.split_once(" - ")?;
-        let (mut place, mut system) = (place.split(' ').skip(3), system.split(' '));
-        let (root, point, kind) = (place.next()?, place.next()?, system.next()?);
+        let mut place = place.split(' ').skip(3);
+        let mut system = system.split(' ');
+        let root = place.next()?;
+        let point = place.next()?;
+        let kind = system.next()?;
         Some(Self { root, point, kind, options: system.nth(1)? })
     }
 }

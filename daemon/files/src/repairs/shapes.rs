@@ -39,7 +39,8 @@ fn keep_if_shaped(file: &SmallFile, is_folder: bool) -> bool {
 
 fn check_members(folder: &Path, shape: Shape) {
     for member in fs::read_dir(folder).into_iter().flatten().flatten() {
-        let (file, name) = (SmallFile::one_of(folder, member.file_name()), member.file_name());
+        let file = SmallFile::one_of(folder, member.file_name());
+        let name = member.file_name();
         // The node names its members by ids and digests; others may be the operator's.
         let is_own = name.as_encoded_bytes().get(..SHORTEST_ID).is_some_and(|id| id.iter().all(u8::is_ascii_hexdigit));
         if !is_own || !keep_if_shaped(&file, shape == Shape::Folders) {

@@ -47,7 +47,8 @@ fn a_file_that_its_owner_moves_aside_is_reported_once() {
 
 #[test]
 fn the_tokens_of_the_api_and_of_the_registry_never_change_places() {
-    let (admin, reader) = ("a".repeat(64), "b".repeat(32));
+    let admin = "a".repeat(64);
+    let reader = "b".repeat(32);
     let (_dir, data) = started(&[("api.token", &admin), ("library/registry.token", &reader)]);
     let registry = data.library().join("registry.token");
     fs::write(data.api_token(), &reader).unwrap();

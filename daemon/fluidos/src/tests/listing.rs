@@ -114,7 +114,8 @@ fn offer_without_partitions_is_listed_only_if_a_node_may_have_all_of_it() {
 #[test]
 fn no_id_is_listed_twice_and_an_old_one_can_be_ordered() {
     let mut shop = Shop::new();
-    let (first, second) = (shop.list("").remove(0), shop.list("").remove(0));
+    let first = shop.list("").remove(0);
+    let second = shop.list("").remove(0);
     assert_ne!(first["flavorID"], second["flavorID"], "although the offer is the same");
     assert_eq!(shop.reserve(order(&first, json!({"cpu": "1"}))).unwrap()["flavorID"], first["flavorID"]);
 }

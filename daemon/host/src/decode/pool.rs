@@ -126,7 +126,8 @@ mod tests {
     #[test]
     fn a_peer_gets_a_limited_share_of_the_pool() {
         let pool = DecodePool::default();
-        let (one, other) = (NodeId([1; 32]), NodeId([2; 32]));
+        let one = NodeId([1; 32]);
+        let other = NodeId([2; 32]);
         let slots: Vec<_> = (0..PER_PEER).map(|_| pool.take_slot(one).unwrap()).collect();
         assert!(pool.take_slot(one).is_none());
         let others = pool.take_slot(other).unwrap();
@@ -138,7 +139,8 @@ mod tests {
 
     #[tokio::test]
     async fn large_garbage_is_malformed_and_too_much_at_once_is_overloaded() {
-        let (pool, peer) = (DecodePool::default(), NodeId([1; 32]));
+        let pool = DecodePool::default();
+        let peer = NodeId([1; 32]);
         let read = || pool.read_ask(peer, Protocol::Rear, vec![7; LARGE]);
         assert_eq!(read().await.unwrap_err().code(), Code::Malformed);
         let _slots: Vec<_> = (0..PER_PEER).map(|_| pool.take_slot(peer).unwrap()).collect();

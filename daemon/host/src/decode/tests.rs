@@ -41,7 +41,9 @@ fn forged<T: Signable>(signed: &Signed<T>) -> Signed<T> {
 
 fn credentials() -> Credentials {
     let key = DomainKey(domain().id().0);
-    let (issued, expires, extensions) = (Time(0), Time(9), Extensions::new);
+    let issued = Time(0);
+    let expires = Time(9);
+    let extensions = Extensions::new;
     let list = IssuerList {
         domain: Domain { key, name: "alpha".to_owned() },
         number: 1,
@@ -94,7 +96,9 @@ fn published() -> Signed<Published> {
         origin: FlavourId([8; 16]),
         expires_in: Span::secs(60),
     };
-    let (viewer, at, extensions) = (DomainKey([5; 32]), Time(1), Extensions::new());
+    let viewer = DomainKey([5; 32]);
+    let at = Time(1);
+    let extensions = Extensions::new();
     Signed::new(Published { by, viewer, at, flavour, extensions }, &issuer())
 }
 
@@ -113,7 +117,9 @@ fn hello(credentials: Option<Credentials>, descriptor: Option<Signed<Descriptor>
 }
 
 fn accept(credentials: Credentials, descriptor: Option<Signed<Descriptor>>) -> Request {
-    let (secret, addresses, extensions) = ([1; 16], Vec::new(), Extensions::new());
+    let secret = [1; 16];
+    let addresses = Vec::new();
+    let extensions = Extensions::new();
     Request::Accept(Accept { secret, credentials, descriptor, addresses, extensions })
 }
 
@@ -142,7 +148,9 @@ fn reserve(endorsement: Endorsement) -> Request {
         tunnel_key: [1; 32],
         extensions: Extensions::new(),
     };
-    let (now, deadline, extensions) = (Time(1), Span::secs(1), Extensions::new());
+    let now = Time(1);
+    let deadline = Span::secs(1);
+    let extensions = Extensions::new();
     Request::Reserve(Reserve { now, deadline, endorsement, order: Signed::new(order, &issuer()), extensions })
 }
 
@@ -198,7 +206,8 @@ fn requests_without_readable_signers_are_malformed() {
 #[test]
 fn responses_without_readable_signers_are_malformed() {
     let accepted = |credentials, descriptor| {
-        let (addresses, extensions) = (Vec::new(), Extensions::new());
+        let addresses = Vec::new();
+        let extensions = Extensions::new();
         Response::Accepted(Accepted { credentials, descriptor, addresses, extensions })
     };
     check(answered(accepted(credentials(), Some(descriptor()))), "ok");

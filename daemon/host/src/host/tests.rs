@@ -61,7 +61,8 @@ impl Executor for Idle {
 #[tokio::test]
 #[allow(clippy::disallowed_methods, reason = "the host reads the outputs to the end")]
 async fn response_that_becomes_durable_during_shutdown_reaches_its_caller() {
-    let (stop, (durable_sender, durable)) = (CancellationToken::new(), mpsc::unbounded_channel());
+    let stop = CancellationToken::new();
+    let (durable_sender, durable) = mpsc::unbounded_channel();
     let commit_log = SlowCommitLog {
         stop: stop.clone(),
         outputs: Mutex::default(),

@@ -84,7 +84,8 @@ impl Recognition {
         let (namesakes, partners) = found.map_err(|why| Unrecognised { why, namesake: None })?;
         let namesake = namesakes.first().filter(|_| namesakes.len() == 1).map(|only| only.partner);
         let refused = |why| Unrecognised { why, namesake };
-        let (this, candidate) = (self.clone(), next.clone());
+        let this = self.clone();
+        let candidate = next.clone();
         let deciding = move || choose(namesakes, &candidate, &this.roots(), &partners, now, expected);
         let turn = if expected.is_none() { self.turn.acquire().await.ok() } else { None };
         let chosen = tokio::task::spawn_blocking(deciding).await.unwrap_or(Err(NoRenewal::Unreadable));
@@ -150,7 +151,8 @@ fn choose(
     if namesakes.iter().any(has_key) {
         namesakes.retain(has_key);
     }
-    let (mut proven, mut why) = (Vec::new(), NoRenewal::Ambiguous);
+    let mut proven = Vec::new();
+    let mut why = NoRenewal::Ambiguous;
     for namesake in namesakes {
         match renewal::prove(namesake.certificates.vouched_chain(), next, roots, partners, now) {
             Ok(proof) => proven.push((namesake, proof)),

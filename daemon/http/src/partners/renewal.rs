@@ -106,7 +106,8 @@ pub(super) fn prove(
     partners: &[Vec<u8>],
     now: Time,
 ) -> Result<RenewalProof, NoRenewal> {
-    let (known, chain) = (borrowed(known), borrowed(&next.chain));
+    let known = borrowed(known);
+    let chain = borrowed(&next.chain);
     let (old, old_issuers) = known.split_first().ok_or(NoRenewal::NeverSeen)?;
     let (new, new_issuers) = chain.split_first().ok_or(NoRenewal::Unreadable)?;
     let facts = presented(&known).ok_or(NoRenewal::Unreadable)?.facts;

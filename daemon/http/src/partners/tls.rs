@@ -88,7 +88,9 @@ pub fn listen(
     let acceptor = TlsAcceptor::from(Arc::new(config));
     let mut listener = Bounded::with(listener, CONNECTIONS, IDLE_TIMEOUT);
     let (authenticated, ready) = mpsc::channel(CONNECTIONS);
-    let (ended, handshake_tasks, unknown) = (stop.clone(), tasks.clone(), Arc::clone(unknown));
+    let ended = stop.clone();
+    let handshake_tasks = tasks.clone();
+    let unknown = Arc::clone(unknown);
     let partners = identity.partners.clone();
     let handshakes = Arc::new(Handshakes::default());
     tasks.spawn(async move {
@@ -98,7 +100,9 @@ pub fn listen(
                 accepted = listener.accept() => accepted,
             };
             let Some(slot) = Handshakes::admit(&handshakes, Origin::of(from.ip())) else { continue };
-            let (acceptor, authenticated, partners) = (acceptor.clone(), authenticated.clone(), partners.clone());
+            let acceptor = acceptor.clone();
+            let authenticated = authenticated.clone();
+            let partners = partners.clone();
             let unknown = Arc::clone(&unknown);
             handshake_tasks.spawn(async move {
                 let Ok(Ok(mut stream)) = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await else {

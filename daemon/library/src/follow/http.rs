@@ -91,7 +91,8 @@ impl Library {
         name: &str,
         subscription: &mut Subscription,
     ) -> Result<(), Refusal> {
-        let (client, source) = (&mut gateway.client()?, CopySource::Gateway(gateway));
+        let client = &mut gateway.client()?;
+        let source = CopySource::Gateway(gateway);
         loop {
             let Some(list) = list_changes(client, subscription).await? else {
                 return self.ask_registry(client, &source, id, name, subscription).await;
@@ -172,7 +173,8 @@ async fn receive_piece(
             "the partner's registry doesn't support range requests, so it can't send parts of a file",
         ));
     }
-    let (mut body, mut at) = (response.into_body(), offset);
+    let mut body = response.into_body();
+    let mut at = offset;
     while at < end {
         let mut block = Vec::with_capacity(BLOCK);
         while block.len() < BLOCK && at + (block.len() as u64) < end {
@@ -184,7 +186,8 @@ async fn receive_piece(
                 Err(_) => return Err(Code::Timeout.into()),
             }
         }
-        let (target, length) = (Arc::clone(copy), block.len() as u64);
+        let target = Arc::clone(copy);
+        let length = block.len() as u64;
         on_disk(move || target.write(at, &block)).await?;
         at += length;
     }

@@ -50,7 +50,8 @@ impl Library {
         } else {
             vec![pattern.clone()]
         };
-        let (mut items, mut result) = (BTreeMap::new(), Ok(()));
+        let mut items = BTreeMap::new();
+        let mut result = Ok(());
         for item in known.iter().filter(|item| library::selects(pattern, item)) {
             match self.latest(client, item, *keep).await {
                 Ok((item, revisions)) => {
@@ -136,7 +137,8 @@ impl Library {
         let invalid = |error| Refusal::new(Code::Malformed, format!("{item}, {reference}: {error}"));
         let manifest = Manifest::parse(&bytes).map_err(invalid)?;
         let blob = Blob { digest: Digest::of(&bytes), size: bytes.len() as u64 };
-        let (store, now) = (self.0.store.clone(), self.0.clock.read());
+        let store = self.0.store.clone();
+        let now = self.0.clock.read();
         if store.touch(blob.digest, now).is_none() {
             on_disk(move || store.add(&bytes[..], now)).await?;
         }

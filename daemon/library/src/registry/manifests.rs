@@ -84,7 +84,8 @@ pub(super) async fn write(library: &Library, item: ItemName, reference: Referenc
     if blobs.len() > MAX_BLOBS {
         return Err(invalid(format!("a revision may have at most {MAX_BLOBS} blobs")));
     }
-    let (store, now) = (library.store().clone(), library.now());
+    let store = library.store().clone();
+    let now = library.now();
     on_disk(move || store.add(&bytes[..], now)).await?;
     let name = match reference {
         Reference::Revision(revision) => {

@@ -30,7 +30,8 @@ pub(super) async fn begin(library: &Library, item: ItemName, request: Request) -
     {
         return Ok(created(&item, digest));
     }
-    let (store, now) = (library.store().clone(), library.now());
+    let store = library.store().clone();
+    let now = library.now();
     let id = on_disk(move || store.begin_upload(now)).await?;
     if query.contains_key("digest") {
         return proceed(library, item, id, request).await;
@@ -40,7 +41,8 @@ pub(super) async fn begin(library: &Library, item: ItemName, request: Request) -
 
 /// Continues, ends, shows or cancels an upload.
 pub(super) async fn proceed(library: &Library, item: ItemName, id: UploadId, request: Request) -> Answer {
-    let (store, now) = (library.store().clone(), library.now());
+    let store = library.store().clone();
+    let now = library.now();
     let method = request.method().clone();
     match method {
         Method::GET => {
@@ -82,11 +84,13 @@ async fn append(library: &Library, id: UploadId, request: Request) -> Result<u64
     if announced != Some(0) {
         library.make_room(announced).await;
     }
-    let (store, now) = (library.store().clone(), library.now());
+    let store = library.store().clone();
+    let now = library.now();
     let library = library.clone();
     let storing = on_disk(move || {
         let mut append_all = || {
-            let (needed, free) = (announced.unwrap_or(0), store.free());
+            let needed = announced.unwrap_or(0);
+            let free = store.free();
             if needed > free {
                 return Err(StoreError::Full { needed, free });
             }

@@ -151,7 +151,8 @@ fn one_of(fact: Fact, values: &[String]) -> Result<Vec<GpuFilter>, String> {
 fn beyond(fact: Fact, is_above: bool, values: &[String]) -> Result<Vec<GpuFilter>, String> {
     let [value] = values else { return Err("the operators Gt and Lt need exactly one value".to_owned()) };
     let value = number(value)?;
-    let (next, last) = (value.saturating_add(1), value.saturating_sub(1));
+    let next = value.saturating_add(1);
+    let last = value.saturating_sub(1);
     let versions = match is_above {
         true => Bounds::AtLeast(version(&next.to_string())?),
         false => Bounds::AtMost(version(&format!("{last}.{LAST_MINOR}"))?),

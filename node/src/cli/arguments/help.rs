@@ -85,7 +85,8 @@ pub(crate) fn all_commands(arguments: &[OsString]) -> Option<clap::Error> {
 fn rows(command: &Command, names: &[&str]) -> String {
     let mut rows = String::new();
     for found in names.iter().filter_map(|name| command.find_subcommand(name)) {
-        let (name, about) = (found.get_name(), found.get_about().unwrap_or_default());
+        let name = found.get_name();
+        let about = found.get_about().unwrap_or_default();
         let _ = writeln!(rows, "  {LITERAL}{name:NAME_WIDTH$}{LITERAL:#}  {about}");
     }
     rows

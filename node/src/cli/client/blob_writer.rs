@@ -16,7 +16,8 @@ const PIECE: usize = 256 << 10;
 
 /// Blocks until the node has stored everything that `write` writes.
 pub(crate) fn upload(client: &Client, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> anyhow::Result<Blob> {
-    let (client, (sender, mut pieces)) = (client.clone(), mpsc::channel(4));
+    let client = client.clone();
+    let (sender, mut pieces) = mpsc::channel(4);
     let pieces = futures::stream::poll_fn(move |context| pieces.poll_recv(context));
     let (ended, running) = oneshot::channel();
     let request = tokio::spawn(async move {

@@ -69,7 +69,8 @@ pub(crate) fn print_confirmation(global: &Global, response: &Value, what: &str) 
             return terminal::escape_controls(what);
         }
         let text = reason.as_deref().unwrap_or("the partner has not answered yet");
-        let (what, text) = (terminal::escape_controls(what), terminal::escape_controls(text));
+        let what = terminal::escape_controls(what);
+        let text = terminal::escape_controls(text);
         format!("not confirmed yet: {what}\n  {text}; retrying until the partner confirms")
     })?;
     if let Some(note) = remark {

@@ -58,7 +58,8 @@ impl Stamp {
             Links::Followed => fs::metadata(path),
         };
         let found = found.ok().filter(Metadata::is_file)?;
-        let (modified, changed) = ((found.mtime(), found.mtime_nsec()), (found.ctime(), found.ctime_nsec()));
+        let modified = (found.mtime(), found.mtime_nsec());
+        let changed = (found.ctime(), found.ctime_nsec());
         Some(Self { inode: (found.dev(), found.ino()), size: found.len(), modified, changed })
     }
 }

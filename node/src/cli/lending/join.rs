@@ -133,7 +133,8 @@ async fn accept(client: &Client, body: &BorrowBody, lends: bool) -> anyhow::Resu
         && let Ok(response) = client.post("/v1/loans/reply", body).await
     {
         let InvitationReply { token, to } = response::read(&response)?;
-        let (to, then) = (to.cell(), if lends { ", and then repeat your `tombolo join` command" } else { "" });
+        let to = to.cell();
+        let then = if lends { ", and then repeat your `tombolo join` command" } else { "" };
         terminal::eprint_line(&format!(
             "note: if {to} can't be reached but this machine accepts incoming connections, send {to} this \
              command{then}:\ntombolo join {token}\n"
@@ -234,7 +235,8 @@ async fn note_unused_invitation(node: &ReadyNode<'_>) -> anyhow::Result<()> {
 
 /// Creates a node in the domain of a token, and starts it.
 async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow::Result<()> {
-    let (domain, text) = (token.domain.clone(), token.to_string());
+    let domain = token.domain.clone();
+    let text = token.to_string();
     let offers = token.role != Role::Catalogue && wants_to_offer(global, &domain.name.cell(), args)?;
     let is_new = ReadyNode::would_create(global)?;
     let mut node = ReadyNode::provide(global, &args.new, Domain::Join(token), offers).await?;

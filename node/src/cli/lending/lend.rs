@@ -277,7 +277,8 @@ async fn prepare(node: &mut ReadyNode<'_>, args: &LendArgs, offers: bool) -> any
 
 /// Prints the terms of the loan in the daemon's response, and returns that loan.
 async fn describe(global: &Global, node: &ReadyNode<'_>, args: &LendArgs, response: &Value) -> anyhow::Result<Lent> {
-    let (lent, is_this_machine): (Lent, _) = (response::read(response)?, args.node.is_none());
+    let lent: Lent = response::read(response)?;
+    let is_this_machine = args.node.is_none();
     let settings = node.settings()?.filter(|_| is_this_machine);
     let command = global.command(&format!("tombolo lend{}", option("--node", args.node.as_deref())));
     let status = is_this_machine.then_some(&node.status);
@@ -336,7 +337,9 @@ impl LendArgs {
     /// Returns the command with which a supernode makes this loan of a member's machine.
     fn for_member(&self, id: &str) -> String {
         let node = self.node.as_deref().or(Some(id)).filter(|_| self.pool.is_none() || self.to.is_none());
-        let (pool, to, limit) = (self.pool.as_deref(), self.to.as_deref(), self.limit.as_deref());
+        let pool = self.pool.as_deref();
+        let to = self.to.as_deref();
+        let limit = self.limit.as_deref();
         let options = [("--node", node), ("--pool", pool), ("--to", to), ("--limit", limit)];
         let options = options.map(|(name, value)| option(name, value)).concat();
         format!("tombolo lend{options}{}{}", self.amounts.options(), if self.replace { " --replace" } else { "" })

@@ -154,7 +154,8 @@ impl<'a> ReadyNode<'a> {
 
     /// Waits until the daemon has tested the network of its cluster, and made its offers.
     pub(super) async fn await_cluster(&mut self) -> anyhow::Result<()> {
-        let (watch, mut has_said) = (Stopwatch::start(), false);
+        let watch = Stopwatch::start();
+        let mut has_said = false;
         while self.status.cluster.as_ref().is_some_and(ClusterStatus::is_testing) && watch.elapsed() < CLUSTER_TIMEOUT {
             // After a restart, an earlier test still counts, and the offers follow within moments.
             if watch.elapsed() > 2 * TRIAL_INTERVAL && !std::mem::replace(&mut has_said, true) {

@@ -25,7 +25,8 @@ const MAX_FILES: usize = MAX_BLOBS - 2;
 
 pub(super) async fn publish(global: &Global, client: &Client, args: PublishArgs) -> anyhow::Result<()> {
     let PublishArgs { revision, paths, release, about } = args;
-    let (mut found, mut hidden) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut hidden = Vec::new();
     for path in &paths {
         let name = path.file_name().map(Path::new).unwrap_or(Path::new(""));
         find_files(&snapshot(path)?, name, path.is_dir(), &mut found, &mut hidden)?;
@@ -90,7 +91,8 @@ fn changed_meanwhile(paths: &[PathBuf]) -> anyhow::Error {
 
 /// Stores a file, unless the library has its content already. Returns its digest.
 async fn store(client: &Client, path: &Path) -> anyhow::Result<Digest> {
-    let (cannot, file) = (|| format!("cannot read {}", path.display()), path.to_owned());
+    let cannot = || format!("cannot read {}", path.display());
+    let file = path.to_owned();
     let reading = move || Digest::of_content(std::fs::File::open(file)?);
     let digest = tokio::task::spawn_blocking(reading).await?.with_context(cannot)?;
     if client.has(ApiPath::from("/v1/library/blobs").push_name("DIGEST", &digest.to_string())?).await? {

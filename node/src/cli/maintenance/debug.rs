@@ -141,7 +141,8 @@ async fn ask(global: &Global) -> (Vec<Entry>, Vec<String>) {
     let pretty = |value| serde_json::to_vec_pretty(&value).unwrap_or_default();
     let tables = tables.into_iter().chain(steps.await).map(|(name, value)| (name, value.map(pretty)));
     let texts = texts.into_iter().map(|(name, text)| (name, text.map(String::into_bytes)));
-    let (mut entries, mut missing) = (Vec::new(), Vec::new());
+    let mut entries = Vec::new();
+    let mut missing = Vec::new();
     for (name, bytes) in tables.chain(texts) {
         match bytes {
             Ok(bytes) => entries.push((name, bytes)),

@@ -67,7 +67,8 @@ pub(crate) async fn report(global: &Global) -> anyhow::Result<(String, Vec<u8>)>
 pub(crate) async fn doctor(global: &Global, args: &DoctorArgs) -> anyhow::Result<()> {
     let checks = all(global).await;
     let of = |outcome| checks.iter().filter(|check| check.result == outcome).count();
-    let (failed, warnings) = (of(Outcome::Failed), of(Outcome::Warning));
+    let failed = of(Outcome::Failed);
+    let warnings = of(Outcome::Warning);
     let ok = failed == 0 && (warnings == 0 || !args.strict);
     if global.json() {
         terminal::print_json(&Checkup { ok, checks })?;

@@ -48,7 +48,8 @@ pub(crate) fn obstacle(job: &Intent, tasks: &Tasks) -> Option<String> {
 }
 
 fn outcome(job: &Intent, tasks: &Tasks) -> String {
-    let (left, name) = (tasks.count.saturating_sub(tasks.succeeded + tasks.failed), full_name(job));
+    let left = tasks.count.saturating_sub(tasks.succeeded + tasks.failed);
+    let name = full_name(job);
     let mut text = format!("{} succeeded", tasks.succeeded);
     if let Some(first) = tasks.failures.first() {
         let alike = tasks.failures.iter().filter(|other| other.failure == first.failure).take(NAMED_FAILURES);

@@ -306,7 +306,8 @@ fn proposed(global: &Global, response: &Value) -> anyhow::Result<()> {
 }
 
 fn show(shown: &Federation) -> anyhow::Result<()> {
-    let (name, state) = (shown.name.cell(), shown.state.cell());
+    let name = shown.name.cell();
+    let state = shown.state.cell();
     terminal::print_line(&format!("{GOOD}{name}{GOOD:#} {state} {DIM}{}{DIM:#}", shown.id))?;
     if let Some(description) = shown.description.as_ref().filter(|text| !text.is_empty()) {
         terminal::print_line(&description.cell())?;

@@ -49,7 +49,8 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
         let Intent { id, .. } = client.read(path(name)?).await?;
         ids.extend((!ids.contains(&id)).then_some(id));
     }
-    let (watch, timeout) = (Stopwatch::start(), args.timeout.unwrap_or(TIMEOUT).to_std());
+    let watch = Stopwatch::start();
+    let timeout = args.timeout.unwrap_or(TIMEOUT).to_std();
     for id in &ids {
         request_deletion(&client, *id, args.delete_data, timeout).await?;
     }

@@ -103,7 +103,8 @@ async fn run(global: &Global, mut args: ExecArgs) -> anyhow::Result<()> {
     let stream = client.upgrade(path, command_client::upgrade_headers()).await?;
 
     let raw = (has_input && has_terminal).then(RawMode::enter).flatten();
-    let ((typed, input), (size, sizes)) = (mpsc::channel(QUEUE), watch::channel(None));
+    let (typed, input) = mpsc::channel(QUEUE);
+    let (size, sizes) = watch::channel(None);
     if has_input {
         // The thread ends with the program: nothing else interrupts its wait.
         thread::spawn(move || read_input(&typed));

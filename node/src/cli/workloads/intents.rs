@@ -180,7 +180,8 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
 
 /// Says where the data of an ended intent is, and names the commands for it.
 pub(crate) fn notes_of_kept(intent: &Intent) -> Vec<String> {
-    let (mut notes, id) = (places_of_kept(intent), intent.id);
+    let mut notes = places_of_kept(intent);
+    let id = intent.id;
     // These commands are for the whole intent.
     if !notes.is_empty() && (is_deleted(intent) || !is_live(intent)) {
         notes.push(format!("start it again with the data: tombolo intents restore {id}"));
@@ -250,7 +251,9 @@ fn print_event(IntentEvent { at, text, count, .. }: &IntentEvent) -> anyhow::Res
 /// Prints a step of the protocol.
 pub(crate) fn print_step(step: &Step) -> anyhow::Result<()> {
     let Step { step: number, node, manager, at_ms, what, .. } = step;
-    let (node, manager, what) = (short_node_id(node), manager.cell(), what.cell());
+    let node = short_node_id(node);
+    let manager = manager.cell();
+    let what = what.cell();
     Ok(terminal::print_line(&format!("{at_ms:>6} ms  step {number:>2}  {node:9}  {manager:4}  {DIM}{what}{DIM:#}"))?)
 }
 

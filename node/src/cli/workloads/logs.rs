@@ -162,7 +162,8 @@ impl Source<'_> {
     async fn lines(&mut self, from: u64, wait: Duration) -> anyhow::Result<Option<Value>> {
         let mut is_waiting = false;
         loop {
-            let (request, watch) = (self.request(from, wait)?, Stopwatch::start());
+            let request = self.request(from, wait)?;
+            let watch = Stopwatch::start();
             let error = match self.client.get(request).await {
                 Ok(response) => {
                     self.has_answered = true;

@@ -338,7 +338,8 @@ async fn print_notes(
     ids: &[IntentId],
     waits: bool,
 ) -> anyhow::Result<()> {
-    let (all, name) = (intents::named(client, &intent.name).await?, intent.name.cell());
+    let all = intents::named(client, &intent.name).await?;
+    let name = intent.name.cell();
     if !matches!(origin, Origin::Application { .. }) && all.iter().filter(|it| intents::is_live(it)).count() > 1 {
         terminal::eprint_line(&format!(
             "note: another workload named '{name}' is still active, but the name now refers to the new one; pass \
@@ -390,7 +391,8 @@ fn read_all(args: &SubmitArgs, files: &[PathBuf]) -> anyhow::Result<(Vec<Describ
                 bytes
             }
         };
-        let (digest, size) = (Digest::of(&bytes), bytes.len() as u64);
+        let digest = Digest::of(&bytes);
+        let size = bytes.len() as u64;
         components.insert(digest, bytes);
         Ok((digest, size))
     };

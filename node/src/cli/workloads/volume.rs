@@ -161,7 +161,8 @@ async fn resize(global: &Global, name: &str, size: Quantity) -> anyhow::Result<(
     let bytes = size.to_units();
     let restarts = volume.state == VolumeState::InUse && volume.size_bytes != Some(bytes);
     let effect = if restarts { format!("; {} is restarting", volume.workload) } else { String::new() };
-    let (name, size) = (&volume.name, cells::size(bytes));
+    let name = &volume.name;
+    let size = cells::size(bytes);
     let text = match volume.capacity_bytes.filter(|capacity| *capacity > bytes).map(cells::size) {
         Some(capacity) => format!(
             "set the size of {name} to {size}, but a Kubernetes cluster can't shrink a volume, so the volume takes up \

@@ -60,7 +60,8 @@ pub(crate) async fn wait(global: &Global, args: WaitArgs) -> anyhow::Result<()> 
         if has_ended && global.json() {
             terminal::print_line(&response.to_string())?;
         }
-        let (name, phase) = (intent.name.cell(), intent.phase.name().to_lowercase());
+        let name = intent.name.cell();
+        let phase = intent.phase.name().to_lowercase();
         if intent.phase == Phase::Succeeded {
             return if global.json() {
                 Ok(())

@@ -416,7 +416,8 @@ fn data_that_was_not_there_is_looked_for_again_within_seconds() {
 
 #[test]
 fn a_replica_of_an_earlier_version_is_protected_once_its_provider_is_upgraded() {
-    let (mut harness, request) = (Harness::new(), RequestId(1));
+    let mut harness = Harness::new();
+    let request = RequestId(1);
     harness.submit_intent(database());
     send(&mut harness, ToOrchestrator::LookedUp { request, local: None });
     harness.handle(ready(request, 5));

@@ -246,7 +246,8 @@ fn a_deletion_reaches_the_files_at_a_provider_that_was_away() {
 
 #[test]
 fn a_changed_container_leaves_nothing_to_return_to() {
-    let (mut harness, mut larger) = (running(service()), service());
+    let mut harness = running(service());
+    let mut larger = service();
     terms(&mut harness, Some(LONG));
     larger.workloads[0].workload.resources.cpu = Quantity::units(2);
     assert_eq!(requests_in(&update(&mut harness, larger)), ["look up 2", "respond 2"]);
@@ -260,7 +261,8 @@ fn a_changed_container_leaves_nothing_to_return_to() {
 
 #[test]
 fn a_single_replica_becomes_ephemeral_only_if_its_owner_gives_up_its_data() {
-    let (mut harness, mut ephemeral) = (with_volume(service()), service());
+    let mut harness = with_volume(service());
+    let mut ephemeral = service();
     ephemeral.workloads[0].workload.data = DataRules::default();
     assert!(requests_in(&update(&mut harness, ephemeral.clone()))[0].contains("--delete-data"));
     assert_eq!(keeps(&control(&mut harness, UserCommand::UpdateDeletingData(Box::new(ephemeral)))), [DELETED]);
@@ -268,7 +270,8 @@ fn a_single_replica_becomes_ephemeral_only_if_its_owner_gives_up_its_data() {
 
 #[test]
 fn more_disk_restarts_nothing() {
-    let (mut harness, mut intent) = (with_volume(service()), service());
+    let mut harness = with_volume(service());
+    let mut intent = service();
     intent.workloads[0].workload.data.disk = Quantity::bytes(9 << 30);
     let out = update(&mut harness, intent);
     assert_eq!(requests_in(&out), ["deploy 1 db contract 5", "respond 2"]);
@@ -277,7 +280,8 @@ fn more_disk_restarts_nothing() {
 
 #[test]
 fn a_named_volume_that_may_hide_that_of_the_image_is_reported_and_can_be_removed_again() {
-    let (mut harness, mut named) = (with_volume(service()), database());
+    let mut harness = with_volume(service());
+    let mut named = database();
     named.workloads[0].workload.data = DataRules::COMPOSE;
     update(&mut harness, named);
     confirm(&mut harness, 1);
@@ -300,7 +304,8 @@ fn a_container_gets_its_files_back_if_its_provider_has_room_at_once() {
 
 #[test]
 fn a_container_that_is_changed_during_a_drain_does_not_wait_for_its_files() {
-    let (mut harness, mut larger) = (running(service()), service());
+    let mut harness = running(service());
+    let mut larger = service();
     send(&mut harness, drain());
     larger.workloads[0].workload.resources.cpu = Quantity::units(2);
     assert!(requests_in(&update(&mut harness, larger)).contains(&"look up 3".to_owned()));
@@ -317,7 +322,8 @@ fn the_last_of_several_replicas_waits_for_its_volume() {
 
 #[test]
 fn a_stopped_replica_does_not_start_without_its_volume_after_a_change() {
-    let (mut ephemeral, mut moved) = (service(), service());
+    let mut ephemeral = service();
+    let mut moved = service();
     ephemeral.workloads[0].workload.data = DataRules::default();
     moved.place.domains = vec!["elsewhere".into()];
     for changed in [ephemeral, moved] {

@@ -242,7 +242,8 @@ fn ended_intents_make_room_for_new_ones_oldest_first() {
     let id = |number| IntentId([number; 16]);
     let submit = |harness: &mut Harness, number: u8| {
         harness.now = harness.now + Span::secs(1);
-        let (ticket, intent) = (Ticket(u64::from(number)), intent(&[("job", 1)]));
+        let ticket = Ticket(u64::from(number));
+        let intent = intent(&[("job", 1)]);
         let out = harness.handle(Input::Submit { ticket, id: id(number), intent, contract: None });
         let accepted = out.iter().any(|effect| matches!(effect, Effect::Respond { result: Ok(_), .. }));
         (accepted, out.iter().find_map(Effect::looks_up))

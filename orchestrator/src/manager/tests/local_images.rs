@@ -36,7 +36,9 @@ fn image_is_only_imported_for_providers_that_can_use_it() {
 fn running_application_keeps_its_route() {
     let imported = format!("library.internal/imported/app@sha256:{}", Digest([1; 32]));
     for (image, kept) in [("app", Route::Name), (&imported, Route::Library), (&pinned(), Route::OwnEngine)] {
-        let (mut harness, request, mut update) = (Harness::new(), RequestId(1), web("app"));
+        let mut harness = Harness::new();
+        let request = RequestId(1);
+        let mut update = web("app");
         let current = |harness: &Harness, update: &Intent| {
             harness.manager.updated_route(&ID, update, "app", Route::Library, harness.now)
         };

@@ -237,7 +237,9 @@ fn old_replica_keeps_its_local_port_until_a_replacement_with_open_ports_is_ready
         intent
     };
     let running = |request| Input::Manager(ToOrchestrator::Status { request, status: Status::Running });
-    let (mut harness, old, new) = (Harness::new(), RequestId(1), RequestId(2));
+    let mut harness = Harness::new();
+    let old = RequestId(1);
+    let new = RequestId(2);
     harness.submit_intent(version("web:1"));
     harness.handle(Input::Manager(ToOrchestrator::LookedUp { request: old, local: None }));
     harness.handle(ready(old, 1));

@@ -236,7 +236,8 @@ fn an_eviction_explains_the_wait_while_the_known_offer_still_looks_full() {
     for intent in [database(), server(1)] {
         let mut harness = running(intent);
         send(&mut harness, ToOrchestrator::Evicted { request: RequestId(1), refusal: Refusal::eviction("too loud") });
-        let (request, reason) = (RequestId(1), EndReason::Released);
+        let request = RequestId(1);
+        let reason = EndReason::Released;
         send(&mut harness, ToOrchestrator::Ended { request, reason, text: "released".to_owned() });
         refuse(&mut harness, 2, None);
         assert!(harness.view().standing.problem.unwrap().contains("too loud"));

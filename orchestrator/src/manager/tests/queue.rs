@@ -97,7 +97,8 @@ fn survey_tells_an_owner_that_preemption_would_not_free_the_storage() {
 
 #[test]
 fn survey_gives_every_job_in_the_queue_the_true_reason() {
-    let (mut harness, id) = (queued(job("out: results")), IntentId([99; 16]));
+    let mut harness = queued(job("out: results"));
+    let id = IntentId([99; 16]);
     harness.handle(Input::Submit { ticket: Ticket(1), id, intent: job("out: results"), contract: None });
     assert_eq!(harness.manager.intents_to_survey(), [(ID, true)]);
     let too_large = "the job is too large for the loan from ben: a task needs 2 cores, but the limit is cpu=1 ";
@@ -208,7 +209,8 @@ fn shortage_names_the_abilities_that_other_providers_lack() {
 #[test]
 fn job_keeps_its_worker_until_only_a_cluster_turns_up() {
     let mut harness = queued(job(""));
-    let (cluster, deadline) = (offering("oci", 4, 4, None), harness.view().standing.deadline);
+    let cluster = offering("oci", 4, 4, None);
+    let deadline = harness.view().standing.deadline;
     harness.now = harness.now + Span::millis(10);
     survey(&mut harness, &[absent(Access::Offline)]);
     survey(&mut harness, &[offering("oci tasks", 4, 0, None), cluster.clone()]);
@@ -261,7 +263,8 @@ fn job_that_loses_its_slots_gives_up_after_a_week_and_keeps_its_results() {
 #[test]
 fn reason_before_the_first_survey_has_no_byte_counts_or_cut_text() {
     for code in [rear_proto::Code::Unavailable, rear_proto::Code::QuotaExceeded] {
-        let (mut harness, mut intent) = (Harness::new(), job(""));
+        let mut harness = Harness::new();
+        let mut intent = job("");
         intent.workloads[0].workload.resources.storage = Quantity::bytes((2 << 30) + 12_345);
         let request = harness.submit_intent(intent)[0];
         harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));

@@ -131,7 +131,8 @@ fn chosen_port_belongs_to_the_workload_and_delays_it_while_it_is_taken() {
     assert_eq!(harness.spread().unwrap().0, LocalPort::Chosen(8080));
     assert_eq!(harness.manager.local_port(RequestId(1), "http"), LocalPort::Last(4001));
     harness.report_address(Err("the port is in use".to_owned()));
-    let (view, why) = (harness.view(), "workload 'web': cannot open port 'http' on this machine: the port is in use");
+    let view = harness.view();
+    let why = "workload 'web': cannot open port 'http' on this machine: the port is in use";
     assert_eq!((view.phase, view.reason.as_deref()), (Phase::Deploying, Some(why)));
     harness.report_address(Ok(url(8080)));
     assert_eq!((harness.view().phase, harness.view().reason), (Phase::Running, None));
@@ -183,7 +184,8 @@ fn after_setup(status: Status) -> Harness {
         component.workload.image = Image::Oci("shop".to_owned());
         component.workload.make_pod();
     }
-    let (mut harness, request) = (Harness::serving(shop), RequestId(2));
+    let mut harness = Harness::serving(shop);
+    let request = RequestId(2);
     harness.handle(Input::Manager(ToOrchestrator::Status { request, status }));
     harness.handle(Input::Manager(ToOrchestrator::LastLines { request, lines: Vec::new() }));
     harness
@@ -209,7 +211,8 @@ fn address_passes_to_a_new_single_replica_only_when_that_is_ready() {
     let workload = &mut wanted.workloads[0].workload;
     (workload.image, workload.all_ports) = (Image::Oci("web".to_owned()), true);
     workload.make_pod().unwrap().open_unready = true;
-    let (mut harness, request) = (Harness::serving(wanted), RequestId(3));
+    let mut harness = Harness::serving(wanted);
+    let request = RequestId(3);
     harness.report_address(Ok(url(5000)));
     harness.scale("web", 1);
     harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
@@ -224,7 +227,8 @@ fn address_passes_to_a_new_single_replica_only_when_that_is_ready() {
 
 #[test]
 fn port_that_has_opened_is_no_problem_any_more() {
-    let (mut harness, request) = (Harness::serving(page(1)), RequestId(1));
+    let mut harness = Harness::serving(page(1));
+    let request = RequestId(1);
     harness.handle(Input::NotExposed { request, port: "http".to_owned(), why: "it is taken".to_owned() });
     harness.report_port(1, 4002);
     harness.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Starting }));

@@ -163,7 +163,8 @@ fn runs_until(harness: &mut Harness, until: Time) -> Vec<Time> {
 
 /// Submits an intent with a schedule alone, whose runs wait for a place for long.
 fn nightly(overlap: Overlap) -> Harness {
-    let (mut harness, mut intent) = (Harness::new(), Intent { workloads: Vec::new(), ..site() });
+    let mut harness = Harness::new();
+    let mut intent = Intent { workloads: Vec::new(), ..site() };
     intent.schedules[0].overlap = overlap;
     harness.submit_intent(intent);
     harness
@@ -202,7 +203,8 @@ fn a_schedule_that_cannot_start_a_run_says_so_and_tries_again() {
 #[test]
 fn a_schedule_goes_on_after_a_clock_that_was_far_ahead() {
     let mut harness = nightly(Overlap::Allow);
-    let (right, wrong) = (harness.now, NIGHT + DAY.times(365));
+    let right = harness.now;
+    let wrong = NIGHT + DAY.times(365);
     harness.now = wrong;
     assert_eq!(runs_until(&mut harness, wrong), [wrong]);
     harness.now = right;

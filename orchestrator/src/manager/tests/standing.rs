@@ -94,7 +94,8 @@ fn an_intent_has_the_most_urgent_state_of_its_replicas() {
     harness.report(requests[0], Status::Running);
     assert_eq!(harness.says().0, Condition::Starting);
     harness.report(requests[1], backing_off(Cause::Crashed, &"é\n".repeat(1000)));
-    let (view, (condition, _, problem)) = (harness.view(), harness.says());
+    let view = harness.view();
+    let (condition, _, problem) = harness.says();
     let replicas: Vec<_> = view.workloads.iter().map(|it| (&*it.component, it.standing.condition)).collect();
     assert_eq!(replicas, [("web", Condition::Running), ("web", Condition::Restarting)]);
     assert_eq!(condition, Condition::Restarting);

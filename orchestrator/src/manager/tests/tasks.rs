@@ -82,7 +82,8 @@ impl Batch {
     }
 
     fn sell(&mut self, request: RequestId) {
-        let (provider, number) = (self.providers[self.slots.len() % self.providers.len()], request.0.to_le_bytes()[0]);
+        let provider = self.providers[self.slots.len() % self.providers.len()];
+        let number = request.0.to_le_bytes()[0];
         self.slots.push(request);
         let data = RemoteData { origin: kernel::FlavourId([provider; 16]), channel: kernel::Key([number; 16]) };
         self.handle(Input::Manager(ToOrchestrator::Ready {

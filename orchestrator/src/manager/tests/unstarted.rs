@@ -56,7 +56,8 @@ fn a_replica_that_has_run_stays() {
 
 #[test]
 fn a_replica_that_must_not_run_twice_fails_instead_of_moving() {
-    let (mut harness, mut once) = (Harness::new(), intent(&[("web", 1)]));
+    let mut harness = Harness::new();
+    let mut once = intent(&[("web", 1)]);
     once.workloads[0].workload.restart = Restart::Never;
     let request = harness.submit_intent(once)[0];
     place(&mut harness, request, 1);
@@ -66,7 +67,8 @@ fn a_replica_that_must_not_run_twice_fails_instead_of_moving() {
 
 #[test]
 fn a_replica_with_volumes_stays_and_is_reported() {
-    let (mut harness, mut database) = (Harness::new(), intent(&[("db", 1)]));
+    let mut harness = Harness::new();
+    let mut database = intent(&[("db", 1)]);
     let workload = &mut database.workloads[0].workload;
     (workload.image, workload.resources.storage) = (Image::Oci("db".to_owned()), Quantity::bytes(1 << 20));
     let volume = Volume { name: "data".to_owned(), source: VolumeSource::Kept { size: 1 << 20 } };

@@ -187,7 +187,9 @@ fn a_changed_local_port_is_opened_while_the_replica_goes_on() {
         intent
     };
     let exposed = |harness: &mut Harness, port: u16| {
-        let (request, port, url) = (RequestId(1), "http".to_owned(), format!("http://127.0.0.1:{port}/"));
+        let url = format!("http://127.0.0.1:{port}/");
+        let port = "http".to_owned();
+        let request = RequestId(1);
         harness.handle(Input::Manager(ToOrchestrator::Exposed { request, port, url }));
     };
     let mut harness = Harness::new();

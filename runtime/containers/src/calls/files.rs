@@ -117,7 +117,8 @@ impl Workload {
         // A pod may have exceeded its limit.
         let limit = self.disk_limit().saturating_add(self.data.report().map_or(0, |report| report.bytes));
         let mut file = File::from_std(self.temporary_file()?);
-        let (mut pieces, mut size) = (std::pin::pin!(self.engine.archive(name, path)), 0);
+        let mut pieces = std::pin::pin!(self.engine.archive(name, path));
+        let mut size = 0;
         while let Some(piece) = pieces.try_next().await.map_err(|error| refusal(&error))? {
             size += piece.len() as u64;
             if size > limit {
@@ -154,7 +155,8 @@ impl Workload {
         let room = self.disk_limit().saturating_sub(self.engine.disk_use(name).await.unwrap_or_default());
         let room = room.min(disk.headroom(&self.spec.id).unwrap_or(u64::MAX));
         let room = room.min(disk.spare_at(self.temporary_folder()));
-        let (mut file, mount) = (self.temporary_file()?, to.mount().to_string_lossy().into_owned());
+        let mut file = self.temporary_file()?;
+        let mount = to.mount().to_string_lossy().into_owned();
         let (mut feed, fed) = duplex(PIECE);
         let runtime = tokio::runtime::Handle::current();
         let mut checking = tokio::task::spawn_blocking(move || {

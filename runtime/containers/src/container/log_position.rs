@@ -49,7 +49,8 @@ impl Reading {
             LogOutput::StdIn { .. } => return None,
         };
         let (time, text) = split_time(entry.as_ref()).unzip();
-        let (known, previous) = (&mut self.known.0[index], self.previous[index]);
+        let known = &mut self.known.0[index];
+        let previous = self.previous[index];
         let id = EntryId { time, number: if time == previous.time { previous.number + 1 } else { 1 } };
         self.previous[index] = id;
         // The engine may have dropped the last known entry.
@@ -72,7 +73,8 @@ mod tests {
 
     /// Reads each log in turn. An entry is a second and a letter, and capital letters are on standard error.
     fn copied(logs: &[&str]) -> String {
-        let (mut position, mut copied) = (LogPosition::default(), Vec::new());
+        let mut position = LogPosition::default();
+        let mut copied = Vec::new();
         for log in logs {
             let mut reading = Reading::after(position);
             for (second, text) in log.split(' ').map(|entry| entry.split_at(1)) {

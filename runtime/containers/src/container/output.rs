@@ -44,7 +44,8 @@ impl Workload {
     /// Copies the output of a container, from a position until the container has `ended`.
     pub(crate) async fn copy_output(&self, name: &str, prefix: &str, from: LogPosition, ended: &CancellationToken) {
         let lines = |stream| Lines::with_prefix(Arc::clone(&self.logs), stream, prefix);
-        let (mut stdout, mut stderr) = (lines(LogStream::Stdout), lines(LogStream::Stderr));
+        let mut stdout = lines(LogStream::Stdout);
+        let mut stderr = lines(LogStream::Stderr);
         let write = |stream, text: &[u8], position| {
             if stream == LogStream::Stderr { &mut stderr } else { &mut stdout }.write(text);
             self.log_positions.lock().insert(name.to_owned(), position);
@@ -90,7 +91,8 @@ async fn copy_new(
     position: &mut LogPosition,
     mut write: impl FnMut(LogStream, &[u8], LogPosition),
 ) {
-    let (mut log, mut reading) = (pin!(log), Reading::after(*position));
+    let mut log = pin!(log);
+    let mut reading = Reading::after(*position);
     while let Some(entry) = log.next().await {
         if let Some((stream, text)) = reading.new_text(&entry) {
             *position = reading.position();
@@ -114,7 +116,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn lines_written_while_no_stream_is_open_are_copied() {
-        let (ended, requests, mut copied) = (CancellationToken::new(), Cell::new(0), Vec::new());
+        let ended = CancellationToken::new();
+        let requests = Cell::new(0);
+        let mut copied = Vec::new();
         let open = |_| {
             requests.set(requests.get() + 1);
             if requests.get() == 2 {
@@ -128,7 +132,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn copy_ends_even_if_the_engine_keeps_the_stream_open() {
-        let (ended, mut copied) = (CancellationToken::new(), Vec::new());
+        let ended = CancellationToken::new();
+        let mut copied = Vec::new();
         let open = |extent| {
             ended.cancel();
             log(if extent == Extent::Stored { 3 } else { 2 }).chain(stream::pending())

@@ -157,7 +157,9 @@ impl Probed<'_> {
                     grpc(stream, service).await
                 }
                 Check::Command(command) => {
-                    let (engine, name, command) = (Arc::clone(self.engine), self.name.to_owned(), command.clone());
+                    let engine = Arc::clone(self.engine);
+                    let name = self.name.to_owned();
+                    let command = command.clone();
                     let start = || {
                         AbortOnDropHandle::new(driver::tasks::spawn(async move { engine.run(&name, &command).await }))
                     };

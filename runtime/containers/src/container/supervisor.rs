@@ -181,8 +181,9 @@ impl Supervisor<'_> {
             end_start(self.workload, self.member);
             return self.workload.engine.started_at(&self.member.name).await.map_err(lost);
         }
-        let (workload, member, volumes) =
-            (Arc::clone(self.workload), Arc::clone(self.member), Arc::clone(self.volumes));
+        let workload = Arc::clone(self.workload);
+        let member = Arc::clone(self.member);
+        let volumes = Arc::clone(self.volumes);
         // Containers that share a volume start in their order, so that the first image with files fills it.
         let is_seeded = |mount: &Mount| workload.spec.pod.seed(&mount.volume) == Some(&SeedSource::Image);
         let may_fill = member.container.mounts.iter().any(is_seeded);

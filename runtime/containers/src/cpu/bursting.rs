@@ -51,7 +51,8 @@ impl Workload {
 
     /// Returns a container's limits with its part of the CPU by which the contract was rounded up, if that has only this pod.
     fn bought_for(&self, member: &Member) -> Limits {
-        let (contract, requested) = (self.spec.within, self.spec.limits.cpu_millis.max(1));
+        let contract = self.spec.within;
+        let requested = self.spec.limits.cpu_millis.max(1);
         let bought = if contract.pods.to_units() == 1 { contract.cpu.to_millis().max(requested) } else { requested };
         Limits { cpu_millis: member.limits.cpu_millis.saturating_mul(bought) / requested, ..member.limits }
     }
@@ -60,7 +61,8 @@ impl Workload {
 /// Keeps the quotas up to date; never ends.
 pub(crate) async fn run(engine: Arc<Engine>, runs: Arc<CurrentRuns>) {
     let mut all = BTreeMap::new();
-    let (mut measured_at, mut applied_at) = (now(), now());
+    let mut measured_at = now();
+    let mut applied_at = now();
     loop {
         tokio::select! {
             () = engine.bursts.any.notified() => {}
@@ -96,10 +98,12 @@ pub(crate) async fn run(engine: Arc<Engine>, runs: Arc<CurrentRuns>) {
 /// Adds and removes containers. Returns whether the terms of any have changed.
 async fn track(engine: &Engine, runs: &CurrentRuns, all: &mut BTreeMap<String, Tracked>) -> bool {
     let started = std::mem::take(&mut *engine.bursts.started.lock());
-    let (mut before, mut has_changed) = (std::mem::take(all), false);
+    let mut before = std::mem::take(all);
+    let mut has_changed = false;
     for run in runs.all() {
         for member in &run.members {
-            let (name, is_burstable) = (&member.name, run.workload.is_burstable(member));
+            let name = &member.name;
+            let is_burstable = run.workload.is_burstable(member);
             let mut container = match before.remove(name) {
                 None if !is_burstable => continue,
                 Some(known) if !started.contains(name) => known,

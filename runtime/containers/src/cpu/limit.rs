@@ -58,7 +58,8 @@ mod tests {
     use super::*;
 
     fn engine(init: &str, runtime: &str) -> Processors {
-        let (init_binary, default_runtime) = (Some(init.to_owned()), Some(runtime.to_owned()));
+        let init_binary = Some(init.to_owned());
+        let default_runtime = Some(runtime.to_owned());
         Processors::read(&SystemInfo { ncpu: Some(2), init_binary, default_runtime, ..SystemInfo::default() })
     }
 

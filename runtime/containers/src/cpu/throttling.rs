@@ -23,7 +23,9 @@ impl Engine {
     /// Gives a started container its own limit, in the background. Stops the container if the engine keeps refusing that.
     pub(crate) fn end_start(self: &Arc<Self>, name: &str, limits: Limits, runtime: Option<&str>) {
         let processors = self.profile().processors;
-        let (engine, name, limit) = (Arc::clone(self), name.to_owned(), processors.limit(limits));
+        let engine = Arc::clone(self);
+        let name = name.to_owned();
+        let limit = processors.limit(limits);
         if limit == processors.limit_at_start(limits, runtime) && !self.can_reweigh(runtime) {
             return;
         }

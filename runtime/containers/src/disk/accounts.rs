@@ -97,7 +97,8 @@ impl Accounts {
     pub(crate) fn start(&mut self, spec: &PodSpec, allowance: u64, kept: Option<u64>, now: Duration) -> bool {
         let before = self.0.get(&spec.id).and_then(|account| account.overdraft);
         let bytes = kept.unwrap_or_default();
-        let (request, storage) = (spec.limits.storage_bytes, spec.within.storage.to_units());
+        let request = spec.limits.storage_bytes;
+        let storage = spec.within.storage.to_units();
         let earlier = kept.map(|bytes| ([bytes; 2], now));
         let mut account =
             Account { request, storage, allowance, bytes, runs: true, grows: false, earlier, overdraft: None };

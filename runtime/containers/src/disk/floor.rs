@@ -71,7 +71,9 @@ mod tests {
             level = DiskFloor::Fixed(100).next(level, DiskSpace { free, size: 1000 });
             level
         });
-        let (room, low, pressing) = (Level::Room, Level::Low, Level::Pressing);
+        let room = Level::Room;
+        let low = Level::Low;
+        let pressing = Level::Pressing;
         assert_eq!(levels, [room, low, pressing, low, pressing, room, room]);
     }
 }

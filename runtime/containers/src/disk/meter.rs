@@ -62,7 +62,8 @@ impl Workload {
     /// If they may not, and keep their files: only new containers can get read-only mounts. Also while the pod waits for room
     /// in its budget.
     pub(crate) async fn open_account(&self, is_adopted: bool) -> Result<(), Ended> {
-        let (disk, id) = (&self.engine.disk, &self.spec.id);
+        let disk = &self.engine.disk;
+        let id = &self.spec.id;
         let kept = if is_adopted { None } else { Some(self.measure_data().await) };
         self.update_budget().await;
         if !is_adopted {
@@ -143,9 +144,11 @@ impl Workload {
 
     /// Completes when the pod must stop.
     pub(crate) async fn until_excess(&self) -> Excess {
-        let (disk, id) = (&self.engine.disk, &self.spec.id);
+        let disk = &self.engine.disk;
+        let id = &self.spec.id;
         let mut readings = disk.readings.subscribe();
-        let (mut before, mut pause) = (*readings.borrow(), LEAST_PAUSE);
+        let mut before = *readings.borrow();
+        let mut pause = LEAST_PAUSE;
         // Read-only volumes don't grow, and one that can't be measured would hide the growth of the others.
         let frozen = self.frozen_volumes();
         let fixed = if frozen.is_empty() { 0 } else { self.kept_bytes.borrow().unwrap_or_default() };

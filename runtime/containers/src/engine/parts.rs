@@ -100,7 +100,8 @@ impl Engine {
         for container in read(containers)? {
             let labels = container.labels.unwrap_or_default();
             let (Some(id), Some(name)) = (id_in(&labels), container.names.iter().flatten().next()) else { continue };
-            let (name, prefix) = (name.trim_start_matches('/').to_owned(), format!("{}-", self.name(&id)));
+            let name = name.trim_start_matches('/').to_owned();
+            let prefix = format!("{}-", self.name(&id));
             let parts = pods.entry(id).or_default();
             if name.starts_with(&format!("{prefix}{HELPER}")) {
                 parts.helpers.insert(name);

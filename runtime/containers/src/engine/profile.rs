@@ -57,7 +57,8 @@ mod tests {
     #[test]
     fn only_docker_before_28_has_a_slow_network() {
         let is_slow = |init: &str, version: &str| {
-            let (init_binary, server_version) = (Some(init.to_owned()), Some(version.to_owned()));
+            let init_binary = Some(init.to_owned());
+            let server_version = Some(version.to_owned());
             let default_runtime = Some("runc".to_owned());
             has_slow_network(&SystemInfo { init_binary, server_version, default_runtime, ..SystemInfo::default() })
         };

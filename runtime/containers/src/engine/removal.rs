@@ -23,7 +23,8 @@ impl Engine {
         grace: Duration,
         files: ContainerFiles,
     ) -> Result<Parts, Error> {
-        let (folder, running) = (self.pod_folder(id), take(&mut parts.running));
+        let folder = self.pod_folder(id);
+        let running = take(&mut parts.running);
         pod_folder::forget_start(&folder).await;
         self.resume(id).await?;
         try_join_all(parts.members.intersection(&running).map(|name| self.stop(name, grace))).await?;

@@ -21,7 +21,8 @@ pub(crate) struct Noting<'a> {
 
 impl Noting<'_> {
     pub(crate) async fn follow<T>(&self, id: &str, reference: &str, copy: impl Future<Output = T>) -> T {
-        let (mut copy, mut shown) = (std::pin::pin!(copy), None);
+        let mut copy = std::pin::pin!(copy);
+        let mut shown = None;
         loop {
             if let Ok(copied) = tokio::time::timeout(LOOK_INTERVAL, &mut copy).await {
                 return copied;
@@ -83,7 +84,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn long_copy_has_at_most_one_line_for_each_tenth() {
-        let (library, logs) = (Slow(Mutex::new(vec![600, 90, 30])), Logs::new(4096, None));
+        let library = Slow(Mutex::new(vec![600, 90, 30]));
+        let logs = Logs::new(4096, None);
         Noting { library: &library, logs: &logs }.folder("web", "library.internal/big@sha256:00").await.unwrap();
         let lines: Vec<_> = logs.read(0).lines.into_iter().map(|line| line.text).collect();
         assert_eq!(lines, [2, 40].map(|percent| format!("copying library.internal/big: {percent} % of 1.5 GB")));

@@ -60,7 +60,8 @@ mod tests {
     #[test]
     fn result_serves_one_submission_of_one_customer_for_a_while() {
         let now = driver::clock::now();
-        let (mut recent, own) = (RecentPulls::default(), access(1, Some(1)));
+        let mut recent = RecentPulls::default();
+        let own = access(1, Some(1));
         recent.record(&own, "web", Ok("id".to_owned()), now);
         recent.record(&own, "db", Err(PullFailure::RateLimit), now);
         recent.record(&access(1, None), "web", Ok("id".to_owned()), now);

@@ -18,7 +18,9 @@ const XFS_BLOCK: u64 = 4096;
 
 /// Returns the bytes on the disk below these folders, without following links. A folder that can't be read counts as full.
 pub(crate) fn measure(mut folders: Vec<PathBuf>) -> u64 {
-    let (mut bytes, mut seen, mut linked) = (0_u64, 0, BTreeSet::new());
+    let mut bytes = 0_u64;
+    let mut seen = 0;
+    let mut linked = BTreeSet::new();
     let is_xfs = folders.iter().any(|folder| rustix::fs::statfs(folder).is_ok_and(|it| i128::from(it.f_type) == XFS));
     while let Some(folder) = folders.pop() {
         let entries = match fs::read_dir(folder) {

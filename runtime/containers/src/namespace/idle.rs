@@ -67,7 +67,8 @@ mod tests {
             return;
         }
         links::add_route("lo", Ipv4Addr::LOCALHOST).unwrap();
-        let (name, listener) = ((Ipv4Addr::new(127, 77, 0, 2), 80), TcpListener::bind("127.0.0.1:8000").unwrap());
+        let name = (Ipv4Addr::new(127, 77, 0, 2), 80);
+        let listener = TcpListener::bind("127.0.0.1:8000").unwrap();
         rules::replace(&[Redirect::one(Protocol::Tcp, name, 8000)]).unwrap();
         let mut pairs = [(); 2].map(|()| (TcpStream::connect(name).unwrap(), listener.accept().unwrap().0));
         pairs[1].0.shutdown(Shutdown::Write).unwrap();

@@ -59,7 +59,8 @@ pub(crate) enum Verdict {
 impl Packet {
     fn parse(message: &[u8]) -> Option<Self> {
         let attributes = message.get(HEADERS..).filter(|_| message[4..6] == MSG_PACKET.to_ne_bytes())?;
-        let (header, ip) = (find_attr(attributes, PACKET_HDR)?, find_attr(attributes, PAYLOAD)?);
+        let header = find_attr(attributes, PACKET_HDR)?;
+        let ip = find_attr(attributes, PAYLOAD)?;
         let tcp = ip.get(usize::from(ip.first()? & 0xf) * 4..)?;
         [header.get(..4)?, ip.get(16..20)?, tcp.get(..4)?].concat().try_into().ok().map(Self)
     }

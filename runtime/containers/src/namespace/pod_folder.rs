@@ -27,7 +27,8 @@ pub(crate) fn create(folder: &Path) -> io::Result<()> {
 
 /// Creates an empty file that survives a crash, unless it exists.
 pub(crate) async fn mark(folder: &Path, name: &str) {
-    let (folder, file) = (folder.to_owned(), folder.join(name));
+    let file = folder.join(name);
+    let folder = folder.to_owned();
     let marked = tokio::task::spawn_blocking(move || {
         if file.is_file() {
             return Ok(());
@@ -78,7 +79,8 @@ mod tests {
     #[test]
     fn a_folder_needs_its_socket_and_room_for_its_files() {
         let folder = tempfile::tempdir().unwrap();
-        let (folder, hosts) = (folder.path(), folder.path().join("hosts"));
+        let hosts = folder.path().join("hosts");
+        let folder = folder.path();
         assert!(!is_whole(folder));
         let _socket = UnixListener::bind(folder.join(SOCKET)).unwrap();
         fs::create_dir(&hosts).unwrap();

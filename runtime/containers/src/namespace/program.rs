@@ -99,7 +99,8 @@ mod tests {
 
     #[test]
     fn libraries_get_the_names_that_the_loader_asks_for() {
-        let (folder, own) = (tempfile::tempdir().unwrap(), Program::current().unwrap());
+        let folder = tempfile::tempdir().unwrap();
+        let own = Program::current().unwrap();
         let maps = own.files().filter(|(name, _)| *name != PROGRAM).enumerate().map(|(number, (_, library))| {
             let renamed = folder.path().join(format!("lib-2.{number}.so"));
             fs::copy(library, &renamed).unwrap();
@@ -116,11 +117,13 @@ mod tests {
     #[test]
     fn copies_outlive_the_original_and_an_upgrade_leaves_running_ones_alone() {
         let folder = tempfile::tempdir().unwrap();
-        let (folder, copy) = (folder.path(), folder.path().join("program/program"));
+        let copy = folder.path().join("program/program");
+        let folder = folder.path();
         let old = downloaded(folder, "old", 0o755).with_copies(folder);
         fs::remove_file(folder.join("download")).unwrap();
         fs::remove_dir_all(folder.join("program")).unwrap();
-        let (mounts, running) = (old.mounts(), File::open(&copy).unwrap());
+        let mounts = old.mounts();
+        let running = File::open(&copy).unwrap();
         assert_eq!(downloaded(folder, "new", 0o700).with_copies(folder).mounts(), mounts);
         assert_eq!([io::read_to_string(running).unwrap(), fs::read_to_string(&copy).unwrap()], ["old", "new"]);
         let modes = [copy, folder.join("download")].map(|path| fs::metadata(path).unwrap().mode() & 0o777);

@@ -162,7 +162,8 @@ fn request(folder: &Path, command: &Command, passed: Option<OwnedFd>) -> io::Res
     let length = length.ok_or_else(|| io::Error::other("the files to copy into the pod's volumes are too large"))?;
     write_with(&line, &length.to_be_bytes(), passed.as_ref().map(AsFd::as_fd))?;
     line.write_all(&body)?;
-    let (mut response, mut socket) = (Vec::new(), None);
+    let mut response = Vec::new();
+    let mut socket = None;
     loop {
         let mut piece = [0; 1024];
         let read = read_with(&line, &mut piece, &mut socket)?;
@@ -194,7 +195,8 @@ fn read_with(line: &UnixStream, bytes: &mut [u8], passed: &mut Option<OwnedFd>) 
 /// Reads a request, and the descriptor that comes with it.
 pub(crate) fn read(mut line: &UnixStream) -> io::Result<(Command, Option<OwnedFd>)> {
     line.set_read_timeout(Some(TIMEOUT))?;
-    let (mut length, mut passed) = ([0; 4], None);
+    let mut length = [0; 4];
+    let mut passed = None;
     let read = read_with(line, &mut length, &mut passed)?;
     line.read_exact(&mut length[read..])?;
     let length = u32::from_be_bytes(length);

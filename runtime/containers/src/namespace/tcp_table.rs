@@ -24,7 +24,8 @@ impl TcpTable {
     fn parse(text: &str) -> Self {
         let socket = |line: &str| {
             let mut fields = line.split_whitespace().skip(1);
-            let (local, remote) = (address(fields.next()?)?, address(fields.next()?)?);
+            let local = address(fields.next()?)?;
+            let remote = address(fields.next()?)?;
             Some(Socket { local, remote, state: u8::from_str_radix(fields.next()?, 16).ok()? })
         };
         Self(text.lines().filter_map(socket).collect())

@@ -62,7 +62,8 @@ impl Handshakes {
     pub(crate) async fn serve(self: Arc<Self>, queue: UnixStream, connections: Arc<Semaphore>) {
         let (mut packets, verdicts) = queue.into_split();
         let verdicts = Arc::new(tokio::sync::Mutex::new(verdicts));
-        let (mut tasks, mut packet) = (JoinSet::new(), Packet::default());
+        let mut tasks = JoinSet::new();
+        let mut packet = Packet::default();
         self.pending.lock().clear();
         while packets.read_exact(&mut packet.0).await.is_ok() {
             while tasks.try_join_next().is_some() {}

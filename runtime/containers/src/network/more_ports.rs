@@ -57,11 +57,15 @@ impl Carriers {
             return Ok(());
         }
         let listener = sockets::listen(folder, ALL_PORTS.0, ALL_PORTS.1).await?;
-        let (id, network, names) = (self.id.clone(), Arc::clone(&self.network), Arc::clone(&self.names));
+        let id = self.id.clone();
+        let network = Arc::clone(&self.network);
+        let names = Arc::clone(&self.names);
         let outgoing = self.outgoing.clone();
         let accepting = serve(listener, Arc::clone(&outgoing.slots), move |stream: TcpStream| {
             let outgoing = outgoing.clone();
-            let (id, network, names) = (id.clone(), Arc::clone(&network), Arc::clone(&names));
+            let id = id.clone();
+            let network = Arc::clone(&network);
+            let names = Arc::clone(&names);
             async move {
                 let to = system::sockets::original_destination(&stream)?;
                 let Some(name) = names.lock().get(to.ip()).cloned() else { return stream.set_zero_linger() };
@@ -78,14 +82,18 @@ impl Carriers {
             return Ok(());
         }
         let mut senders = Senders::new(sockets::listen_udp(folder, to.0, to.1).await?)?;
-        let (id, name) = (self.id.clone(), name.to_owned());
-        let (network, slots) = (Arc::clone(&self.network), Arc::clone(&self.senders));
+        let id = self.id.clone();
+        let name = name.to_owned();
+        let network = Arc::clone(&self.network);
+        let slots = Arc::clone(&self.senders);
         let accepting = async move {
             let mut open = JoinSet::new();
             while let Ok(mut near) = senders.accept().await {
                 while open.try_join_next().is_some() {}
                 let Ok(permit) = Arc::clone(&slots).try_acquire_owned() else { continue };
-                let (id, name, network) = (id.clone(), name.clone(), Arc::clone(&network));
+                let id = id.clone();
+                let name = name.clone();
+                let network = Arc::clone(&network);
                 open.spawn(async move {
                     let _permit = permit;
                     let carrying = async {

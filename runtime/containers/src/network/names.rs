@@ -72,7 +72,8 @@ impl PodNames {
         let network = Arc::new(Handshakes::new(spec.id.clone(), network, neighbours));
         let names = network.names(&spec.id).await;
         let outgoing = Outgoing::default();
-        let (addresses, accepting) = (BTreeMap::new(), BTreeMap::new());
+        let addresses = BTreeMap::new();
+        let accepting = BTreeMap::new();
         let carriers = Carriers::new(spec.id.clone(), Arc::clone(&network) as _, outgoing.clone());
         Self {
             spec,
@@ -120,8 +121,11 @@ impl PodNames {
         let logs = Arc::clone(&self.logs);
         let all = reachable(&names, &self.spec.reach, &logs);
         let mut udp_limit = PortLimit::new("UDP", MAX_UDP_PORTS, &logs);
-        let (mut listed, mut all_ports, mut workloads) = (Listed::default(), BTreeSet::new(), BTreeMap::new());
-        let (mut published, mut more) = (Published::default(), MorePublished::default());
+        let mut listed = Listed::default();
+        let mut all_ports = BTreeSet::new();
+        let mut workloads = BTreeMap::new();
+        let mut published = Published::default();
+        let mut more = MorePublished::default();
         let mut more_ports = self.more_ports(&names).await?;
         for (Name { forms, ports }, is_outside) in &all {
             let Some(first) = forms.first() else { continue };
@@ -250,9 +254,13 @@ impl PodNames {
             return Ok(());
         }
         let listener = sockets::listen(&self.folder, address, port).await?;
-        let (id, network, outgoing) = (self.spec.id.clone(), Arc::clone(&self.network), self.outgoing.clone());
+        let id = self.spec.id.clone();
+        let network = Arc::clone(&self.network);
+        let outgoing = self.outgoing.clone();
         let accepting = serve(listener, Arc::clone(&self.outgoing.slots), move |stream| {
-            let (id, network, target) = (id.clone(), Arc::clone(&network), target.clone());
+            let id = id.clone();
+            let network = Arc::clone(&network);
+            let target = target.clone();
             let outgoing = outgoing.clone();
             async move { carry(stream, &id, &*network, &target, port, &outgoing).await }
         });
@@ -286,7 +294,8 @@ pub(crate) fn create_files(folder: &Path) -> io::Result<()> {
 /// Notes in the log which hosts the pod cannot look up.
 async fn note_missed(folder: PathBuf, logs: Arc<Logs>) -> io::Result<()> {
     let socket = sockets::listen_udp(&folder, MISSED_NAMES.0, MISSED_NAMES.1).await?;
-    let (mut missed, mut name) = (MissedHosts::default(), vec![0; MAX_QUERY]);
+    let mut missed = MissedHosts::default();
+    let mut name = vec![0; MAX_QUERY];
     loop {
         let length = socket.recv(&mut name).await?;
         if let Some(note) = missed.note(&String::from_utf8_lossy(&name[..length])) {
@@ -358,8 +367,8 @@ mod tests {
 
     impl Surroundings {
         async fn start(folder: &Path) -> (Arc<Self>, PodNames) {
-            let (this, listener) =
-                (Arc::new(Self::default()), UnixListener::bind(folder.join(sockets::SOCKET)).unwrap());
+            let this = Arc::new(Self::default());
+            let listener = UnixListener::bind(folder.join(sockets::SOCKET)).unwrap();
             let program = Arc::clone(&this);
             std::thread::spawn(move || {
                 for line in listener.incoming().map_while(Result::ok) {

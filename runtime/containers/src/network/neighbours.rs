@@ -58,7 +58,8 @@ impl Routes {
 
     async fn find_or_create(&self, id: &str, port: u16) -> io::Result<Option<Ipv4Addr>> {
         let (Some(own), Some(other)) = (self.runs.get(&self.id), self.runs.get(id)) else { return Ok(None) };
-        let (client, server) = (&own.workload, &other.workload);
+        let client = &own.workload;
+        let server = &other.workload;
         let is_sandboxed = client.spec.oci_runtime.is_some() || server.spec.oci_runtime.is_some();
         if id == self.id || is_sandboxed || !server.spec.accepts(port) || !server.is_serving() {
             return Ok(None);

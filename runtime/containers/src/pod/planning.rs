@@ -79,7 +79,8 @@ impl Planner<'_> {
         let Workload { spec, engine, folder, claims, data, .. } = self.workload;
         let secrets = spec.pod.pull_secrets.iter().map(|number| content(spec, &Value::Bundled(*number)));
         let secrets: Vec<_> = secrets.collect::<Result<_, _>>().map_err(Ended::Final)?;
-        let (mut members, mut volumes) = (Vec::new(), Volumes::default());
+        let mut members = Vec::new();
+        let mut volumes = Volumes::default();
         let Claim { devices, is_new } = claims.take(engine, spec).await?;
         let parts = self.workload.parts().await.map_err(lost)?;
         // Kubernetes mounts all such files read-only, and so did earlier versions.
@@ -176,7 +177,8 @@ impl Planner<'_> {
     async fn library_image(&self, reference: &str) -> Result<Image, Ended> {
         let Workload { spec, engine, logs, .. } = self.workload;
         logs.note(&format!("copying {reference}"));
-        let (refused, noting) = (|refusal| not_copied(reference, &refusal), self.noting_library());
+        let refused = |refusal| not_copied(reference, &refusal);
+        let noting = self.noting_library();
         let (image, copy) = self.library.arriving_image(&spec.id, reference).await.map_err(refused)?;
         let copied = SetOnce::new();
         let copying = noting.follow(&spec.id, reference, copy).map_ok(|()| copied.set(())).map_err(refused);

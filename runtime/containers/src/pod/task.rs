@@ -265,7 +265,8 @@ impl PodTask {
         is_adopted: bool,
     ) -> Result<(Vec<String>, Option<String>), Ended> {
         let Workload { engine, creations, .. } = &*self.workload;
-        let (planned, volumes) = (self.workload.planned(), self.workload.volume_names(|_| true));
+        let planned = self.workload.planned();
+        let volumes = self.workload.volume_names(|_| true);
         if is_adopted {
             self.workload.adopt_seeds().await;
             // Its client was connected to the node's earlier run.
@@ -413,7 +414,8 @@ impl PodTask {
             }
         });
         let reporting = async {
-            let (mut states, mut last) = (board.follow(), Status::Starting);
+            let mut states = board.follow();
+            let mut last = Status::Starting;
             loop {
                 let status = status(&states.borrow_and_update());
                 if status.has_ended() {

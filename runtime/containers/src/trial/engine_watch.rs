@@ -48,7 +48,8 @@ impl Containers {
 
 impl EngineWatch {
     async fn run(self) -> Option<()> {
-        let (closing, mut pause) = (&self.trial.closing, RETRY_PAUSES.0);
+        let closing = &self.trial.closing;
+        let mut pause = RETRY_PAUSES.0;
         loop {
             if let Err(failure) = closing.run_until_cancelled(self.connect()).await? {
                 self.withdraw(failure);

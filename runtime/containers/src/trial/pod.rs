@@ -83,7 +83,8 @@ pub(super) async fn check(
 
 async fn check_running(driver: &Containers, id: &str) -> Result<Report, Failed> {
     let report = read_report(driver, id).await.ok_or((TrialStep::Start, "it has disappeared".to_owned()))?;
-    let (engine, container) = (&driver.engine, driver.engine.container(id, 0));
+    let engine = &driver.engine;
+    let container = driver.engine.container(id, 0);
     let mut missing = report.limits.missing(LIMITS);
     if !missing.is_empty()
         && let Some(id) = engine.inspect(&container).await.map_err(refused)?.id

@@ -68,7 +68,8 @@ pub enum TrialStep {
 impl Isolation {
     /// Returns what a pod has seen. Fails if the engine has ignored its `runtime`.
     pub(super) fn of(report: &Report, info: &SystemInfo, runtime: Option<&str>) -> Result<Self, TrialFailure> {
-        let (own, default) = (kernel(), info.default_runtime.as_deref().unwrap_or_default());
+        let own = kernel();
+        let default = info.default_runtime.as_deref().unwrap_or_default();
         if !own.is_empty() && !report.kernel.is_empty() && report.kernel != own {
             Ok(Self::Sandbox(runtime.unwrap_or(default).to_owned()))
         } else if let Some(runtime) =
@@ -112,7 +113,8 @@ impl TrialFailure {
                 "set DOCKER_HOST to the engine's socket, in the form unix:///PATH",
             );
         }
-        let (docker, podman) = (start_remedy(false), start_remedy(true));
+        let docker = start_remedy(false);
+        let podman = start_remedy(true);
         let remedy = format!("start Docker ({docker}) or Podman ({podman}), or set DOCKER_HOST to unix:///PATH");
         Self::new(TrialStep::Search, "found no container engine", remedy)
     }

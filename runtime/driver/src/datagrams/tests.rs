@@ -24,7 +24,8 @@ async fn received(socket: &UdpSocket) -> (Vec<u8>, SocketAddr) {
 
 #[tokio::test]
 async fn datagrams_of_any_size_arrive_whole_and_responses_reach_their_senders() {
-    let (server, mut senders) = (socket().await, Senders::new(socket().await).unwrap());
+    let server = socket().await;
+    let mut senders = Senders::new(socket().await).unwrap();
     for datagram in [vec![], vec![1], vec![2; 65_507]] {
         let (client, mut stream) = new_sender(&mut senders, &datagram).await;
         let near = socket().await;

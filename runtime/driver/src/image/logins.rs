@@ -78,7 +78,8 @@ fn is_for(address: &str, image: &str) -> bool {
         |host| if matches!(host, "index.docker.io" | "registry-1.docker.io") { DEFAULT_REGISTRY } else { host };
     let registry = registry_of(image);
     let name = image.strip_prefix(registry).map_or(image, |rest| rest.trim_start_matches('/'));
-    let (of_entry, of_image) = (canonical(host).split('.'), canonical(registry).split('.'));
+    let of_entry = canonical(host).split('.');
+    let of_image = canonical(registry).split('.');
     of_entry.clone().count() == of_image.clone().count()
         && of_entry.zip(of_image).all(|(pattern, part)| is_like(pattern, part))
         && name.starts_with(path)

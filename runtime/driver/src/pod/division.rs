@@ -46,7 +46,8 @@ fn shares(total: u64, own: &[u64]) -> Vec<u64> {
 
 /// Returns the size of a memory volume that asks for `size`: its part of the memory for all of them.
 pub fn memory_of(spec: &PodSpec, size: u64) -> u64 {
-    let (part, whole) = (u128::from(memory_size(size)), u128::from(wanted_memory(&spec.pod)));
+    let part = u128::from(memory_size(size));
+    let whole = u128::from(wanted_memory(&spec.pod));
     u64::try_from(u128::from(memory_of_all(spec)) * part / whole).unwrap_or(u64::MAX)
 }
 
@@ -65,7 +66,8 @@ fn wanted_memory(pod: &Pod) -> u64 {
 /// Returns the memory that all memory volumes of a pod may take. Its containers get the rest, since files
 /// there outlive the containers that wrote them.
 fn memory_of_all(spec: &PodSpec) -> u64 {
-    let (wanted, all) = (wanted_memory(&spec.pod), spec.limits.memory_bytes);
+    let wanted = wanted_memory(&spec.pod);
+    let all = spec.limits.memory_bytes;
     if wanted < all { wanted } else { all / 2 }
 }
 

@@ -60,11 +60,13 @@ impl Workload {
         let reading = async {
             let pod = self.running_pod(container)?;
             let Packing { start, rest, .. } = Target { workload: self, pod: &pod, container }.pack(path).await?;
-            let (rest, logs) = (rest?, Arc::clone(&self.logs));
+            let rest = rest?;
+            let logs = Arc::clone(&self.logs);
             Ok(self.transfer(200, async move |mut stream| {
                 stream.write_all(format!("{COPIED}\n").as_bytes()).await?;
                 let Some(mut command) = rest else { return stream.write_all(&start).await };
-                let (mut held, mut piece) = (start, vec![0; PIECE]);
+                let mut held = start;
+                let mut piece = vec![0; PIECE];
                 while let length @ 1.. = command.output.read(&mut piece).await? {
                     held.extend(&piece[..length]);
                     let sendable = held.len().saturating_sub(TAIL);
@@ -188,7 +190,9 @@ impl Target<'_> {
 
 /// Checks the customer's archive while it passes to the command.
 async fn upload(stream: &mut DuplexStream, mut command: Command, to: Destination, room: u64) -> Result<(), String> {
-    let ((mut feed, fed), (checked, mut passing), runtime) = (duplex(PIECE), duplex(PIECE), Handle::current());
+    let (mut feed, fed) = duplex(PIECE);
+    let (checked, mut passing) = duplex(PIECE);
+    let runtime = Handle::current();
     // The thread has pipes of its own, which end with this task.
     let mut checking = tokio::task::spawn_blocking(move || {
         uploads::rewrite(Blocking(fed, runtime.clone()), Blocking(checked, runtime), &to, room)

@@ -31,7 +31,8 @@ fn spare_budget(spec: &PodSpec, options: &DataOptions) -> u64 {
 impl Allowances {
     /// Decides the allowance of a new pod. It gets at most half of what is left of its budget, since other pods may follow.
     pub(crate) fn grant(&self, key: &Key, spec: &PodSpec, options: &DataOptions) {
-        let (mut all, budget) = (self.0.lock(), options.budget.map(|budget| budget.id));
+        let mut all = self.0.lock();
+        let budget = options.budget.map(|budget| budget.id);
         let claimed = all.remove(key).map_or(spec.limits.storage_bytes, |earlier| earlier.claimed);
         let others = all.values().filter(|other| budget.is_some() && other.budget == budget);
         let left = others.map(|other| other.bytes).fold(spare_budget(spec, options), u64::saturating_sub);
@@ -47,7 +48,8 @@ impl Allowances {
         options: &DataOptions,
         plan: impl FnOnce(u64) -> (T, u64),
     ) -> T {
-        let (mut all, budget) = (self.0.lock(), options.budget.map(|budget| budget.id));
+        let mut all = self.0.lock();
+        let budget = options.budget.map(|budget| budget.id);
         let others = all.iter().filter(|(other, grant)| *other != key && budget.is_some() && grant.budget == budget);
         let left = others.map(|(_, other)| other.claimed).fold(spare_budget(spec, options), u64::saturating_sub);
         let (layout, unreserved) = plan(options.allowance.min(left / 2));
@@ -85,10 +87,12 @@ mod tests {
 
     #[test]
     fn volumes_of_images_share_what_the_reservations_leave_of_a_budget() {
-        let (allowances, mut options) = (Allowances::default(), DataOptions::default());
+        let allowances = Allowances::default();
+        let mut options = DataOptions::default();
         (options.allowance, options.budget) = (400, Some(StorageBudget::new(kernel::Key([1; 16]), 700, 100)));
         let sizes = [("a", 200), ("b", 0), ("c", 0), ("c", 0)].map(|(name, reserved)| {
-            let (key, mut spec) = ((name.to_owned(), String::new()), sample(Pod::single(Container::default())));
+            let key = (name.to_owned(), String::new());
+            let mut spec = sample(Pod::single(Container::default()));
             spec.limits.storage_bytes = reserved;
             allowances.grant(&key, &spec, &options);
             allowances.plan_claims(&key, &spec, &options, |size| (size, size))

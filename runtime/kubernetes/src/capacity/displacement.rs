@@ -41,7 +41,8 @@ impl Displacements {
             return;
         }
         self.states.send_modify(|all| all.extend([(id.to_owned(), Displacement::Waiting)]));
-        let (states, key) = (self.states.clone(), id.to_owned());
+        let states = self.states.clone();
+        let key = id.to_owned();
         let timer = driver::tasks::spawn(async move {
             tokio::time::sleep(ROOM_TIMEOUT).await;
             states.send_modify(|all| {

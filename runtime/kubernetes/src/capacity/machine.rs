@@ -73,9 +73,11 @@ pub(crate) fn is_virtual(node: &Node) -> bool {
 
 /// Returns a machine, and whether it accepts ordinary pods now.
 pub(crate) fn read(node: &Node) -> (Machine, bool) {
-    let (spec, status) = (node.spec.clone().unwrap_or_default(), node.status.clone().unwrap_or_default());
+    let spec = node.spec.clone().unwrap_or_default();
+    let status = node.status.clone().unwrap_or_default();
     let is_ready = status.conditions.iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True");
-    let (mut is_tainted, mut gpu_taints) = (false, Vec::new());
+    let mut is_tainted = false;
+    let mut gpu_taints = Vec::new();
     for taint in spec.taints.iter().flatten().filter(|taint| taint.effect != "PreferNoSchedule") {
         match taint.key.as_str() {
             // Pods get the architecture that they ask for.
@@ -130,7 +132,8 @@ fn requested_by(spec: &PodSpec, read: &dyn Fn(&BTreeMap<String, Amount>) -> Reso
     for container in &spec.containers {
         together = together.saturating_add(&of(container.resources.as_ref()));
     }
-    let (mut sidecars, mut most) = (Resources::default(), Resources::default());
+    let mut sidecars = Resources::default();
+    let mut most = Resources::default();
     for init in spec.init_containers.iter().flatten() {
         let request = of(init.resources.as_ref());
         if init.restart_policy.as_deref() == Some("Always") {

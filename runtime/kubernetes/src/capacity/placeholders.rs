@@ -90,14 +90,16 @@ impl Cluster {
         }
         let waiting: BTreeMap<_, _> = waiting.iter().map(|(contract, pods)| (room_of(contract), &pods[..])).collect();
         let waiting = |room: &str| waiting.get(room).copied().unwrap_or_default();
-        let (lacked_room, mut result) = (std::mem::take(&mut holding.without_room), Ok(()));
+        let lacked_room = std::mem::take(&mut holding.without_room);
+        let mut result = Ok(());
         for Placeholder { contract, resources, place } in placeholders {
             let priority = if guests.contains(contract) { Priority::Guest } else { Priority::Firm };
             let room = Room { name: &room_of(contract), place, priority };
             let pods = rooms.remove(room.name).unwrap_or_default();
-            let (parts, wanted) =
-                (self.parts(&pods, place), Resources { gpu: Quantity::units(place.gpus), ..*resources });
-            let (possible, is_needed) = (self.possible(wanted, place), !full.contains(contract));
+            let parts = self.parts(&pods, place);
+            let wanted = Resources { gpu: Quantity::units(place.gpus), ..*resources };
+            let possible = self.possible(wanted, place);
+            let is_needed = !full.contains(contract);
             if is_needed && (possible.gpu < wanted.gpu || pods.iter().any(status::is_unschedulable)) {
                 displaced.insert(contract);
             }
@@ -223,7 +225,8 @@ impl Cluster {
         amounts: &Resources,
         replaces: Option<&String>,
     ) -> Result<Pod, Error> {
-        let (mut name, mut number) = (room.to_owned(), 1);
+        let mut name = room.to_owned();
+        let mut number = 1;
         while !taken.insert(name.clone()) {
             number += 1;
             name = format!("{room}-{number}");

@@ -57,10 +57,12 @@ impl Cluster {
         let started = self.api::<Pod>(&key.0).exec(&key.1, words, &streams).await;
         let mut process =
             started.inspect_err(|error| tracing::debug!(pod = key.1, %error, "cannot run a command")).ok()?;
-        let (mut errors, status) = (process.stderr()?, process.take_status()?);
+        let mut errors = process.stderr()?;
+        let status = process.take_status()?;
         let (collected, messages) = watch::channel(String::new());
         let end = driver::tasks::spawn(async move {
-            let (mut start, mut piece) = ((&mut errors).take(MAX_TEXT), [0; 1024]);
+            let mut start = (&mut errors).take(MAX_TEXT);
+            let mut piece = [0; 1024];
             while let Ok(length @ 1..) = start.read(&mut piece).await {
                 collected.send_modify(|text| text.push_str(&String::from_utf8_lossy(&piece[..length])));
             }
@@ -84,7 +86,8 @@ impl Cluster {
     /// Returns the short output of a command, and whether it has succeeded.
     pub(crate) async fn output_of(&self, key: &Key, container: &str, words: Vec<String>) -> Option<(String, bool)> {
         let running = async {
-            let (mut command, mut text) = (self.exec(key, container, words, false).await?, String::new());
+            let mut command = self.exec(key, container, words, false).await?;
+            let mut text = String::new();
             (&mut command.output).take(MAX_TEXT).read_to_string(&mut text).await.ok()?;
             Some((text, (&mut command.end).await.ok()?.is_ok()))
         };

@@ -92,7 +92,8 @@ impl Cluster {
 
     /// Returns a limit for each kind of GPUs in the cluster. Quotas limit such resources only by their requests.
     fn gpu_quota(&self, within: &Resources, place: &Place) -> BTreeMap<String, Quantity> {
-        let (machines, sold) = (self.machines.borrow(), place.gpu_kind.as_ref().map(|kind| &kind.resource));
+        let machines = self.machines.borrow();
+        let sold = place.gpu_kind.as_ref().map(|kind| &kind.resource);
         let known = machines.iter().flatten().flat_map(|machine| &machine.gpus).map(|pool| &pool.resource);
         let limit = |resource: &String| {
             let most = if sold.is_none_or(|sold| sold == resource) { within.gpu.to_units() } else { 0 };
@@ -169,7 +170,8 @@ impl Cluster {
 
 /// Returns the overhead of all pods that a contract may have: its quota counts that of each one.
 fn overhead(of_one: &Resources, within: &Resources) -> Resources {
-    let (pods, mut all) = (within.pods.to_units().max(1), *of_one);
+    let pods = within.pods.to_units().max(1);
+    let mut all = *of_one;
     for resource in Resource::ALL {
         let amount = all.of_mut(resource);
         *amount = amount.checked_mul(pods).unwrap_or(kernel::Quantity::MAX);

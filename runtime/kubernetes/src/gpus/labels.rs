@@ -35,7 +35,8 @@ impl<'a> Labels<'a> {
     pub(super) fn announced(self) -> impl Iterator<Item = UnusableGpus> + use<'a> {
         let resources = ["nvidia.com/gpu", "amd.com/gpu", "gpu.intel.com/i915"].into_iter();
         resources.filter_map(move |resource| {
-            let (description, count) = (self.describe(resource, &|_| 0), self.number(&format!("{resource}.count")));
+            let description = self.describe(resource, &|_| 0);
+            let count = self.number(&format!("{resource}.count"));
             description.model.is_some().then_some(UnusableGpus { description, count, obstacle: GpuObstacle::NoPlugin })
         })
     }

@@ -39,7 +39,8 @@ impl ClusterAccess {
                 Found::Denied => (Devices::default(), true),
             };
             let nodes = Api::<Node>::all(self.client.clone()).list(&ListParams::default()).await;
-            let (mut open, mut closed) = (BTreeMap::new(), BTreeMap::new());
+            let mut open = BTreeMap::new();
+            let mut closed = BTreeMap::new();
             for node in nodes.map_err(|error| message(&error))?.iter().filter(|node| !machine::is_virtual(node)) {
                 let (machine, accepts_pods) = machine::read(node);
                 if accepts_pods { &mut open } else { &mut closed }.insert(machine.name.clone(), machine);

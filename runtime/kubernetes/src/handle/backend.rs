@@ -104,8 +104,11 @@ impl Backend for Kubernetes {
         self.cluster.pods.expect(&workload.key);
         let backoff =
             Backoff { first: self.config.backoff, longest: self.config.backoff_longest, well_after: Duration::MAX };
-        let (workload_of_task, network) = (Arc::clone(&workload), Arc::clone(&self.config.network));
-        let (library, images, search) = (Arc::clone(&self.library), self.images.clone(), parking_lot::Mutex::default());
+        let workload_of_task = Arc::clone(&workload);
+        let network = Arc::clone(&self.config.network);
+        let library = Arc::clone(&self.library);
+        let images = self.images.clone();
+        let search = parking_lot::Mutex::default();
         let task = PodTask {
             workload: workload_of_task,
             network,
@@ -117,7 +120,8 @@ impl Backend for Kubernetes {
             volumes: Default::default(),
             search,
         };
-        let (workloads, contracts) = (Arc::clone(&self.workloads), Arc::clone(&self.contracts));
+        let workloads = Arc::clone(&self.workloads);
+        let contracts = Arc::clone(&self.contracts);
         let changes = self.changes.clone();
         changes.send_modify(|count| *count += 1);
         self.tasks.spawn(async move {
@@ -128,7 +132,8 @@ impl Backend for Kubernetes {
             }
             workload.cluster.displacements.forget(|other| other == id);
             workloads.remove(&id);
-            let (namespace, cluster) = (&workload.key.0, &workload.cluster);
+            let namespace = &workload.key.0;
+            let cluster = &workload.cluster;
             let is_last = workloads.select(|_, other| other.key.0 == *namespace).is_empty();
             let has_ended = !contracts.lock().contains(contract_of(&id));
             changes.send_modify(|count| *count += 1);

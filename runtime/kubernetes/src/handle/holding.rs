@@ -45,10 +45,11 @@ impl Kubernetes {
                 }
             }
             // Until the scheduler has chosen a machine for a pod, the placeholder keeps the capacity.
-            let (mut starting, has_machine) = (Vec::new(), |workload: &Workload| {
+            let mut starting = Vec::new();
+            let has_machine = |workload: &Workload| {
                 let pod = self.cluster.pods.follow(&workload.key).borrow().clone();
                 pod.is_some_and(|pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()))
-            });
+            };
             let liqo = self.cluster.liqo.borrow().clone();
             let mut full = BTreeSet::new();
             placeholders.retain_mut(|placeholder| {

@@ -13,7 +13,8 @@ use crate::pod::task;
 impl Kubernetes {
     /// Stops a workload without a task, and returns its claims. Waits for its end: the next pod must not meet it on its volumes.
     pub(super) async fn end_pod(&self, id: &str, grace: Duration) -> Result<BTreeSet<String>, kube::Error> {
-        let (cluster, all) = (&self.cluster, self.cluster.workloads().await?);
+        let cluster = &self.cluster;
+        let all = self.cluster.workloads().await?;
         let found = all.iter().find(|(other, _)| other == id).map(|(_, key)| key);
         let key = found.cloned().unwrap_or_else(|| cluster.key_of(id));
         let pods = cluster.api::<Pod>(&key.0);

@@ -70,7 +70,8 @@ mod tests {
 
     #[test]
     fn names_have_the_ids_of_the_image() {
-        let (users, groups) = ("root:x:0:0::/root:/bin/sh\nwww:x:33:34::/:\n\n", "staff:x:50:www\n");
+        let users = "root:x:0:0::/root:/bin/sh\nwww:x:33:34::/:\n\n";
+        let groups = "staff:x:50:www\n";
         let found =
             ["www", "www:staff", "www:7", "1000:staff", "nobody", "www:none", ""].map(|it| Ids::of(it, users, groups));
         assert_eq!(

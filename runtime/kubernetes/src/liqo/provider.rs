@@ -178,7 +178,8 @@ impl Provider {
     }
 
     async fn carry_out(&self, object: &DynamicObject, change: Change) -> Result<(), Error> {
-        let (name, parameters) = (object.name_any(), PatchParams::default());
+        let name = object.name_any();
+        let parameters = PatchParams::default();
         let api = |kind: Kind| kind.beside(&self.cluster.client, object);
         match change {
             Change::Answer(status) => {

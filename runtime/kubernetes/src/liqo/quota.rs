@@ -8,7 +8,8 @@ use crate::cluster::amount::quantity;
 pub fn refused_container(pod: &PodSpec) -> Option<&Container> {
     let is_admitted = |container: &Container| {
         let resources = container.resources.as_ref()?;
-        let (requests, limits) = (resources.requests.as_ref()?, resources.limits.as_ref()?);
+        let requests = resources.requests.as_ref()?;
+        let limits = resources.limits.as_ref()?;
         let is_limit = |(name, amount)| limits.get(name).map(quantity).unwrap_or_default() == quantity(amount);
         Some(["cpu", "memory"].iter().all(|name| requests.contains_key(*name)) && requests.iter().all(is_limit))
     };

@@ -129,7 +129,8 @@ fn judge<'a>(
     bound: &'a [Bound<'a>],
 ) -> Result<&'a Bound<'a>, Denial> {
     let found = bound.iter().find(|it| it.slice == slice.name_any()).ok_or(Denial::NoContract)?;
-    let (spec, consumer) = (&slice.data["spec"], found.consumer.as_str());
+    let spec = &slice.data["spec"];
+    let consumer = found.consumer.as_str();
     // A consumer writes all fields of its slices, but only in the namespace of its tenant.
     let mut tenants = tenants.iter().filter(|tenant| tenant.namespace() == slice.namespace());
     let tenant = tenants.find(|tenant| tenant.data["spec"]["clusterID"] == consumer);

@@ -28,7 +28,8 @@ impl Objects {
             }
         }
         for volume in &layout.volumes {
-            let (name, claim_name) = (layout.source_of(volume), layout.claim_of(volume).name.clone());
+            let name = layout.source_of(volume);
+            let claim_name = layout.claim_of(volume).name.clone();
             if made.iter().all(|known| known.name != name) {
                 let persistent_volume_claim = Some(PersistentVolumeClaimVolumeSource { claim_name, read_only: None });
                 made.push(VolumeObject { name, persistent_volume_claim, ..VolumeObject::default() });
@@ -49,7 +50,8 @@ impl Objects {
                 });
             }
             VolumeSource::Files { files } => {
-                let (mut data, mut items) = (BTreeMap::new(), Vec::new());
+                let mut data = BTreeMap::new();
+                let mut items = Vec::new();
                 for (number, file) in files.iter().enumerate() {
                     let key = number.to_string();
                     data.insert(key.clone(), content(spec, &file.content)?);

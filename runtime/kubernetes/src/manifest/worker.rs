@@ -36,7 +36,8 @@ pub(super) fn start(
         }
     };
     if let Some(image) = image.filter(|image| !command.is_empty() && !command.starts_with(&image.entry_point)) {
-        let (name, value) = (SKIPPED_ENTRYPOINT_VARIABLE.to_owned(), Some(literal(&image.entry_point.join(" "))));
+        let name = SKIPPED_ENTRYPOINT_VARIABLE.to_owned();
+        let value = Some(literal(&image.entry_point.join(" ")));
         made.env.get_or_insert_default().push(EnvVar { name, value, value_from: None });
     }
     (made.command, made.args) = (Some(program::command(&WORKER_ARGS)), Some(line.concat()));

@@ -44,7 +44,8 @@ pub(crate) fn add(pod: &mut PodObjectSpec, spec: &PodSpec, image: &str, name_ser
         }
     }
     let limits = Some(LIMITS.map(|(name, part)| (name.to_owned(), amount(part))).into());
-    let (add, drop) = (Some(vec!["NET_BIND_SERVICE".to_owned()]), Some(vec!["ALL".to_owned()]));
+    let add = Some(vec!["NET_BIND_SERVICE".to_owned()]);
+    let drop = Some(vec!["ALL".to_owned()]);
     // It comes last, because the other init containers may use all resources of the pod.
     pod.init_containers.get_or_insert_default().push(Container {
         name: "tombolo-names".to_owned(),
@@ -84,7 +85,8 @@ fn is_named(spec: &PodSpec) -> bool {
 /// If the port is in use.
 pub fn forward_names(server: IpAddr) -> BoxFuture<'static, io::Result<()>> {
     Box::pin(async move {
-        let (socket, mut stop) = (UdpSocket::bind((ADDRESS, PORT)).await?, signal(SignalKind::terminate())?);
+        let socket = UdpSocket::bind((ADDRESS, PORT)).await?;
+        let mut stop = signal(SignalKind::terminate())?;
         tokio::select! {
             () = forward(Arc::new(socket), SocketAddr::new(server, PORT)) => {}
             _ = stop.recv() => {}
@@ -121,8 +123,12 @@ mod tests {
     #[tokio::test]
     async fn each_client_gets_the_answer_to_its_own_question() {
         let bind = async || UdpSocket::bind("127.0.0.1:0").await.unwrap();
-        let (server, sidecar, clients) = (bind().await, bind().await, [bind().await, bind().await]);
-        let (address, mut byte, mut questions) = (sidecar.local_addr().unwrap(), [0], Vec::new());
+        let server = bind().await;
+        let sidecar = bind().await;
+        let clients = [bind().await, bind().await];
+        let address = sidecar.local_addr().unwrap();
+        let mut byte = [0];
+        let mut questions = Vec::new();
         tokio::spawn(forward(Arc::new(sidecar), server.local_addr().unwrap()));
         for (number, client) in (0..).zip(&clients) {
             client.send_to(&[number], address).await.unwrap();

@@ -45,7 +45,9 @@ struct Noted {
 impl NameServer {
     /// Answers questions for ever.
     pub(crate) async fn run(self) {
-        let (mut query, noted, mut waiting) = ([0; MAX_QUERY], Mutex::default(), FuturesUnordered::new());
+        let mut query = [0; MAX_QUERY];
+        let noted = Mutex::default();
+        let mut waiting = FuturesUnordered::new();
         loop {
             tokio::select! {
                 received = self.socket.recv_from(&mut query), if waiting.len() < MAX_WAITING => {

@@ -136,7 +136,8 @@ impl Clients {
 
 impl NameService {
     pub(crate) fn new(namespace: &str, name: &str, slot: PodServices) -> Self {
-        let (clients, state) = (Arc::default(), tokio::sync::Mutex::default());
+        let clients = Arc::default();
+        let state = tokio::sync::Mutex::default();
         Self { namespace: namespace.to_owned(), name: name.to_owned(), clients, state, _slot: slot }
     }
 

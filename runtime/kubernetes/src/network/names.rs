@@ -148,10 +148,13 @@ impl PodNames {
         let (direct, all): (Vec<_>, Vec<_>) =
             reachable(&names, &self.spec.reach, &self.logs).into_iter().partition(is_direct);
         self.neighbours.update(&Vec::from_iter(direct.iter().map(|(name, _)| &*name.forms))).await;
-        let (mut hosts, mut addresses, mut permissions) = (Vec::new(), BTreeMap::new(), Vec::new());
+        let mut hosts = Vec::new();
+        let mut addresses = BTreeMap::new();
+        let mut permissions = Vec::new();
         let logs = Arc::clone(&self.logs);
         let mut udp_limit = PortLimit::new("UDP", MAX_UDP_PORTS, &logs);
-        let (mut own_ports, mut used) = (Vec::new(), BTreeSet::new());
+        let mut own_ports = Vec::new();
+        let mut used = BTreeSet::new();
         for (name, is_outside) in &all {
             let Some(first) = name.forms.first() else { continue };
             let mut ports: Ports = name.ports.iter().map(|it| ((Protocol::Tcp, it.port), it.is_ready)).collect();

@@ -67,7 +67,8 @@ impl Neighbours {
 
     /// Replaces the names, each with all its forms, and notes the pods behind them.
     pub(crate) async fn update(&self, names: &[&[String]]) {
-        let (mut forms, mut pods) = (BTreeMap::new(), BTreeSet::new());
+        let mut forms = BTreeMap::new();
+        let mut pods = BTreeSet::new();
         for (first, all) in names.iter().filter_map(|all| Some((all.first()?, all))) {
             forms.extend(all.iter().map(|form| (form.to_ascii_lowercase(), first.clone())));
             pods.extend(self.network.replicas(&self.id, first).await.here.iter().map(|id| self.cluster.key_of(id)));
@@ -120,7 +121,8 @@ impl Neighbours {
 
     /// Returns the names whose pods have been replaced since this pod has last looked them up.
     pub(crate) async fn outdated(&self) -> Vec<String> {
-        let (answers, mut outdated) = (self.answers.lock().clone(), Vec::new());
+        let answers = self.answers.lock().clone();
+        let mut outdated = Vec::new();
         for (name, known) in answers {
             let current = self.addresses_of(&self.network.replicas(&self.id, &name).await);
             if !current.is_empty() && !known.iter().all(|address| current.contains(address)) {

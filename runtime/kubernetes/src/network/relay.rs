@@ -112,7 +112,8 @@ impl Relay {
     pub(super) async fn listen(self: Arc<Self>, protocol: Protocol, port: u16) -> Listening {
         let (first, listens) = oneshot::channel();
         let task = driver::tasks::spawn(async move {
-            let (mut session, mut first) = (self.session.subscribe(), Some(first));
+            let mut session = self.session.subscribe();
+            let mut first = Some(first);
             loop {
                 let Ok(opener) = session.wait_for(Option::is_some).await.map(|opener| opener.clone()) else { return };
                 let listening = match opener {
@@ -230,7 +231,8 @@ mod tests {
         let pod = TcpListener::bind((Relay::LOCAL, 0)).await.unwrap();
         let port = pod.local_addr().unwrap().port();
         let (stream, accepted) = tokio::join!(relay.connect(Relay::LOCAL.into(), port), pod.accept());
-        let (mut stream, mut accepted) = (stream.unwrap(), accepted.unwrap().0);
+        let mut stream = stream.unwrap();
+        let mut accepted = accepted.unwrap().0;
         stream.write_all(b"question").await.unwrap();
         stream.shutdown().await.unwrap();
         let mut text = String::new();
@@ -246,11 +248,14 @@ mod tests {
 
     #[tokio::test]
     async fn connections_of_pods_arrive_with_their_address() {
-        let ((wire, far), (near_pod, pod)) = (pair().await, pair().await);
-        let (mut session, program) = (mux::start(wire, Side::Client), mux::start(far, Side::Server));
+        let (wire, far) = pair().await;
+        let (near_pod, pod) = pair().await;
+        let mut session = mux::start(wire, Side::Client);
+        let program = mux::start(far, Side::Server);
         let relay = Arc::new(Relay::default());
         let listener = TcpListener::bind((Relay::LOCAL, 0)).await.unwrap();
-        let (port, from) = (listener.local_addr().unwrap().port(), "192.0.2.7".parse().unwrap());
+        let port = listener.local_addr().unwrap().port();
+        let from = "192.0.2.7".parse().unwrap();
         let _passing =
             AbortOnDropHandle::new(tokio::spawn(program::pass(near_pod, from, port, program.opener.clone())));
         let carrying = Arc::clone(&relay);
@@ -261,7 +266,8 @@ mod tests {
         assert_eq!(relay.origin(&peer), from);
         accepted.write_all(b"welcome").await.unwrap();
         drop(accepted);
-        let (mut pod, mut text) = (pod, String::new());
+        let mut pod = pod;
+        let mut text = String::new();
         pod.read_to_string(&mut text).await.unwrap();
         assert_eq!(text, "welcome");
     }

@@ -40,7 +40,8 @@ pub(crate) async fn run(relay: Arc<Relay>, cluster: Arc<Cluster>, config: RelayC
 async fn run_once(relay: &Arc<Relay>, cluster: &Cluster, config: &RelayConfig) -> Result<(), String> {
     let pod = timeout(START_TIMEOUT, start(cluster, config)).await;
     let pod = pod.map_err(|_| "the relay pod did not start in time".to_owned())?.map_err(|error| message(&error))?;
-    let (namespace, address) = (cluster.namespace_of(PURPOSE), pod.status.as_ref().and_then(|it| it.pod_ip.clone()));
+    let namespace = cluster.namespace_of(PURPOSE);
+    let address = pod.status.as_ref().and_then(|it| it.pod_ip.clone());
     let address: IpAddr = address.and_then(|it| it.parse().ok()).ok_or("its pod has no address")?;
     let mut forward = cluster.api::<Pod>(&namespace).portforward(NAME, &[PORT]).await.map_err(|it| message(&it))?;
     let wire = forward.take_stream(PORT).ok_or("its port can't be forwarded")?;
@@ -58,7 +59,8 @@ async fn run_once(relay: &Arc<Relay>, cluster: &Cluster, config: &RelayConfig) -
 /// Creates the pod unless it runs, and returns it when it is ready.
 async fn start(cluster: &Cluster, config: &RelayConfig) -> Result<Arc<Pod>, kube::Error> {
     let namespace = cluster.namespace_of(PURPOSE);
-    let (pods, key) = (cluster.api::<Pod>(&namespace), (namespace.clone(), NAME.to_owned()));
+    let pods = cluster.api::<Pod>(&namespace);
+    let key = (namespace.clone(), NAME.to_owned());
     let mut seen = cluster.pods.follow(&key);
     loop {
         let found = pods.get_opt(NAME).await?;

@@ -72,7 +72,8 @@ mod tests {
     fn pods_share_the_limit() {
         let slots = ServiceSlots::default();
         slots.set_limit(10);
-        let (mut one, mut other) = (0, 0);
+        let mut one = 0;
+        let mut other = 0;
         let change = |known: &mut usize, wanted| slots.change(known, wanted, false);
         assert!(change(&mut one, 7) && !change(&mut other, 4));
         assert!(change(&mut one, 6) && change(&mut other, 4) && !change(&mut one, 7));

@@ -42,7 +42,8 @@ pub(crate) fn command() -> Vec<String> {
 
 /// Sends the files to each run of the init container, for ever.
 pub(crate) async fn serve(cluster: Arc<Cluster>, key: Key, folders: Folders) {
-    let (mut pod, mut served) = (cluster.pods.follow(&key), None);
+    let mut pod = cluster.pods.follow(&key);
+    let mut served = None;
     while !folders.is_empty() {
         let running = pod.borrow_and_update().as_deref().and_then(run_of_receiver);
         if running.is_some() && running != served {
@@ -98,7 +99,8 @@ async fn write_all(to: &mut (impl AsyncWrite + Unpin), folders: &Folders) -> io:
                 continue;
             }
             let file = tokio::fs::File::open(&path).await?;
-            let (name, length) = (name.to_string_lossy().into_owned(), file.metadata().await?.len());
+            let name = name.to_string_lossy().into_owned();
+            let length = file.metadata().await?.len();
             to.write_u32(u32::try_from(name.len()).map_err(io::Error::other)?).await?;
             to.write_all(name.as_bytes()).await?;
             to.write_u64(length).await?;
@@ -169,7 +171,8 @@ mod tests {
 
     #[tokio::test]
     async fn volumes_get_all_files_or_the_program_fails() {
-        let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let from = tempfile::tempdir().unwrap();
+        let to = tempfile::tempdir().unwrap();
         fs::create_dir(from.path().join("data")).unwrap();
         fs::write(from.path().join("data/schema.json"), "{}").unwrap();
         fs::write(from.path().join("weights"), [7; 100_000]).unwrap();

@@ -116,7 +116,8 @@ mod tests {
 
     #[test]
     fn lines_lose_their_time_and_are_not_repeated() {
-        let (mut stamped, mut text) = (Stamped::default(), Vec::new());
+        let mut stamped = Stamped::default();
+        let mut text = Vec::new();
         let pieces = [
             "2026-01-02T03:04:05.1Z o",
             "ne\n2026-01-02T03:04",
@@ -134,7 +135,8 @@ mod tests {
 
     #[test]
     fn errors_of_the_kubelet_are_not_output() {
-        let (mut stamped, mut text) = (Stamped::default(), Vec::new());
+        let mut stamped = Stamped::default();
+        let mut text = Vec::new();
         for stream in [
             "2026-01-02T03:04:05Z one\nfailed to try resolving symlinks in path \"/var/log/pods/x/main/0.log\": lstat",
             "unable to retrieve container logs for containerd://1",

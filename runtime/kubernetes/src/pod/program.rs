@@ -54,7 +54,8 @@ pub(crate) fn has_program(container: &Container) -> bool {
 }
 
 fn volume_mount(read_only: bool) -> VolumeMount {
-    let (name, mount_path) = (INSTALLER.to_owned(), FOLDER.to_owned());
+    let name = INSTALLER.to_owned();
+    let mount_path = FOLDER.to_owned();
     VolumeMount { name, mount_path, read_only: Some(read_only), ..VolumeMount::default() }
 }
 

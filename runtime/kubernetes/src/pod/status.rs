@@ -106,7 +106,8 @@ fn unfinished(pod: &Pod, status: &PodStatus, memory: &str) -> Status {
     for container in containers(status) {
         let state = container.state.clone().unwrap_or_default();
         let Some(waiting) = state.waiting else { continue };
-        let (why, message) = (waiting.reason.unwrap_or_default(), waiting.message.unwrap_or_default());
+        let why = waiting.reason.unwrap_or_default();
+        let message = waiting.message.unwrap_or_default();
         let last = container.last_state.as_ref().and_then(|last| failure(container, last, memory));
         let reason = match why.as_str() {
             "CrashLoopBackOff" => last.unwrap_or_else(|| Reason::new(Cause::Exited(0), "finished successfully")),

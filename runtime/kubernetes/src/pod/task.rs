@@ -147,7 +147,8 @@ impl PodTask {
         created.map_err(|error| self.refusal(&error))?;
         let owner = cluster.create_owner(key).await.map_err(|error| self.refusal(&error))?;
         let shares_services = cluster.shares_services(key).await.map_err(|error| self.refusal(&error))?;
-        let (network, cluster) = (Arc::clone(&self.network), Arc::clone(cluster));
+        let network = Arc::clone(&self.network);
+        let cluster = Arc::clone(cluster);
         let logs = Arc::clone(&self.workload.logs);
         let names =
             PodNames::new(Arc::clone(spec), network, cluster, key.clone(), owner.clone(), shares_services, logs);
@@ -188,7 +189,8 @@ impl PodTask {
         shares_services: bool,
     ) -> Result<bool, Ended> {
         let Workload { spec, cluster, key, data, .. } = &*self.workload;
-        let (digest, refusal) = (spec.digest(), |error| self.refusal(&error));
+        let digest = spec.digest();
+        let refusal = |error| self.refusal(&error);
         let pods = cluster.api::<Pod>(&key.0);
         let found = pods.get_opt(&key.1).await.map_err(refusal)?;
         // A workload without restarts never runs twice: the end of this pod is its result.
@@ -316,8 +318,8 @@ impl PodTask {
             let others = cluster.pods.reserved_disk(&key.0).into_iter();
             share = share.min(others.fold(spec.within.storage.to_units(), u64::saturating_sub));
         }
-        let (reserved, most) =
-            (share.max(LEAST_DISK), share.saturating_add(cluster.allowances.of(key)).max(LEAST_DISK));
+        let reserved = share.max(LEAST_DISK);
+        let most = share.saturating_add(cluster.allowances.of(key)).max(LEAST_DISK);
         let with_program = |bytes: u64| Quantity(bytes.saturating_add(program).to_string());
         *limit = with_program(most);
         if most > reserved {

@@ -90,7 +90,8 @@ impl Cluster {
     async fn try_root(&self) -> Result<bool, Error> {
         let Some(image) = self.own_image().await else { return Ok(false) };
         let namespace = self.create_own("volume test", Security::Baseline).await?;
-        let (pod, pods) = (helper::pod(image, "volume-test".to_owned(), &[]), self.api(&namespace));
+        let pod = helper::pod(image, "volume-test".to_owned(), &[]);
+        let pods = self.api(&namespace);
         let dry_run = PostParams { dry_run: true, ..PostParams::default() };
         let tried = once_permitted(|| pods.create(&dry_run, &pod)).await;
         self.remove_namespace(&namespace).await?;

@@ -97,7 +97,8 @@ pub(crate) struct Claims {
 impl Claim {
     /// Returns a claim that has yet to be created. No pod has a name with a dot.
     pub(crate) fn new(pod: &str, volume: &str, size: u64, has_folders: bool) -> Self {
-        let (name, volume) = (format!("{pod}.{volume}"), Some(volume.to_owned()));
+        let name = format!("{pod}.{volume}");
+        let volume = Some(volume.to_owned());
         let contents = Contents { has_folders, ..Contents::default() };
         Self { name, volume, size, capacity: size, contents, ..Self::default() }
     }
@@ -106,7 +107,8 @@ impl Claim {
         let storage = |amounts: Option<BTreeMap<String, Quantity>>| {
             amounts.as_ref().and_then(|all| all.get("storage")).map_or(0, |amount| quantity(amount).to_units())
         };
-        let (metadata, spec) = (claim.metadata, claim.spec.unwrap_or_default());
+        let metadata = claim.metadata;
+        let spec = claim.spec.unwrap_or_default();
         let size = storage(spec.resources.and_then(|resources| resources.requests));
         let mut annotations = metadata.annotations.unwrap_or_default();
         Self {
@@ -196,7 +198,8 @@ impl Cluster {
 
     pub(crate) async fn create_claim(&self, id: &str, namespace: &str, claim: &Claim) -> Result<Claim, Error> {
         let requests = Some([("storage".to_owned(), Quantity(claim.size.to_string()))].into());
-        let (name, annotations) = (Some(claim.name.clone()), Some(claim.annotations(id)));
+        let name = Some(claim.name.clone());
+        let annotations = Some(claim.annotations(id));
         let object = PersistentVolumeClaim {
             metadata: ObjectMeta { name, annotations, ..ObjectMeta::default() },
             spec: Some(PersistentVolumeClaimSpec {

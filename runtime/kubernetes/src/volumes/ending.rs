@@ -24,7 +24,8 @@ impl Cluster {
     ) -> Result<DataReport, Error> {
         let locks = self.volume_locks.of(id);
         let _turn = locks.claims.lock().await;
-        let (current, mut kept) = (self.claims(id, key).await?.current, Vec::new());
+        let current = self.claims(id, key).await?.current;
+        let mut kept = Vec::new();
         let unchanged = self.unchanged_files(id, key, &current).await;
         for claim in current {
             if unchanged.contains(&claim.name) {

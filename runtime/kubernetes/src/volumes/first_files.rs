@@ -39,7 +39,8 @@ pub(crate) fn add(
     layout: &Layout,
     images: &ImageConfigs,
 ) -> Result<Vec<(String, String, Vec<u8>)>, String> {
-    let (mut preparers, mut instructions) = (Vec::<Container>::new(), Vec::<Vec<Step>>::new());
+    let mut preparers = Vec::<Container>::new();
+    let mut instructions = Vec::<Vec<Step>>::new();
     let mut written = BTreeSet::new();
     for asked in spec.pod.all_containers().filter(|_| layout.is_prepared) {
         let mut all = pod.init_containers.iter().flatten().chain(&pod.containers);
@@ -54,7 +55,8 @@ pub(crate) fn add(
             let Some(files) = layout.plain_files(spec, volume).filter(|_| written.insert(&volume.name)) else {
                 continue;
             };
-            let (key, action) = (volume.name.clone(), Action::Write(read(spec, files)?));
+            let key = volume.name.clone();
+            let action = Action::Write(read(spec, files)?);
             work.push((key.clone(), Step { key, folder: String::new(), action }));
         }
         for (source, step) in work {
@@ -98,7 +100,8 @@ fn action(
     images: &ImageConfigs,
 ) -> Result<Option<Action>, String> {
     let Some(position) = volume.paths.iter().position(|(name, _)| *name == container.name) else { return Ok(None) };
-    let (path, has_folders) = (volume.paths[position].1.clone(), layout.claim_of(volume).contents.has_folders);
+    let path = volume.paths[position].1.clone();
+    let has_folders = layout.claim_of(volume).contents.has_folders;
     let merge = |files: &[File], is_single_file| {
         Ok::<_, String>(Action::Merge {
             user: user(container).or_else(|| Some(images.of(container)?.user.clone())).unwrap_or_default(),

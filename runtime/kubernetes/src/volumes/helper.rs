@@ -127,7 +127,8 @@ impl Cluster {
         }));
         let spec = pod.spec.get_or_insert_default();
         for (number, claim) in claims.iter().enumerate() {
-            let (name, mount_path) = (format!("claim-{number}"), format!("{CLAIMS}/{}", claim.name));
+            let name = format!("claim-{number}");
+            let mount_path = format!("{CLAIMS}/{}", claim.name);
             let mount = VolumeMount { name: name.clone(), mount_path, ..VolumeMount::default() };
             spec.containers[0].volume_mounts.get_or_insert_default().push(mount);
             let source = PersistentVolumeClaimVolumeSource { claim_name: claim.name.clone(), read_only: None };
@@ -144,7 +145,8 @@ impl Cluster {
         spec.affinity = Some(machine.as_deref().map_or_else(on_machines, on_machine));
         if has_data || machine.is_some() {
             // Data can be copied off a machine that is being drained.
-            let (operator, effect) = (Some("Exists".to_owned()), Some("NoSchedule".to_owned()));
+            let operator = Some("Exists".to_owned());
+            let effect = Some("NoSchedule".to_owned());
             spec.tolerations = Some(vec![Toleration { operator, effect, ..Toleration::default() }]);
         }
         let creating = || async {
@@ -193,7 +195,8 @@ impl Cluster {
 
     /// Removes the helpers of a pod except one, and waits until they have ended.
     pub(crate) async fn end_helpers(&self, key: &Key, except: Option<&Helper>) -> Result<(), kube::Error> {
-        let (pods, mut helpers) = (self.api::<Pod>(&key.0), self.helpers(&key.0, Some(&key.1)).await?);
+        let pods = self.api::<Pod>(&key.0);
+        let mut helpers = self.helpers(&key.0, Some(&key.1)).await?;
         helpers.retain(|pod| except.is_none_or(|own| own.key.1 != pod.name_any()));
         for name in helpers.iter().map(Pod::name_any) {
             unless_missing(pods.delete(&name, &DeleteParams::default()).await)?;
@@ -295,7 +298,9 @@ impl Helper {
 
 impl Drop for Helper {
     fn drop(&mut self) {
-        let (cluster, key, mount) = (Arc::clone(&self.cluster), self.key.clone(), self.mount.clone());
+        let cluster = Arc::clone(&self.cluster);
+        let key = self.key.clone();
+        let mount = self.mount.clone();
         driver::tasks::spawn(async move {
             let pods = cluster.api::<Pod>(&key.0);
             if let Err(error) = unless_missing(pods.delete(&key.1, &DeleteParams::default()).await) {

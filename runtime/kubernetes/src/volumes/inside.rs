@@ -66,7 +66,8 @@ pub fn serve_pod_files(arguments: &[OsString]) -> io::Result<()> {
     let words: Vec<_> = arguments.iter().filter_map(|word| word.to_str()).collect();
     match words[..] {
         [MEASURE, path] => {
-            let (used, disk) = (measure(path.as_ref())?, rustix::fs::statvfs(path)?);
+            let used = measure(path.as_ref())?;
+            let disk = rustix::fs::statvfs(path)?;
             writeln!(io::stdout(), "{} {}", used.div_ceil(1 << 10), disk.f_bavail.saturating_mul(disk.f_frsize) >> 10)
         }
         // No submitted file is that large.
@@ -138,7 +139,9 @@ fn measure(path: &Path) -> io::Result<u64> {
     if !root.is_dir() {
         return Ok(root.blocks() * SECTOR);
     }
-    let (mut folders, mut linked, mut bytes) = (vec![fs::read_dir(path)?], BTreeSet::new(), 0);
+    let mut folders = vec![fs::read_dir(path)?];
+    let mut linked = BTreeSet::new();
+    let mut bytes = 0;
     while let Some(folder) = folders.last_mut() {
         let Some(Ok(entry)) = folder.next() else {
             folders.pop();

@@ -146,7 +146,8 @@ impl Planner<'_> {
                 }
             } else if keeps_files && written.contains(&**name) {
                 for (container, mount) in mounts {
-                    let (key, path) = (file_key(name), Some((container, &mount.path)));
+                    let key = file_key(name);
+                    let path = Some((container, &mount.path));
                     let claim = self.own_claim(&key);
                     self.add(&mut layout, key, Origin::File(name.clone()), FILE_BYTES, path, || claim);
                 }
@@ -155,8 +156,8 @@ impl Planner<'_> {
         let containers = pod.all_containers().filter(|_| keeps_files);
         let paths: Vec<_> = containers.flat_map(|it| self.image_paths(it).map(move |path| (&it.name, path))).collect();
         for (container, path) in &paths {
-            let (key, size) =
-                (image_key(container, path), (self.options.allowance / paths.len() as u64).max(LEAST_DISK));
+            let key = image_key(container, path);
+            let size = (self.options.allowance / paths.len() as u64).max(LEAST_DISK);
             let claim = self.own_claim(&key);
             self.add(&mut layout, key, Origin::Image, size, Some((container, path)), || claim);
         }
@@ -251,10 +252,12 @@ mod tests {
     #[test]
     fn volume_of_an_image_stays_mounted_while_the_image_can_be_neither_read_nor_copied() {
         let spec = sample(Pod::single(Container { name: "db".to_owned(), ..Container::default() }));
-        let (mut options, mut claim) = (DataOptions::default(), Claim::new("db", "any", 1, true));
+        let mut options = DataOptions::default();
+        let mut claim = Claim::new("db", "any", 1, true);
         options.lifetimes = Lifetimes::Docker;
         claim.entry(VolumeId::of("db:/data")).key = Some("db:/data".to_owned());
-        let (images, known) = (&ImageConfigs::default(), &BTreeSet::new());
+        let images = &ImageConfigs::default();
+        let known = &BTreeSet::new();
         let layout =
             Planner { spec: &spec, pod: "db", options, images, stored: &[claim], known, can_prepare: false }.plan();
         assert_eq!(layout.claims[0].name, "db.any");

@@ -235,7 +235,8 @@ impl Session {
 
     /// Asks the helper whether the data fits, while the old files are still whole. A file system holds less than its claim's size.
     async fn check_space(&mut self, volumes: &[(VolumeId, u64)]) -> Result<(), Error> {
-        let (stored, mut replaced) = (self.claims().await?.current, volumes.to_vec());
+        let stored = self.claims().await?.current;
+        let mut replaced = volumes.to_vec();
         replaced.retain(|(id, _)| stored.iter().any(|claim| has_data(claim) && claim.get(*id).is_some()));
         if replaced.is_empty() {
             return Ok(());
@@ -348,7 +349,8 @@ impl Session {
             let words = [SERVE, &hex::encode(codec::encode(&folders))];
             let helper = self.cluster.create_helper((&self.id, &self.key), &claims, &words).await?;
             drop(turn);
-            let (stream, mounted) = (helper.connect().await?, folders.roots.into_keys().collect());
+            let stream = helper.connect().await?;
+            let mounted = folders.roots.into_keys().collect();
             self.server = Some(Server { helper, stream, mounted, prepared: Default::default(), is_staged: false });
         }
         self.server.as_mut().ok_or(Error::Disconnected)

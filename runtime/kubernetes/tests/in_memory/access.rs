@@ -16,9 +16,11 @@ const SERVICE: &str = "/api/v1/namespaces/default/services/tombolo";
 
 /// Serves clusters on loopback ports, and returns a kubeconfig with a context for each. The first one is current.
 async fn kubeconfig(all: &[(&str, &Arc<ApiServer>)]) -> NamedTempFile {
-    let (mut clusters, mut contexts) = (Vec::new(), Vec::new());
+    let mut clusters = Vec::new();
+    let mut contexts = Vec::new();
     for (name, api) in all {
-        let (listener, api) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::clone(api));
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let api = Arc::clone(api);
         clusters
             .push(json!({"name": name, "cluster": {"server": format!("http://{}", listener.local_addr().unwrap())}}));
         contexts.push(json!({"name": name, "context": {"cluster": name}}));
@@ -68,7 +70,8 @@ async fn error_names_an_api_server_that_refuses_the_client() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_node_in_the_cluster_has_an_account_and_a_machine() {
-    let (inside, beside) = (Setup::inside().access().await.unwrap(), Setup::new().access().await.unwrap());
+    let inside = Setup::inside().access().await.unwrap();
+    let beside = Setup::new().access().await.unwrap();
     assert_eq!(inside.account(), Some(("default".to_owned(), "node".to_owned())));
     assert_eq!((inside.machine().as_deref(), beside.machine(), beside.account()), (Some("a"), None, None));
 }

@@ -124,7 +124,8 @@ async fn objects_of_another_node_are_no_leftovers() {
 async fn endpoints_of_an_earlier_version_give_way_to_slices() {
     let (mut provider, pod) = Provider::running(web()).await;
     provider.restart().await;
-    let (old, foreign) = (beside(&pod, "endpoints/web-names"), beside(&pod, "endpoints/monitoring"));
+    let old = beside(&pod, "endpoints/web-names");
+    let foreign = beside(&pod, "endpoints/monitoring");
     provider.api.create(&old, json!({"metadata": {"labels": {"tombolo.io/node": "me"}}})).unwrap();
     provider.api.create(&foreign, json!({})).unwrap();
     provider.start(web()).await;

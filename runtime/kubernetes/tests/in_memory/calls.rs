@@ -26,7 +26,8 @@ async fn call(
 
 /// Returns the body of the answer to a call.
 async fn text(provider: &Provider, action: PodAction) -> Result<String, CallError> {
-    let ((answer, mut stream), mut text) = (call(provider, action, None).await?, String::new());
+    let (answer, mut stream) = call(provider, action, None).await?;
+    let mut text = String::new();
     assert_eq!(answer.status, 200);
     soon(stream.read_to_string(&mut text)).await.unwrap();
     Ok(text)
@@ -62,7 +63,8 @@ async fn node_that_reaches_pods_connects_to_their_addresses() {
     let mut beside = Setup::new();
     beside.config.reaches_pods = true;
     for setup in [beside, Setup::inside()] {
-        let (provider, server) = (setup.start().await, TcpListener::bind("127.0.0.1:0").await.unwrap());
+        let provider = setup.start().await;
+        let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
         provider.run(web_with(|spec| spec.pod.all_ports = true)).await;
         let near = provider.driver.connect(WEB, server.local_addr().unwrap().port()).await.unwrap();
         assert_joined(near, soon(server.accept()).await.unwrap().0).await;
@@ -87,7 +89,8 @@ async fn connection_needs_a_listed_port_of_a_workload_that_has_started_and_not_e
 #[tokio::test(start_paused = true)]
 async fn upgraded_call_joins_the_customer_with_its_own_pod() {
     let (provider, pod) = Provider::running(web()).await;
-    let (container, streams) = ("main".to_owned(), Streams { stdin: true, tty: true, ..Streams::default() });
+    let container = "main".to_owned();
+    let streams = Streams { stdin: true, tty: true, ..Streams::default() };
     let flags = "stdin=true&stdout=false&stderr=false&tty=true";
     let exec = PodAction::Exec { container: container.clone(), command: vec!["ls /".to_owned()], streams };
     for (action, uri) in [
@@ -173,7 +176,8 @@ async fn copy_out(output: Vec<u8>, error: Option<&str>) -> (u16, Vec<u8>) {
     let (provider, _) = Provider::running(web()).await;
     let reading = async {
         let action = PodAction::Read { container: "main".to_owned(), path: "/data".to_owned() };
-        let ((answer, mut stream), mut bytes) = (call(&provider, action, None).await.unwrap(), Vec::new());
+        let (answer, mut stream) = call(&provider, action, None).await.unwrap();
+        let mut bytes = Vec::new();
         stream.read_to_end(&mut bytes).await.unwrap();
         (answer.status, bytes)
     };
@@ -182,7 +186,8 @@ async fn copy_out(output: Vec<u8>, error: Option<&str>) -> (u16, Vec<u8>) {
 
 /// Answers the question whether the destination of an upload is a folder.
 async fn show_folder(provider: &Provider) {
-    let (mut folder, mut header) = (tar::Builder::new(Vec::new()), tar::Header::new_gnu());
+    let mut folder = tar::Builder::new(Vec::new());
+    let mut header = tar::Header::new_gnu();
     header.set_entry_type(tar::EntryType::Directory);
     header.set_size(0);
     folder.append_data(&mut header, "data", std::io::empty()).unwrap();
@@ -190,7 +195,8 @@ async fn show_folder(provider: &Provider) {
 }
 
 fn archive_of(size: usize) -> Vec<u8> {
-    let (mut archive, mut header) = (tar::Builder::new(Vec::new()), tar::Header::new_gnu());
+    let mut archive = tar::Builder::new(Vec::new());
+    let mut header = tar::Header::new_gnu();
     header.set_size(size as u64);
     header.set_mode(0o644);
     archive.append_data(&mut header, "data", &vec![1; size][..]).unwrap();
@@ -238,7 +244,8 @@ async fn upload_fails_if_its_command_ends_without_a_confirmation() {
     let (provider, _) = Provider::running(web()).await;
     let writing = async {
         let action = PodAction::Write { container: "main".to_owned(), path: "/data".to_owned() };
-        let (mut stream, mut line) = (call(&provider, action, None).await.unwrap().1, [0; 8]);
+        let mut stream = call(&provider, action, None).await.unwrap().1;
+        let mut line = [0; 8];
         stream.read_exact(&mut line).await.map(|_| line).unwrap()
     };
     let container = async {

@@ -86,7 +86,8 @@ async fn kind_without_a_definition_gets_no_copies() {
 async fn deleted_copy_with_a_finalizer_is_reported_and_stays_until_its_row_is_gone() {
     let provider = Provider::new().await;
     let follow = || Copies::follow(provider.api.client(), "Contract", "contracts", label(), Arc::new(Notify::new()));
-    let (shop, finalizer) = (rows(&["shop"], "active"), Some("tombolo.io/row"));
+    let shop = rows(&["shop"], "active");
+    let finalizer = Some("tombolo.io/row");
     assert_eq!(follow().await.update(&shop, finalizer).await.unwrap(), [""; 0]);
     provider.remove(SHOP);
     let copies = follow().await;

@@ -33,7 +33,8 @@ async fn workload_gets_the_same_objects_whichever_call_of_its_start_fails() {
     assert!(calls > 10);
     for fault in [Fault::Refused(500), Fault::Lost] {
         for failing in 0..calls {
-            let (provider, mut numbers) = (Provider::new().await, 0..);
+            let provider = Provider::new().await;
+            let mut numbers = 0..;
             provider.api.fail(move |call| (is_for_start(call) && numbers.next() == Some(failing)).then_some(fault));
             provider.run(complete()).await;
             assert_eq!(provider.api.all().into_keys().collect::<Vec<_>>(), expected, "{fault:?} in call {failing}");

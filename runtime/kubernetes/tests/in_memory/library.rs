@@ -85,7 +85,8 @@ fn image(provider: &Provider, pod: &str) -> (String, String) {
 async fn fetch(provider: &Provider, method: &str, path: &str) -> (u16, String) {
     let slice = provider.object(&beside(&daemon_set(provider).await, "endpointslices/images"));
     let port = u16::try_from(slice["ports"][0]["port"].as_u64().unwrap()).unwrap();
-    let (mut stream, mut text) = (TcpStream::connect(("127.0.0.1", port)).await.unwrap(), String::new());
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+    let mut text = String::new();
     stream.write_all(format!("{method} {path} HTTP/1.1\r\nconnection: close\r\n\r\n").as_bytes()).await.unwrap();
     soon(stream.read_to_string(&mut text)).await.unwrap();
     (text[9..12].parse().unwrap(), text.split_once("\r\n\r\n").unwrap().1.to_owned())
@@ -93,7 +94,8 @@ async fn fetch(provider: &Provider, method: &str, path: &str) -> (u16, String) {
 
 /// Takes the part of the init container: returns a folder with the files that arrive.
 async fn receive(mut input: impl Stream) -> TempDir {
-    let (folder, mut bytes) = (tempfile::tempdir().unwrap(), Vec::new());
+    let folder = tempfile::tempdir().unwrap();
+    let mut bytes = Vec::new();
     while receive_files(&bytes[..], folder.path()).is_err() {
         assert_ne!(soon(input.read_buf(&mut bytes)).await.unwrap(), 0);
     }
@@ -104,8 +106,8 @@ async fn receive(mut input: impl Stream) -> TempDir {
 async fn each_machine_gets_a_pod_that_leads_its_loopback_port_to_the_node() {
     let provider = start(Setup::inside(), Some(5000)).await;
     let path = daemon_set(&provider).await;
-    let (pod, service) =
-        (&provider.object(&path)["spec"]["template"]["spec"], provider.object(&beside(&path, "services/images")));
+    let pod = &provider.object(&path)["spec"]["template"]["spec"];
+    let service = provider.object(&beside(&path, "services/images"));
     let container = &pod["containers"][0];
     assert_eq!(container["image"], PROGRAM);
     assert_eq!(
@@ -204,7 +206,8 @@ async fn only_an_init_container_of_this_program_can_write_the_files() {
     let provider = start(Setup::inside(), None).await;
     assert!(provider.driver.receives_files());
     let spec = &provider.object(&provider.schedule(with_files(MODEL)).await)["spec"];
-    let (init, main) = (&spec["initContainers"][0], &spec["containers"][0]);
+    let init = &spec["initContainers"][0];
+    let main = &spec["containers"][0];
     assert_eq!([&init["image"], &init["args"][0], &init["args"][1]], [PROGRAM, "receive-files", "/tombolo-files"]);
     assert_eq!(init["volumeMounts"], json!([{"name": "data", "mountPath": "/tombolo-files/data"}]));
     assert_eq!(init["securityContext"], main["securityContext"]);

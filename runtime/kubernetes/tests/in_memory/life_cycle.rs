@@ -178,12 +178,14 @@ async fn job_whose_pod_is_lost_does_not_run_twice() {
 #[tokio::test(start_paused = true)]
 async fn report_has_the_state_and_the_last_end_of_each_container() {
     let (provider, pod) = Provider::running(web()).await;
-    let (started, ended) = ("2027-01-15T08:00:00Z", "2027-01-15T08:00:09Z");
+    let started = "2027-01-15T08:00:00Z";
+    let ended = "2027-01-15T08:00:09Z";
     let end =
         json!({"exitCode": 3, "reason": "Error", "message": "no database", "startedAt": started, "finishedAt": ended});
     provider.kubelet.end(&pod, end);
     provider.kubelet.run(&pod, true);
-    let (reason, message) = ("Error".to_owned(), "no database".to_owned());
+    let reason = "Error".to_owned();
+    let message = "no database".to_owned();
     let expected = ContainerReport {
         name: "main".to_owned(),
         image_id: "sha256:1".to_owned(),

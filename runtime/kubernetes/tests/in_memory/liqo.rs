@@ -23,7 +23,9 @@ fn id(cluster: &str) -> ClusterId {
 }
 
 fn sale() -> Sale {
-    let (cpu, memory, pods) = (Quantity::units(2), Quantity::bytes(1 << 30), Quantity::units(5));
+    let cpu = Quantity::units(2);
+    let memory = Quantity::bytes(1 << 30);
+    let pods = Quantity::units(5);
     Sale {
         contract: CONTRACT,
         placeholder: "shop".to_owned(),
@@ -104,7 +106,8 @@ async fn until_free(provider: &Provider, cpu_millis: u64) {
 
 #[tokio::test(start_paused = true)]
 async fn contract_belongs_to_the_first_peered_cluster_that_asks_also_after_a_restart() {
-    let (provider, folder) = (peered().await, tempfile::tempdir().unwrap());
+    let provider = peered().await;
+    let folder = tempfile::tempdir().unwrap();
     let liqo = start(&provider, folder.path());
     assert_eq!(liqo.agree(CONTRACT, &id("delta")).await, Err(Obstacle::NotPeered));
     assert_eq!(liqo.agree(CONTRACT, &id("alpha")).await, Ok(id("beta")));
@@ -118,9 +121,11 @@ async fn contract_belongs_to_the_first_peered_cluster_that_asks_also_after_a_res
 
 #[tokio::test(start_paused = true)]
 async fn provider_with_a_damaged_file_denies_its_slices_and_stores_new_agreements() {
-    let (provider, folder) = (peered().await, tempfile::tempdir().unwrap());
+    let provider = peered().await;
+    let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("contracts"), "[[").unwrap();
-    let (liqo, slice) = (start(&provider, folder.path()), add_slice(&provider));
+    let liqo = start(&provider, folder.path());
+    let slice = add_slice(&provider);
     settle(&liqo, &[sale()]).await;
     assert_eq!(reason(&provider, &slice), "NoContract");
     liqo.agree(CONTRACT, &id("alpha")).await.unwrap();
@@ -130,7 +135,8 @@ async fn provider_with_a_damaged_file_denies_its_slices_and_stores_new_agreement
 
 #[tokio::test(start_paused = true)]
 async fn provider_that_cannot_store_the_agreement_declines() {
-    let (provider, folder) = (peered().await, tempfile::tempdir().unwrap());
+    let provider = peered().await;
+    let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("file"), "").unwrap();
     let liqo = start(&provider, &folder.path().join("file/below"));
     assert_eq!(liqo.agree(CONTRACT, &id("alpha")).await, Err(Obstacle::Unusable));
@@ -138,8 +144,10 @@ async fn provider_that_cannot_store_the_agreement_declines() {
 
 #[tokio::test(start_paused = true)]
 async fn slice_is_accepted_only_from_the_agreement_to_the_end_of_its_contract() {
-    let (provider, folder) = (peered().await, tempfile::tempdir().unwrap());
-    let (liqo, slice) = (start(&provider, folder.path()), add_slice(&provider));
+    let provider = peered().await;
+    let folder = tempfile::tempdir().unwrap();
+    let liqo = start(&provider, folder.path());
+    let slice = add_slice(&provider);
     let cordon = || provider.object(&slice)["metadata"]["annotations"]["liqo.io/cordon"].take();
     settle(&liqo, &[sale()]).await;
     assert_eq!((reason(&provider, &slice), cordon()), (json!("NoContract"), json!("true")));
@@ -162,7 +170,8 @@ async fn slice_is_accepted_only_from_the_agreement_to_the_end_of_its_contract() 
 
 #[tokio::test(start_paused = true)]
 async fn pod_of_liqo_takes_the_room_of_its_placeholder_and_no_other_capacity() {
-    let (provider, folder) = (peered().await, tempfile::tempdir().unwrap());
+    let provider = peered().await;
+    let folder = tempfile::tempdir().unwrap();
     let liqo = start(&provider, folder.path());
     liqo.agree(CONTRACT, &id("alpha")).await.unwrap();
     let database = add_foreign_pod(&provider.api, "database", "a", "2");

@@ -95,7 +95,8 @@ pub(crate) async fn run_at(provider: &Provider, id: &str, host: u8) -> String {
 
 /// Connects from 127.0.0.`host`, and returns all text that arrives.
 async fn read(host: u8, target: SocketAddr) -> String {
-    let (socket, mut text) = (TcpSocket::new_v4().unwrap(), String::new());
+    let socket = TcpSocket::new_v4().unwrap();
+    let mut text = String::new();
     socket.bind(([127, 0, 0, host], 0).into()).unwrap();
     without_time(socket.connect(target)).await.unwrap().read_to_string(&mut text).await.unwrap();
     text
@@ -125,7 +126,8 @@ pub(crate) async fn answer(socket: UdpSocket) -> Value {
 async fn hosts_file_leads_all_forms_of_a_name_to_a_service_with_its_ports() {
     let (provider, _) = start().await;
     let pod = provider.run(web()).await;
-    let (spec, service) = (&provider.object(&pod)["spec"], service(&provider, &pod));
+    let spec = &provider.object(&pod)["spec"];
+    let service = service(&provider, &pod);
     assert_eq!(spec["hostAliases"][0]["hostnames"], json!(["db", "db.shop.svc"]));
     let Value::Object(found) = &provider.object(&service)["spec"] else { panic!() };
     assert_eq!(found["ports"], json!([{"name": "port-5432", "port": 5432, "protocol": "TCP"}]));
@@ -140,7 +142,8 @@ async fn hosts_file_leads_all_forms_of_a_name_to_a_service_with_its_ports() {
 async fn policy_permits_only_connections_with_the_node_and_the_services_of_the_pod() {
     let (provider, _) = start().await;
     let pod = provider.run(web()).await;
-    let (db, names) = (service(&provider, &pod), beside(&pod, "services/web-names"));
+    let db = service(&provider, &pod);
+    let names = beside(&pod, "services/web-names");
     let only = |address: &str| json!([{"ipBlock": {"cidr": format!("{address}/32")}}]);
     let to = |service: &str| only(provider.object(service)["spec"]["clusterIP"].as_str().unwrap());
     let port = |port: u16, protocol: &str| json!({"port": port, "protocol": protocol});
@@ -172,7 +175,8 @@ async fn policy_names_a_node_in_the_cluster_by_its_labels_too() {
 #[tokio::test]
 async fn pods_of_a_contract_share_a_service_and_connect_as_themselves() {
     let (provider, _) = start().await;
-    let (web, cache) = (run_at(&provider, WEB, 2).await, run_at(&provider, "shop/cache", 3).await);
+    let web = run_at(&provider, WEB, 2).await;
+    let cache = run_at(&provider, "shop/cache", 3).await;
     let db = service(&provider, &web);
     assert_eq!(service(&provider, &cache), db);
     assert_eq!(soon(read(2, target(&provider, &db))).await, "shop/web to db:5432");
@@ -212,8 +216,8 @@ async fn name_server_answers_only_its_own_pod() {
 async fn running_pod_learns_a_new_name_and_loses_an_old_one() {
     let (provider, peers) = start().await;
     let pod = run_at(&provider, WEB, 2).await;
-    let (server, policy) =
-        (target(&provider, &beside(&pod, "services/web-names")), beside(&pod, "networkpolicies/web"));
+    let server = target(&provider, &beside(&pod, "services/web-names"));
+    let policy = beside(&pod, "networkpolicies/web");
     let before = provider.object(&policy);
     peers.set(&["queue"], true);
     provider.until("the policy has changed", || provider.object(&policy) != before).await;
@@ -227,9 +231,11 @@ async fn running_pod_learns_a_new_name_and_loses_an_old_one() {
 async fn node_closes_its_sockets_for_ports_and_names_that_are_no_longer_listed() {
     let (provider, peers) = start().await;
     let pod = run_at(&provider, WEB, 2).await;
-    let (db, policy) = (service(&provider, &pod), beside(&pod, "networkpolicies/web"));
+    let db = service(&provider, &pod);
+    let policy = beside(&pod, "networkpolicies/web");
     for (name, port) in [("db", 5433), ("queue", 5433)] {
-        let (socket, before) = (target(&provider, &db), provider.object(&policy));
+        let socket = target(&provider, &db);
+        let before = provider.object(&policy);
         let forms = vec![name.to_owned(), format!("{name}.Shop.svc")];
         peers.0.send_replace(Arc::new(Names(vec![Name { forms, ports: vec![NamedPort { port, is_ready: true }] }])));
         provider.until("the policy has changed", || provider.object(&policy) != before).await;
@@ -241,7 +247,8 @@ async fn node_closes_its_sockets_for_ports_and_names_that_are_no_longer_listed()
 async fn service_has_an_endpoint_only_while_its_port_is_ready_also_after_a_failed_call() {
     let (provider, peers) = start().await;
     let db = service(&provider, &provider.run(web()).await);
-    let (before, faults) = (target(&provider, &db), provider.fail(2, "PATCH", &db, Fault::Refused(500)));
+    let before = target(&provider, &db);
+    let faults = provider.fail(2, "PATCH", &db, Fault::Refused(500));
     peers.set(&["db"], false);
     provider.until("it has no endpoint", || slice(&provider, &db)["endpoints"] == json!([])).await;
     peers.set(&["db"], true);
@@ -354,7 +361,8 @@ async fn datagrams_pass_through_the_service_of_a_name() {
     let service = service(&provider, &pod);
     assert_eq!(provider.object(&service)["spec"]["ports"][1], json!({"name": "udp-7", "port": 7, "protocol": "UDP"}));
     let port: u16 = slice(&provider, &service)["ports"][1]["port"].as_u64().unwrap().try_into().unwrap();
-    let (socket, mut answer) = (UdpSocket::bind("127.0.0.2:0").await.unwrap(), [0; 4]);
+    let socket = UdpSocket::bind("127.0.0.2:0").await.unwrap();
+    let mut answer = [0; 4];
     socket.send_to(b"ping", (Ipv4Addr::LOCALHOST, port)).await.unwrap();
     soon(socket.recv(&mut answer)).await.unwrap();
     assert_eq!(&answer, b"ping");

@@ -12,7 +12,8 @@ use crate::provider::{Provider, Setup, WEB, beside, namespace, room, web, web_wi
 #[tokio::test(start_paused = true)]
 async fn workloads_share_a_namespace_only_within_their_contract() {
     let (provider, web) = Provider::running(web()).await;
-    let (cache, other) = (provider.run(workload("shop/cache")).await, provider.run(workload("blog/web")).await);
+    let cache = provider.run(workload("shop/cache")).await;
+    let other = provider.run(workload("blog/web")).await;
     assert_eq!(namespace(&web), namespace(&cache));
     assert_ne!(namespace(&web), namespace(&other));
 }
@@ -177,7 +178,8 @@ async fn failed_removal_of_a_namespace_is_repeated_with_the_next_list_of_contrac
 #[tokio::test(start_paused = true)]
 async fn workload_waits_for_the_end_of_an_earlier_namespace_of_its_contract() {
     let (provider, pod) = Provider::running(web()).await;
-    let (first, obstacle) = (provider.uid(&namespace(&pod)), beside(&pod, "configmaps/obstacle"));
+    let first = provider.uid(&namespace(&pod));
+    let obstacle = beside(&pod, "configmaps/obstacle");
     provider.api.create(&obstacle, json!({"metadata": {"finalizers": ["slow"]}})).unwrap();
     provider.stop(WEB).await;
     provider.until_gone(&beside(&pod, "resourcequotas/tombolo.contract")).await;
@@ -215,7 +217,8 @@ async fn node_takes_its_role_in_a_namespace_and_waits_for_the_rights() {
 
 #[tokio::test(start_paused = true)]
 async fn allowances_raise_the_limits_of_pods_within_the_budget_of_their_customer() {
-    let (provider, mut options) = (Provider::new().await, PodOptions::default());
+    let provider = Provider::new().await;
+    let mut options = PodOptions::default();
     options.data.allowance = 4 << 30;
     options.data.budget = Some(StorageBudget::new(kernel::Key([1; 16]), 10 << 30, 0));
     for (id, allowance) in [("a/web", 4 << 30), ("b/web", 3 << 30), ("c/web", 3_u64 << 29)] {

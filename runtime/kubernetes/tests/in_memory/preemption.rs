@@ -75,7 +75,8 @@ async fn keep_holding(provider: &Provider, cpu_millis: u64, pods: u64, seconds: 
 
 #[tokio::test(start_paused = true)]
 async fn guest_has_a_low_priority_and_its_notice_to_stop_except_after_a_probe() {
-    let (provider, mut spec) = (with_classes().await, web());
+    let provider = with_classes().await;
+    let mut spec = web();
     let probe = Probe { check: Check::Tcp { port: 80 }, delay: 0, period: 1, timeout: 1, failures: 1, successes: 1 };
     spec.pod.containers[0].liveness_probe = Some(probe);
     let pod = provider.object(&run_guest(&provider, spec).await)["spec"].take();
@@ -201,7 +202,8 @@ async fn nobody_preempts_as_a_guest_or_on_another_machine() {
 #[tokio::test(start_paused = true)]
 async fn worker_on_a_drained_machine_stays_reachable_until_it_exits() {
     let setup = Setup::inside();
-    let (provider, mut spec) = (setup.start().await, web());
+    let provider = setup.start().await;
+    let mut spec = web();
     spec.pod.containers[0].worker = true;
     spec.pod.containers[0].command = vec!["true".to_owned()];
     let pod = provider.run(spec).await;

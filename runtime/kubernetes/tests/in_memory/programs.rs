@@ -25,7 +25,8 @@ async fn worker_runs_the_command_of_its_container_and_has_time_to_hand_over_its_
     let quota = provider.object(&beside(&pod, "resourcequotas/tombolo.contract"));
     let limit = bytes(&spec["containers"][0]["resources"]["limits"]["ephemeral-storage"]);
     assert!(limit > 1 << 30 && limit <= bytes(&quota["spec"]["hard"]["limits.ephemeral-storage"]));
-    let (installer, main) = (&spec["initContainers"][0], &spec["containers"][0]);
+    let installer = &spec["initContainers"][0];
+    let main = &spec["containers"][0];
     assert_eq!([&installer["image"], &installer["args"][0]], [PROGRAM, "install-program"]);
     assert!(main["command"].as_array().unwrap().ends_with(&[
         json!("/.tombolo/bin/program"),
@@ -80,7 +81,8 @@ async fn inspector(provider: &Provider) -> String {
 #[tokio::test]
 async fn volume_of_an_image_from_an_unreachable_registry_gets_a_claim_or_a_refusal() {
     for has_class in [true, false] {
-        let (provider, mut options) = (Setup::inside().start().await, PodOptions::default());
+        let provider = Setup::inside().start().await;
+        let mut options = PodOptions::default();
         let annotations = json!({"storageclass.kubernetes.io/is-default-class": has_class.to_string()});
         let class = json!({"metadata": {"annotations": annotations}});
         provider.api.create("/apis/storage.k8s.io/v1/storageclasses/standard", class).unwrap();
@@ -104,7 +106,8 @@ async fn node_without_its_own_image_finds_volumes_with_the_shell() {
     let with_volume = json!({"exitCode": 0, "message": format!("2 1 8:1 /volumes/{} /var/db", "a".repeat(64))});
     let without_shell = json!({"exitCode": 128, "reason": "StartError"});
     for (end, is_refused) in [(with_volume, true), (json!({"exitCode": 0}), false), (without_shell, false)] {
-        let (provider, mut options) = (Provider::new().await, PodOptions::default());
+        let provider = Provider::new().await;
+        let mut options = PodOptions::default();
         options.data.lifetimes = Lifetimes::Docker;
         let spec = web_with(|spec| spec.pod.containers[0].image = "127.0.0.1:1/db".to_owned());
         provider.driver.start_pod_with(spec, options).await.unwrap();

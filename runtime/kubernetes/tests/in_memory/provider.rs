@@ -124,7 +124,8 @@ impl Setup {
     }
 
     pub(crate) async fn start(self) -> Provider {
-        let (api, mut controllers) = (Arc::clone(&self.api), JoinSet::new());
+        let api = Arc::clone(&self.api);
+        let mut controllers = JoinSet::new();
         controllers.spawn(scheduler::run(Arc::clone(&api), scheduler::fits));
         controllers.spawn(collector::run(Arc::clone(&api)));
         let (driver, statuses) = self.connect().await.unwrap();
@@ -228,7 +229,8 @@ impl Provider {
         end: &str,
         fault: Fault,
     ) -> impl Fn() -> usize + use<> {
-        let (count, end) = (Arc::new(AtomicUsize::new(0)), end.to_owned());
+        let count = Arc::new(AtomicUsize::new(0));
+        let end = end.to_owned();
         let counting = Arc::clone(&count);
         self.api.fail(move |call| {
             let fails = call.starts_with(method) && call.ends_with(&end) && counting.load(Ordering::Relaxed) < times;
@@ -268,7 +270,9 @@ impl Provider {
 
     /// Waits for a value that depends on objects, calls or statuses.
     pub(crate) async fn wait<T>(&self, claim: &str, find: impl Fn() -> Option<T>) -> T {
-        let (mut objects, mut calls, mut statuses) = (self.api.changes(), self.api.calls(), self.statuses.clone());
+        let mut objects = self.api.changes();
+        let mut calls = self.api.calls();
+        let mut statuses = self.statuses.clone();
         let waiting = async {
             loop {
                 if let Some(found) = find() {

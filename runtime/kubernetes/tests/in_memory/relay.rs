@@ -61,7 +61,8 @@ async fn serve(provider: &Provider, pods: Pods) -> Relay {
     let (record, headers) = watch::channel(Vec::new());
     let serving = tokio::spawn(async move {
         while let Some(Ok(mut stream)) = poll_fn(|context| connection.poll_next_inbound(context)).await {
-            let (record, pods) = (record.clone(), Arc::clone(&pods));
+            let record = record.clone();
+            let pods = Arc::clone(&pods);
             tokio::spawn(async move {
                 let mut header = [0; 19];
                 stream.read_exact(&mut header).await?;

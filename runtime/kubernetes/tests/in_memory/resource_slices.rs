@@ -91,7 +91,8 @@ async fn tainted_gpus_and_those_of_older_generations_are_not_free() {
 
 #[tokio::test(start_paused = true)]
 async fn gpus_that_pods_may_not_get_are_not_offered() {
-    let (driver, class) = (DRIVER.to_owned(), || DRIVER.to_owned());
+    let driver = DRIVER.to_owned();
+    let class = || DRIVER.to_owned();
     let nameless = cluster(|class| class["extendedResourceName"] = Value::Null);
     assert_eq!(obstacle(nameless).await, GpuObstacle::NoResource { driver });
     let narrow = cluster(|class| class["selectors"][0]["cel"]["expression"] = json!(format!("{CARDS} && false")));

@@ -161,7 +161,8 @@ async fn halt_fails_while_a_pod_of_an_earlier_run_may_be_running() {
 
 #[tokio::test(start_paused = true)]
 async fn halt_returns_the_log_with_the_lines_of_the_earlier_run() {
-    let (provider, mut options) = (Provider::new().await, PodOptions::default());
+    let provider = Provider::new().await;
+    let mut options = PodOptions::default();
     options.earlier_log = vec![LogLine { seq: 7, stderr: false, text: "saved".to_owned() }];
     provider.driver.start_pod_with(web(), options).await.unwrap();
     let log = soon(provider.driver.halt(WEB, Duration::ZERO, ContainerFiles::Keep)).await.unwrap().log;
@@ -170,7 +171,8 @@ async fn halt_returns_the_log_with_the_lines_of_the_earlier_run() {
 
 #[tokio::test(start_paused = true)]
 async fn pod_without_restarts_runs_again_after_a_deletion_if_it_resumes() {
-    let ((provider, pod), mut options) = (Provider::running(job()).await, DataOptions::default());
+    let (provider, pod) = Provider::running(job()).await;
+    let mut options = DataOptions::default();
     options.resumes = true;
     provider.driver.adjust(WEB, options).await;
     provider.remove(&pod);

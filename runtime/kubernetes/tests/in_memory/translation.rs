@@ -101,7 +101,8 @@ async fn containers_divide_the_limits_and_the_first_one_has_that_of_the_disk() {
         spec.limits.storage_bytes = 1 << 29;
     });
     let made = made.await;
-    let (main, proxy) = (json!({"cpu": "400m", "memory": "33554432"}), json!({"cpu": "100m", "memory": "33554432"}));
+    let main = json!({"cpu": "400m", "memory": "33554432"});
+    let proxy = json!({"cpu": "100m", "memory": "33554432"});
     let mut with_disk = main.clone();
     with_disk["ephemeral-storage"] = json!("536870912");
     assert_eq!(made["containers"][0]["resources"], json!({"requests": main, "limits": with_disk}));

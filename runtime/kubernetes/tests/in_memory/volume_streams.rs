@@ -33,7 +33,8 @@ fn mounting() -> PodSpec {
 
 impl Storage {
     async fn new() -> Self {
-        let (provider, files) = (Setup::inside().start().await, tempfile::tempdir().unwrap());
+        let provider = Setup::inside().start().await;
+        let files = tempfile::tempdir().unwrap();
         provider.hold(&[&room("shop", 1000)]).await;
         fs::write(files.path().join("row"), "1").unwrap();
         Self { provider, claims: tempfile::tempdir().unwrap(), files }
@@ -71,7 +72,8 @@ impl Storage {
             while !session.uri.path().ends_with("/portforward") {
                 session = provider.api.session().await;
             }
-            let ((near, far), mut channel) = (UnixStream::pair().unwrap(), session.channel().await);
+            let (near, far) = UnixStream::pair().unwrap();
+            let mut channel = session.channel().await;
             near.set_nonblocking(true).unwrap();
             std::thread::spawn(move || folders.serve(&far, &far));
             let mut near = tokio::net::UnixStream::from_std(near).unwrap();
@@ -80,7 +82,8 @@ impl Storage {
     }
 
     async fn import(&self, commits: bool) -> Result<(), Error> {
-        let (source, volumes) = (&Volumes::folder(self.files.path()), &[(VolumeId::ONLY, VolumeId::of("data"))]);
+        let source = &Volumes::folder(self.files.path());
+        let volumes = &[(VolumeId::ONLY, VolumeId::of("data"))];
         self.with_stream(async |sink| {
             let transfer = Transfer { source, sink, volumes, progress: &Progress::default() };
             if commits { transfer.run().await.map(drop) } else { transfer.precopy().await }
@@ -89,8 +92,10 @@ impl Storage {
     }
 
     async fn export(&self) -> Result<String, Error> {
-        let (folder, volumes) = (tempfile::tempdir().unwrap(), &[(VolumeId::of("data"), VolumeId::ONLY)]);
-        let (sink, progress) = (&Volumes::writable_folder(folder.path()), &Progress::default());
+        let folder = tempfile::tempdir().unwrap();
+        let volumes = &[(VolumeId::of("data"), VolumeId::ONLY)];
+        let sink = &Volumes::writable_folder(folder.path());
+        let progress = &Progress::default();
         self.with_stream(async |source| Transfer { source, sink, volumes, progress }.run().await).await?;
         Ok(fs::read_to_string(folder.path().join("row")).unwrap())
     }

@@ -43,7 +43,8 @@ pub(crate) async fn stop_and_keep(provider: &Provider) -> Option<u64> {
 
 /// Replaces a pod's claim with one of version 0.3, and returns its path.
 fn make_numbered(provider: &Provider, pod: &str) -> String {
-    let (claim, new) = (beside(pod, NUMBERED_CLAIM), provider.object(&beside(pod, CLAIM)));
+    let claim = beside(pod, NUMBERED_CLAIM);
+    let new = provider.object(&beside(pod, CLAIM));
     let owners = provider.object(pod)["metadata"]["ownerReferences"].take();
     provider.remove(&beside(pod, CLAIM));
     let metadata = json!({"labels": new["metadata"]["labels"], "ownerReferences": owners});
@@ -68,7 +69,9 @@ async fn empty_volume_has_its_size_and_memory_comes_out_of_the_limit() {
 #[tokio::test(start_paused = true)]
 async fn mount_has_its_path_and_folder() {
     let mut spec = database();
-    let (volume, path, sub_path) = ("data".to_owned(), "/var/db".to_owned(), Some("main".to_owned()));
+    let volume = "data".to_owned();
+    let path = "/var/db".to_owned();
+    let sub_path = Some("main".to_owned());
     spec.pod.containers[0].mounts = vec![Mount { volume, path, sub_path, read_only: true }];
     let (provider, pod) = Provider::running(spec).await;
     let expected = json!([{"name": "data", "mountPath": "/var/db", "subPath": "main", "readOnly": true}]);
@@ -86,7 +89,8 @@ async fn files_come_from_a_secret_with_their_paths_and_modes() {
 #[tokio::test(start_paused = true)]
 async fn refreshed_file_changes_in_the_running_pod_and_ends_with_it() {
     let (provider, pod) = Provider::running(red()).await;
-    let (before, secret) = (provider.object(&pod), beside(&pod, "secrets/web-0"));
+    let before = provider.object(&pod);
+    let secret = beside(&pod, "secrets/web-0");
     refresh(&provider, Some("blue")).await.unwrap();
     assert_eq!(provider.object(&secret)["data"], json!({"0": "Ymx1ZQ=="}));
     assert_eq!(provider.object(&pod), before);
@@ -237,7 +241,8 @@ async fn pod_waits_while_one_of_its_claims_is_missing() {
     let mut spec = with_volume(VolumeSource::Kept { size: 1 });
     spec.pod.volumes.push(Volume { name: "more".to_owned(), source: VolumeSource::Kept { size: 1 } });
     let (provider, pod) = Provider::running(spec).await;
-    let (claim, backup) = (beside(&pod, CLAIM), provider.object(&beside(&pod, CLAIM)));
+    let claim = beside(&pod, CLAIM);
+    let backup = provider.object(&beside(&pod, CLAIM));
     provider.remove(&claim);
     provider.remove(&pod);
     let is_missing = || provider.driver.data(WEB).unwrap().is_missing;
@@ -250,7 +255,8 @@ async fn pod_waits_while_one_of_its_claims_is_missing() {
 
 #[tokio::test(start_paused = true)]
 async fn pod_that_expects_data_gets_no_new_claim() {
-    let (provider, mut options) = (Provider::new().await, PodOptions::default());
+    let provider = Provider::new().await;
+    let mut options = PodOptions::default();
     options.data.expects_data = true;
     provider.driver.start_pod_with(database(), options).await.unwrap();
     assert_eq!(provider.back_off(WEB).await.cause, Some(Cause::NotStarted));
@@ -275,7 +281,8 @@ async fn volume_keeps_its_claim_at_another_position() {
 
 #[tokio::test(start_paused = true)]
 async fn lost_claim_of_an_earlier_version_is_missed() {
-    let (provider, mut options) = (Provider::new().await, PodOptions::default());
+    let provider = Provider::new().await;
+    let mut options = PodOptions::default();
     options.volumes.insert("web-0".to_owned());
     provider.driver.start_pod_with(database(), options).await.unwrap();
     assert!(provider.back_off(WEB).await.text().contains("is missing"));
@@ -337,7 +344,8 @@ async fn cluster_that_refuses_root_says_so() {
 
 #[tokio::test(start_paused = true)]
 async fn files_of_a_compose_service_may_exceed_a_secret() {
-    let (provider, mut spec) = (Setup::inside().start().await, database());
+    let provider = Setup::inside().start().await;
+    let mut spec = database();
     spec.pod.seeds.push(Seed { volume: "data".to_owned(), from: SeedSource::Image });
     spec.pod.volumes.push(Volume { name: "site".to_owned(), source: file(Value::Text("x".repeat(3 << 19))) });
     spec.pod.containers[0].mounts =
@@ -350,8 +358,10 @@ async fn files_of_a_compose_service_may_exceed_a_secret() {
 
 #[tokio::test(start_paused = true)]
 async fn seeded_volume_is_a_folder_that_a_container_of_its_image_fills_first() {
-    let (provider, mut spec) = (Setup::inside().start().await, database());
-    let (volume, path) = ("data".to_owned(), "/var/db".to_owned());
+    let provider = Setup::inside().start().await;
+    let mut spec = database();
+    let volume = "data".to_owned();
+    let path = "/var/db".to_owned();
     spec.pod.seeds.push(Seed { volume: volume.clone(), from: SeedSource::Image });
     spec.pod.containers[0].mounts = vec![Mount { volume, path, sub_path: None, read_only: false }];
     let pod = provider.run(spec).await;

@@ -42,21 +42,27 @@ impl ApiServer {
 
     pub(super) fn log(self: Arc<Self>, path: &str, query: &Query) -> Result<Response<Body>, Refusal> {
         let path = path.strip_suffix("/log").unwrap().to_owned();
-        let (pod, container) = (self.find(&path).ok_or(404_u16)?, query["container"].clone());
+        let pod = self.find(&path).ok_or(404_u16)?;
+        let container = query["container"].clone();
         let has_run = |status: &Value| status["state"]["waiting"].is_null() || !status["lastState"].is_null();
         if !status_of(&pod, &container).is_some_and(has_run) {
             return Err(Refusal(400, format!("container \"{container}\" in {path} is waiting to start")));
         }
         let is_set = |name: &str| query.get(name).is_some_and(|value| value == "true");
-        let (follows, has_times, key) = (is_set("follow"), is_set("timestamps"), key(&pod, &container));
+        let follows = is_set("follow");
+        let has_times = is_set("timestamps");
+        let key = key(&pod, &container);
         let since: Timestamp = query.get("sinceTime").map(|time| time.parse().unwrap()).unwrap_or_default();
         let tail = query.get("tailLines").map_or(usize::MAX, |count| count.parse().unwrap());
         let first = self.logs.borrow().lines.get(&key).map_or(0, Vec::len).saturating_sub(tail);
         let closings = self.logs.borrow().closings;
         let lines = stream::unfold(first, move |mut next| {
-            let (server, path, key) = (Arc::clone(&self), path.clone(), key.clone());
+            let server = Arc::clone(&self);
+            let path = path.clone();
+            let key = key.clone();
             async move {
-                let (mut changes, mut logs) = (server.changes(), server.logs.subscribe());
+                let mut changes = server.changes();
+                let mut logs = server.logs.subscribe();
                 while logs.borrow().closings == closings {
                     let line = logs.borrow().lines.get(&key).and_then(|lines| lines.get(next).cloned());
                     if let Some((time, text)) = line {

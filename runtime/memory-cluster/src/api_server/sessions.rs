@@ -109,7 +109,8 @@ impl Session {
             }
         }
         let (near, far) = tokio::io::duplex(BUFFER);
-        let ((mut sink, mut messages), (mut reader, mut writer)) = (socket.split(), tokio::io::split(far));
+        let (mut sink, mut messages) = socket.split();
+        let (mut reader, mut writer) = tokio::io::split(far);
         tokio::spawn(async move {
             while let Some(Ok(message)) = messages.next().await {
                 if let Message::Binary(bytes) = message {

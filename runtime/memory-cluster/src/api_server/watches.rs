@@ -53,9 +53,12 @@ impl ApiServer {
             return Response::new(StreamBody::new(events).boxed_unsync());
         }
         let events = stream::unfold(from, move |mut next| {
-            let (server, collection, query) = (Arc::clone(&self), collection.clone(), query.clone());
+            let server = Arc::clone(&self);
+            let collection = collection.clone();
+            let query = query.clone();
             async move {
-                let (mut changes, mut watches) = (server.changes(), server.watches.subscribe());
+                let mut changes = server.changes();
+                let mut watches = server.watches.subscribe();
                 loop {
                     let state = *watches.borrow_and_update();
                     if state.closings != closings {

@@ -132,7 +132,8 @@ mod tests {
 
     #[test]
     fn headers_arrive_one_after_the_other() {
-        let (mut client, mut server) = (Compressor::of_client(), Decompressor::new());
+        let mut client = Compressor::of_client();
+        let mut server = Decompressor::new();
         for value in ["error", "stdin", "stdout"] {
             let headers = [("StreamType", value), ("port", "80")];
             let read = server.read(&client.write(&headers)).unwrap();

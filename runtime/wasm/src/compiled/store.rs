@@ -79,7 +79,8 @@ impl Store {
         let mut found = Vec::new();
         for file in fs::read_dir(directory)? {
             let file = file?;
-            let (name, metadata) = (file.file_name(), file.metadata()?);
+            let name = file.file_name();
+            let metadata = file.metadata()?;
             let known = name.to_str().and_then(parse).filter(|(digest, it)| store.path(*digest, *it).ends_with(&name));
             match known {
                 Some(known) if metadata.is_file() => found.push((metadata.modified()?, known, metadata.len())),
@@ -127,7 +128,8 @@ impl Store {
 
     /// Keeps the compiled code of a module.
     pub(super) fn add_code(&self, digest: Digest, draft: &Draft) -> io::Result<()> {
-        let (mut file, mut header) = (fs::File::open(&draft.0)?, Vec::new());
+        let mut file = fs::File::open(&draft.0)?;
+        let mut header = Vec::new();
         (&mut file).take(HEADER).read_to_end(&mut header)?;
         let bytes =
             zstd::zstd_safe::get_frame_content_size(&header).ok().flatten().ok_or(io::ErrorKind::InvalidData)?;

@@ -23,7 +23,8 @@ fn input_file_that_shrinks_while_it_is_read_is_an_error() -> io::Result<()> {
 
 #[test]
 fn small_and_large_input_files_keep_their_contents_permissions_and_times() -> io::Result<()> {
-    let (from, to) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let from = tempfile::tempdir()?;
+    let to = tempfile::tempdir()?;
     let files = [("large", LARGE_FILE + 1), ("small", 1)];
     for (name, size) in files {
         let mut file = File::create(from.path().join(name))?;
@@ -43,7 +44,8 @@ fn small_and_large_input_files_keep_their_contents_permissions_and_times() -> io
 
 #[test]
 fn large_input_files_start_at_a_disk_block_whatever_precedes_them() -> io::Result<()> {
-    let (from, to) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let from = tempfile::tempdir()?;
+    let to = tempfile::tempdir()?;
     let mut files = Vec::new();
     // Long names need further headers.
     for name in ["short".to_owned(), "long/".repeat(30), "longer/".repeat(100)] {
@@ -63,7 +65,8 @@ fn large_input_files_start_at_a_disk_block_whatever_precedes_them() -> io::Resul
     }
 
     // Scattering joins entries in another order, and older workers read them as a plain stream.
-    let (bytes, joined) = (fs::read(&archive)?, from.path().join("joined"));
+    let bytes = fs::read(&archive)?;
+    let joined = from.path().join("joined");
     let parts = entries(&archive)?.into_iter().rev().map(|(_, it)| &bytes[it.start as usize..it.end as usize]);
     fs::write(&joined, Vec::from_iter(parts).concat())?;
     let folders = ["whole", "joined", "streamed"].map(|name| to.path().join(name));

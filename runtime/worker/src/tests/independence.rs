@@ -67,7 +67,8 @@ fn sweep(worker: &Worker, setup: &str, storage: u64) -> [BTreeMap<String, String
 fn tasks_give_the_same_output_as_in_a_fresh_copy() {
     for seed in 0..40 {
         let random = &mut StdRng::seed_from_u64(seed);
-        let (setup, script) = (edits(random) + "true", format!("{SHOW}; {}{SHOW}", edits(random)));
+        let setup = edits(random) + "true";
+        let script = format!("{SHOW}; {}{SHOW}", edits(random));
         let worker = Worker::start_in(with_input(), script.clone());
         for (found, task) in sweep(&worker, &setup, 1 << 30).iter().zip(1..) {
             let whole = format!("(unset TOMBOLO_TASK; {setup}); {script}");

@@ -73,7 +73,8 @@ pub(super) fn check(world: &World, counted: &BTreeMap<NodeNo, Counted>) -> Check
                 let Some(sums) = counted.get(&side) else { continue };
                 let sums = sums.with(world, with).remove(&month).unwrap_or_default();
                 if agreed.as_flattened().iter().zip(sums.as_flattened()).any(|(agreed, sum)| agreed > sum) {
-                    let (side, with) = (world.name(side), world.name(with));
+                    let side = world.name(side);
+                    let with = world.name(with);
                     let detail = format!(
                         "{side} recorded usage of {sums:?} with {with} in {month}, but the receipt \
                          shows {agreed:?} as agreed"

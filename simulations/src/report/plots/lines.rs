@@ -105,7 +105,8 @@ fn paint(area: &Area<'_>, plot: &Lines) -> Result<(), DrawError> {
     let band = |band: &Band| {
         let x_of = |at: f64| (at / unit.seconds).clamp(0.0, width);
         // Very short bands are widened to be visible.
-        let (from, to) = (x_of(band.from), x_of(band.to.max(band.from + plot.seconds / 400.0)));
+        let from = x_of(band.from);
+        let to = x_of(band.to.max(band.from + plot.seconds / 400.0));
         Rectangle::new([(from, scale.least), (to, scale.most)], Colour::Shade.rgb().mix(0.45).filled())
     };
     chart.draw_series(plot.bands.iter().map(band))?;
@@ -175,7 +176,8 @@ impl Scale {
         let largest = values().fold(0.0, f64::max);
         let smallest = values().filter(|value| *value > 0.0).fold(largest, f64::min);
         if plot.axis.by_factors && smallest > 0.0 && largest > smallest * 30.0 {
-            let (least, most) = (smallest.log10().floor(), largest.log10().ceil());
+            let least = smallest.log10().floor();
+            let most = largest.log10().ceil();
             let decades = (0..40).map(|at| least + f64::from(at)).take_while(|it| *it <= most).collect();
             return Self { by_factors: true, least, most, ticks: decades };
         }
@@ -205,7 +207,8 @@ impl Ranged for Marked {
     type ValueType = f64;
 
     fn map(&self, value: &f64, limit: (i32, i32)) -> i32 {
-        let (from, to) = (f64::from(limit.0), f64::from(limit.1));
+        let from = f64::from(limit.0);
+        let to = f64::from(limit.1);
         dots(from + (to - from) * (value - self.range.start) / (self.range.end - self.range.start))
     }
 

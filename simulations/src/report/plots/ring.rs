@@ -54,7 +54,8 @@ fn paint(area: &Area<'_>, domains: &[RingDomain], partners: &[(u32, u32)]) -> Re
         if domains.len() > NAMED {
             continue;
         }
-        let (direction, outside) = (angle(index), at(angle(index), RADIUS + spacing + 18.0));
+        let direction = angle(index);
+        let outside = at(angle(index), RADIUS + spacing + 18.0);
         let anchor = match direction.cos() {
             x if x > 0.15 => HPos::Left,
             x if x < -0.15 => HPos::Right,

@@ -29,7 +29,8 @@ fn shape(trim: &Trim) -> Option<Shape> {
         let is_listed = |number: &u32| listed.as_ref().is_none_or(|listed| listed.binary_search(number).is_ok());
         (0..count).filter(comes).filter(is_listed).collect::<Vec<u32>>()
     };
-    let (acts, arrivals) = (list(WHOLE.acts, 20, &trim.acts), list(WHOLE.arrivals, 3, &trim.arrivals));
+    let acts = list(WHOLE.acts, 20, &trim.acts);
+    let arrivals = list(WHOLE.arrivals, 3, &trim.arrivals);
     Some(Shape { nodes, length, acts, arrivals })
 }
 
@@ -134,7 +135,8 @@ proptest! {
         prop_assert!(cause.run(&one.trim).iter().any(|violation| violation.what == "this"));
         prop_assert!(one.to == one.from || is_smaller(&one.to, &one.from));
         prop_assert_eq!(one.from, WHOLE);
-        let (few, many) = (shrunk(&cause, 1, 5000), shrunk(&cause, 4, 5000));
+        let few = shrunk(&cause, 1, 5000);
+        let many = shrunk(&cause, 4, 5000);
         prop_assert_eq!((few.trim, few.violation), (many.trim, many.violation));
     }
 }

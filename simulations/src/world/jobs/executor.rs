@@ -59,7 +59,8 @@ impl World {
     pub(in crate::world) fn perform_job_order(&mut self, node: NodeNo, order: JobOrder) {
         match order {
             JobOrder::Serve { intent, request, worker, brief } => {
-                let (slot, number) = ((node, request), self.jobs.number());
+                let slot = (node, request);
+                let number = self.jobs.number();
                 self.jobs.slots.insert(slot, Served { number, intent, place: worker, brief, connection: None });
                 self.schedule_step(Span::millis(1), Step::Connect { slot, number });
             }
@@ -79,7 +80,8 @@ impl World {
 
     pub(super) fn connect_slot(&mut self, slot: (NodeNo, RequestId), number: u64) {
         let Some(served) = self.jobs.slots.get(&slot).filter(|served| served.number == number) else { return };
-        let (place, brief) = (served.place.clone(), served.brief.clone());
+        let place = served.place.clone();
+        let brief = served.brief.clone();
         match self.open_connection(slot, &place, &brief) {
             None => self.schedule_step(RETRY_PAUSE, Step::Connect { slot, number }),
             connection => self.jobs.slots.get_mut(&slot).into_iter().for_each(|served| served.connection = connection),
@@ -99,7 +101,8 @@ impl World {
     /// Queues the news of a slot for the agent.
     pub(super) fn take_news(&mut self, slot: (NodeNo, RequestId), connection: u64, news: Vec<(SlotNews, Option<u64>)>) {
         let Some(served) = self.jobs.slots.get(&slot) else { return };
-        let (job, request) = ((slot.0, served.intent), slot.1);
+        let job = (slot.0, served.intent);
+        let request = slot.1;
         let news = news.into_iter().map(|(news, run)| News { request, connection, news, run });
         self.jobs.reports.entry(job).or_default().waiting.extend(news);
         self.begin_batch(job);

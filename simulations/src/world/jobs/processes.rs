@@ -151,10 +151,12 @@ impl World {
     /// Lets a worker go on after any change: it begins its next task, reports its news, or ends.
     pub(super) fn move_worker(&mut self, process: u64) {
         let Some(&Process { node, program, .. }) = self.jobs.processes.get(&process) else { return };
-        let (now, is_awake) = (self.now, !self.is_asleep(node));
+        let now = self.now;
+        let is_awake = !self.is_asleep(node);
         let idle = self.jobs.worker(process).filter(|worker| is_awake && worker.takes_task());
         if let Some(attempt) = idle.and_then(|worker| worker.next(now)) {
-            let (run, (duration, failure)) = (self.jobs.number(), program.draw(&mut self.rng));
+            let run = self.jobs.number();
+            let (duration, failure) = program.draw(&mut self.rng);
             let duration = self.jobs.work_of(process).map_or(duration, |work| work.begin(run, now, duration));
             let end = TaskEnd { attempt, failure, duration };
             self.jobs.worker(process).into_iter().for_each(|worker| worker.running = Some((run, end)));
@@ -245,7 +247,8 @@ impl World {
     /// Ends a process, and tells its agent.
     fn exit(&mut self, process: u64, status: Status) {
         let Some(Process { node, instance, .. }) = self.jobs.processes.get(&process) else { return };
-        let (node, instance) = (*node, instance.clone());
+        let node = *node;
+        let instance = instance.clone();
         self.jobs.end_processes(node, |it| *it == instance);
         self.handle_event(node, Event::Runtime(RuntimeEvent::Status { instance, status }));
     }

@@ -79,7 +79,8 @@ impl World {
     }
 
     fn with_domains(seed: u64, faults: Faults, domains: Vec<Domain>, in_order: bool) -> Self {
-        let (mut plans, mut nodes) = (Vec::new(), Vec::new());
+        let mut plans = Vec::new();
+        let mut nodes = Vec::new();
         for (number, domain) in (0..).zip(domains) {
             plans.push(DomainPlan { name: format!("domain-{number}"), config: domain.config });
             for Member { role, offers, dials_only } in domain.nodes {
@@ -102,7 +103,8 @@ impl World {
 
     /// Makes the domains of two supernodes partners, by commands of both operators.
     pub(crate) fn partner(&mut self, inviter: NodeNo, accepter: NodeNo) {
-        let (alpha, beta) = (self.domain_name(inviter), self.domain_name(accepter));
+        let alpha = self.domain_name(inviter);
+        let beta = self.domain_name(accepter);
         self.engine().expect_partners(inviter, accepter);
         let ticket = self.command(inviter, Command::PartnerInvite { name: beta, ttl: Span::secs(600) });
         self.run(Span::millis(100));
@@ -125,7 +127,8 @@ impl World {
         for (node, managers) in self.up() {
             let own_domain = self.domain(node);
             let shows = |by: &DomainKey, origin: &FlavourId| {
-                let (by, owner) = (domain(by).map(|by| self.domain(by)), self.owner_of(origin));
+                let by = domain(by).map(|by| self.domain(by));
+                let owner = self.owner_of(origin);
                 by.zip(owner).is_some_and(|(by, owner)| self.shows(by, own_domain, owner, origin, 8))
             };
             if let Err(violation) = invariants::check_exposed(managers, self.now(), &self.domain_key(node), shows) {
@@ -153,8 +156,8 @@ impl World {
         let Some(mut flavour) = self.flavour(owner, origin) else { return false };
         flavour.available = flavour.base;
         let is_own = self.domain(owner) == by;
-        let (mut rules, viewer) =
-            (plan.domains[by as usize].config.discovery.expose.iter(), &plan.domains[to as usize].name);
+        let mut rules = plan.domains[by as usize].config.discovery.expose.iter();
+        let viewer = &plan.domains[to as usize].name;
         let has_rule =
             rules.any(|rule| rule.is_for(viewer) && (is_own || rule.resale) && rule.what.check(&flavour, None).is_ok());
         let mut others = 0..plan.domains.len() as DomainNo;
@@ -203,7 +206,8 @@ impl World {
     ) {
         let whole = Quota::whole();
         let limit = Resources { cpu: cores.parse().unwrap(), ..whole.limit };
-        let (alpha, beta) = (self.domain_name(consumer), self.domain_name(provider));
+        let alpha = self.domain_name(consumer);
+        let beta = self.domain_name(provider);
         let zone = zone(name, nodes.iter().map(|node| self.id(*node)));
         let id: ZoneId = name.parse().unwrap();
         for (at, command) in [

@@ -144,7 +144,8 @@ impl World {
         if std::env::var_os("TOMBOLO_TRACE").is_some() {
             engine.set_reader(Box::new(|line| println!("{line}")));
         }
-        let (watch_state, secrets) = (Rc::new(RefCell::new(WatchState::new(&scenario, count))), Rc::default());
+        let watch_state = Rc::new(RefCell::new(WatchState::new(&scenario, count)));
+        let secrets = Rc::default();
         engine.add_observer(Box::new(watch::WorldObserver(Rc::clone(&watch_state))));
         engine.add_observer(Box::new(secrets::Watch(Rc::clone(&secrets))));
         let outputs = Rc::new(RefCell::new(OutputState::new(seed)));
@@ -327,7 +328,8 @@ impl World {
 
     /// Returns the provider behind a contract of a buyer, with the provider's contract.
     pub(crate) fn provider_of(&self, buyer: NodeNo, contract: ContractId) -> Option<(NodeNo, ContractId)> {
-        let (mut at, mut contract) = (buyer, contract);
+        let mut at = buyer;
+        let mut contract = contract;
         for _ in 0..MOST_RELAYS {
             let view = self.managers(at)?.contract.contract(&contract)?;
             let seller = self.index(&view.seller)?;
@@ -415,7 +417,8 @@ const MOST_RELAYS: usize = 8;
 
 /// Returns the consumer behind a contract that a node has sold, as its relays report it.
 fn consumer_of(world: &Engine, seller: NodeNo, contract: ContractId) -> Option<NodeNo> {
-    let (mut at, mut contract) = (seller, contract);
+    let mut at = seller;
+    let mut contract = contract;
     for _ in 0..MOST_RELAYS {
         let view = world.managers(at)?.contract.contract(&contract)?;
         let buyer = world.index(&view.buyer)?;

@@ -129,7 +129,8 @@ impl OutputState {
         let contract = managers.rear.living().find(|it| it.id == instance.allocation).and_then(|it| it.contract);
         let Some(consumer) = contract.and_then(|contract| consumer_of(world, node, contract)) else { return };
         if abroad != (world.domain(consumer) != world.domain(node)) {
-            let (name, consumer) = (world.name(node), world.name(consumer));
+            let name = world.name(node);
+            let consumer = world.name(consumer);
             self.error = Some(format!("{name} runs a workload of {consumer} with the wrong value of abroad: {abroad}"));
         }
     }
@@ -189,7 +190,8 @@ impl OutputState {
                 let printed = self.printed.get(&(node, world.starts(node), instance.clone())).filter(|_| runs).cloned();
                 let lines = printed.map(|line| if *from == 0 { vec![line] } else { Vec::new() });
                 let next = if lines.is_some() { 1 } else { *from };
-                let (inquiry, lines) = (*inquiry, lines.unwrap_or_default());
+                let inquiry = *inquiry;
+                let lines = lines.unwrap_or_default();
                 world.send_event_after(
                     self.between(1, 5),
                     node,

@@ -94,7 +94,8 @@ impl Parties {
 
 /// Checks that a seller ends a contract with its term, unless its clock has jumped within a lease.
 fn check_term(world: &Engine, node: NodeNo, contract: &ContractView) -> Result<(), String> {
-    let (now, lease) = (world.clock(node), lease(world, node));
+    let now = world.clock(node);
+    let lease = lease(world, node);
     let overdue = contract.role == Side::Provider && now > contract.end + SLACK.plus(world.was_set(node));
     if overdue && now.since(world.jumped(node)) > lease.plus(SLACK) {
         return Err(format!("{}: contract {} is live after the end of its term", world.name(node), contract.id));

@@ -119,7 +119,8 @@ impl World {
                     .expect("both parties must have the contract");
                 // One renewal may be in transit.
                 if sold.renewals < contract.renewals || sold.renewals > contract.renewals + 1 {
-                    let (name, counts) = (self.name(node), (contract.renewals, sold.renewals));
+                    let name = self.name(node);
+                    let counts = (contract.renewals, sold.renewals);
                     self.fail(format!(
                         "{name}: the parties of contract {} count different renewals: {counts:?}",
                         contract.id
@@ -151,7 +152,8 @@ impl World {
                         }
                     };
                     if !instance.as_ref().is_some_and(|it| self.instances(node).any(|runs| runs == it)) {
-                        let (name, contract) = (self.name(index), workload.contract);
+                        let name = self.name(index);
+                        let contract = workload.contract;
                         self.fail(format!(
                             "according to {name}, {} runs on node {node} under contract {contract:?}, but it does not",
                             workload.name
@@ -184,7 +186,8 @@ impl World {
                 let fits =
                     |book: &rear::Account| Resource::ALL.into_iter().all(|it| book.available.of(it) >= one.of(it));
                 if deals && seller.rear.books().any(|book| fits(&book)) {
-                    let (name, other) = (self.name(node), self.name(other));
+                    let name = self.name(node);
+                    let other = self.name(other);
                     self.fail(format!("an intent of {name} waits although {other} has capacity: {waiting:?}"));
                 }
             }

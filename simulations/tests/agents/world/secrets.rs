@@ -45,7 +45,9 @@ impl Secrets {
     fn of(world: &Engine) -> Self {
         let mut secrets = Self::default();
         for node in 0..world.count() {
-            let (domain, name, id) = (world.domain(node), world.name(node), world.id(node));
+            let domain = world.domain(node);
+            let name = world.name(node);
+            let id = world.id(node);
             if world.identity(node).role == Role::Node {
                 secrets.add(domain, format!("the id of {name}"), id.as_bytes(), false);
                 secrets.add(domain, format!("the text of the id of {name}"), id.to_string().as_bytes(), false);
@@ -140,7 +142,8 @@ impl World {
         let secrets = self.secrets.borrow();
         let secrets = secrets.as_ref().expect("the test must call watch_borders first");
         // A supernode stores contracts signed by its partners, which name the contracts that back them.
-        let (domain, backed) = (self.domain(node), self.identity(node).role == Role::Supernode);
+        let domain = self.domain(node);
+        let backed = self.identity(node).role == Role::Supernode;
         for (table, key, value) in self.pending_rows(node).iter() {
             for bytes in [key, value] {
                 if let Some(secret) = secrets.find(domain, bytes, backed) {
@@ -148,7 +151,8 @@ impl World {
                 }
             }
         }
-        let (managers, now) = (self.managers_of(node), self.now());
+        let managers = self.managers_of(node);
+        let now = self.now();
         let mut text = String::new();
         let mut print = |what: &dyn std::fmt::Debug| text.push_str(&format!("{what:?}\n"));
         managers.discovery.candidates(now).for_each(|it| print(&it));

@@ -230,8 +230,10 @@ impl World {
 
     /// Compares all nodes, if one has changed or the time for it has come.
     pub(super) fn check_parties(&self) {
-        let (mut watch_state, now) = (self.watch_state.borrow_mut(), self.now());
-        let (is_large, has_changed) = (self.count() >= MANY_NODES, std::mem::take(&mut watch_state.has_changed));
+        let mut watch_state = self.watch_state.borrow_mut();
+        let now = self.now();
+        let is_large = self.count() >= MANY_NODES;
+        let has_changed = std::mem::take(&mut watch_state.has_changed);
         if now < watch_state.next_look && (is_large || !has_changed) {
             return;
         }

@@ -186,7 +186,8 @@ impl Auditor {
                 continue;
             };
             for resource in Resource::ALL {
-                let (base, taken) = (flavour.characteristics.base.0.of(resource), taken.of(resource));
+                let base = flavour.characteristics.base.0.of(resource);
+                let taken = taken.of(resource);
                 let available = flavour.available.0.of(resource);
                 if taken > base {
                     self.report(

@@ -61,7 +61,8 @@ impl DaemonCluster {
         }
         let building = domains.iter().map(|planned_nodes| build_domain(&sandbox, planned_nodes));
         let mut nodes = Vec::new();
-        let (mut floors, mut deviations) = (Vec::new(), Vec::new());
+        let mut floors = Vec::new();
+        let mut deviations = Vec::new();
         for built in futures::future::try_join_all(building).await? {
             for (node, floor, deviation) in built {
                 nodes.push(node);
@@ -160,7 +161,8 @@ async fn build_domain(sandbox: &Sandbox, planned_nodes: &[PlannedNode<'_>]) -> a
 /// Creates a node and starts it.
 async fn build(sandbox: &Sandbox, planned: &PlannedNode<'_>, init: &[&str]) -> anyhow::Result<CreatedNode> {
     let mut node = sandbox.node(&planned.plan.name.replace('/', "-"));
-    let (mut floor, mut deviation) = (daemon::config::Storage::default().floor_mib, None);
+    let mut floor = daemon::config::Storage::default().floor_mib;
+    let mut deviation = None;
     if planned.small_disk {
         match PrivateDisk::new(node.dir(), DISK_MIB).await {
             Ok(disk) => {

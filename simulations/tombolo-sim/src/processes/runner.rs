@@ -179,7 +179,8 @@ impl<'a> PlanRun<'a> {
 
     /// Submits an arrival; records an error if its node is down.
     fn submit(&self, number: usize) -> BoxFuture<'a, ()> {
-        let (plan, observer) = (self.plan, self.observer);
+        let plan = self.plan;
+        let observer = self.observer;
         Box::pin(async move {
             let Some(arrival) = plan.arrivals.get(number) else { return };
             let Ok(node) = usize::try_from(arrival.node) else { return };
@@ -205,7 +206,8 @@ impl<'a> PlanRun<'a> {
 
     /// Deletes an intent. If its node is down, it is deleted at the end.
     fn delete(&self, number: usize) -> BoxFuture<'a, ()> {
-        let (plan, observer) = (self.plan, self.observer);
+        let plan = self.plan;
+        let observer = self.observer;
         Box::pin(async move {
             let Some(arrival) = plan.arrivals.get(number) else { return };
             let Some((node, id)) = observer.users().record_deletion(&name(arrival)) else { return };
@@ -372,7 +374,8 @@ async fn end_and_audit(observer: &Observer<'_>, nodes: &mut [Node]) -> anyhow::R
 
 /// Audits a ledger, alone or against another one.
 async fn audited(observer: &Observer<'_>, node: usize, ledger: &Path, against: Option<&PathBuf>) -> anyhow::Result<()> {
-    let (ledger, other) = (ledger.to_owned(), against.cloned());
+    let ledger = ledger.to_owned();
+    let other = against.cloned();
     let report = tokio::task::spawn_blocking(move || audit::audit(&ledger, other.as_deref())).await?;
     let against = against.map(|other| format!("when compared with {}: ", other.display())).unwrap_or_default();
     match report {

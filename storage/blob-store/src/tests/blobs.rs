@@ -111,7 +111,8 @@ fn a_replaced_blob_that_a_client_has_found_stays_for_its_next_revision() {
 #[test]
 fn guests_give_way_at_once_unless_somebody_needs_them() {
     let folder = Folder::new();
-    let (store, now) = (folder.open(100), hours(1));
+    let store = folder.open(100);
+    let now = hours(1);
     let own = store.add(&b"own"[..], now).unwrap().digest;
     let [left, used, found, unfinished] = ["left", "used", "found", "unfinished"].map(|content| {
         let digest = Digest::of(content.as_bytes());
@@ -276,7 +277,8 @@ fn the_floor_of_the_disk_stays_free() {
 
 #[test]
 fn replaced_blobs_are_dropped_at_once_as_a_last_resort_also_after_a_restart() {
-    let (folder, now) = (Folder::new(), hours(1));
+    let folder = Folder::new();
+    let now = hours(1);
     let earlier = folder.open(100).add(&b"earlier"[..], now).unwrap().digest;
     let store = folder.open(100);
     let [old, used, coming] = ["old", "used", "coming"].map(|it| store.add(it.as_bytes(), now).unwrap().digest);

@@ -19,7 +19,8 @@ fn piece(offset: u64, length: u64) -> Piece {
 }
 
 fn write(copy: &Copy, piece: Piece) {
-    let (start, length) = (piece.offset as usize, piece.length as usize);
+    let start = piece.offset as usize;
+    let length = piece.length as usize;
     copy.write(piece.offset, &MODEL[start..start + length]).unwrap();
 }
 
@@ -27,7 +28,8 @@ fn write(copy: &Copy, piece: Piece) {
 fn two_callers_share_the_pieces_of_a_blob() {
     let folder = Folder::new();
     let store = folder.open(100);
-    let (first, second) = (begin(&store), begin(&store));
+    let first = begin(&store);
+    let second = begin(&store);
     assert_eq!(store.used(), 35, "the whole size counts once, from the start");
     let pieces = first.missing(2);
     assert_eq!(pieces, [piece(0, 10), piece(10, 10)]);
@@ -68,7 +70,8 @@ fn complete_pieces_survive_a_kill() {
 fn a_dropped_caller_frees_its_pieces() {
     let folder = Folder::new();
     let store = folder.open(100);
-    let (first, second) = (begin(&store), begin(&store));
+    let first = begin(&store);
+    let second = begin(&store);
     first.missing(9);
     write(&first, piece(0, 4));
     assert_eq!(second.missing(9), []);
@@ -95,7 +98,8 @@ fn blocks_may_have_any_length() {
 fn bad_content_ends_the_copy_for_all_and_the_next_one_starts_anew() {
     let folder = Folder::new();
     let store = folder.open(100);
-    let (first, second) = (begin(&store), begin(&store));
+    let first = begin(&store);
+    let second = begin(&store);
     first.missing(9);
     first.write(0, &[7; 35]).unwrap();
     let found = Digest::of(&[7; 35]);

@@ -40,7 +40,8 @@ fn a_tree_gets_its_files_back() {
     let folder = Folder::new();
     let store = folder.open(100);
     let add = |name: &str| (name.parse().unwrap(), store.add(name.as_bytes(), hours(1)).unwrap().digest);
-    let (names, manifest) = (["one", "two", "deep/three"], Digest::of(b"manifest"));
+    let names = ["one", "two", "deep/three"];
+    let manifest = Digest::of(b"manifest");
     let files: BTreeMap<_, _> = names.map(add).into();
     let tree = store.tree(manifest, &files).unwrap();
     let used = store.used();

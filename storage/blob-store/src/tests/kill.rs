@@ -23,7 +23,8 @@ fn content() -> Vec<u8> {
 /// Copies a blob and pushes another, in the process that will be killed.
 fn transfer(folder: &Path) {
     let store = Store::open_with(folder, Limits { bytes: 20_000, floor: 0 }, 10).unwrap();
-    let (content, id) = (content(), store.begin_upload(hours(1)).unwrap());
+    let content = content();
+    let id = store.begin_upload(hours(1)).unwrap();
     let copy = store.begin_copy(Digest::of(&content), SIZE as u64, hours(1)).unwrap();
     println!("\nupload {id}");
     let mut pieces = copy.missing(3);

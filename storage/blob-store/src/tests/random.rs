@@ -240,7 +240,8 @@ impl Model {
             assert!(copy.missing(9).is_empty() && copy.finish().is_ok());
         } else {
             let count = SIZES[blob].div_ceil(10);
-            let (pieces, has_wrong_bytes) = (vec![(0, None); count], vec![false; count]);
+            let pieces = vec![(0, None); count];
+            let has_wrong_bytes = vec![false; count];
             let new = ModelCopy { pieces, has_wrong_bytes, used: Used::at(self.now) };
             self.copies.entry(blob).or_insert(new);
             self.numbers += 1;
@@ -257,14 +258,16 @@ impl Model {
         for (piece, (received, claimant)) in model.pieces.iter_mut().enumerate() {
             if claimant.is_none() && *received < length(piece) && (expected.len() as u64) < most {
                 *claimant = Some(*number);
-                let (offset, length) = ((piece * 10 + *received) as u64, (length(piece) - *received) as u64);
+                let offset = (piece * 10 + *received) as u64;
+                let length = (length(piece) - *received) as u64;
                 expected.push(Piece { offset, length });
             }
         }
         let pieces = copy.missing(most);
         assert_eq!(pieces, expected);
         for piece in pieces.into_iter().rev() {
-            let (start, index) = (piece.offset as usize, piece.offset as usize / 10);
+            let start = piece.offset as usize;
+            let index = piece.offset as usize / 10;
             let mut block = content[start..start + bytes.min(piece.length as usize)].to_vec();
             if is_wrong {
                 block[0] ^= 1;
@@ -363,7 +366,8 @@ proptest! {
     #[test]
     fn any_operations_and_restarts_agree_with_the_model(steps in prop::collection::vec(step(), 1..60)) {
         let folder = Folder::new();
-        let (mut store, mut model) = (folder.open(QUOTA), Model::default());
+        let mut store = folder.open(QUOTA);
+        let mut model = Model::default();
         for step in steps {
             if let Step::Restart = step {
                 model.restart();

@@ -174,7 +174,8 @@ pub(super) fn encode<'a>(
         count += 1;
     }
     out[count_at..count_at + 4].copy_from_slice(&count.to_le_bytes());
-    let (hash, max) = (hash(&out[start + PREFIX..]), max.min(BODY_MAX));
+    let hash = hash(&out[start + PREFIX..]);
+    let max = max.min(BODY_MAX);
     if out.len() - start - PREFIX <= max {
         finish(out, start);
     } else {

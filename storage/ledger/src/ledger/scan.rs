@@ -110,7 +110,8 @@ impl<F: Deref<Target = dyn File>> Scanner<F> {
         if offset == self.window.len && !self.in_snapshot {
             return Ok(Step::End);
         }
-        let (mut end, mut parts) = (offset, Parts::default());
+        let mut end = offset;
+        let mut parts = Parts::default();
         let body = loop {
             let is_first = end == offset;
             let Some(body) = self.window.intact_body(end)? else {

@@ -124,9 +124,12 @@ mod tests {
         fn each_row_has_its_last_value_and_replaced_ones_take_little_room(
             changes in prop::collection::vec((0..3_u8, 0..4_u8, prop::option::of(prop_oneof![0..3_usize, 0..LEAST_WASTE / 2])), 0..60),
         ) {
-            let (mut tables, mut expected) = (Tables::default(), BTreeMap::new());
+            let mut tables = Tables::default();
+            let mut expected = BTreeMap::new();
             for (number, (table, key, length)) in (0..).zip(changes) {
-                let (table, key, value) = (Table(table), vec![key], length.map(|length| vec![number; length]));
+                let table = Table(table);
+                let key = vec![key];
+                let value = length.map(|length| vec![number; length]);
                 expected.insert((table, key.clone()), value.clone());
                 tables.apply(Row { table, key, value });
                 let present = expected.iter().filter_map(|((table, key), value)| Some((*table, &key[..], value.as_deref()?)));

@@ -60,7 +60,8 @@ proptest! {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path()).unwrap();
         store.apply(Seq(1), &stored).unwrap();
-        let (known, wanted) = (Checksums::from_bytes(&store.checksums().unwrap().to_bytes()), opened(2, wanted));
+        let known = Checksums::from_bytes(&store.checksums().unwrap().to_bytes());
+        let wanted = opened(2, wanted);
         let before = all(&store);
         let is_same = |table: &Table| before.iter(*table).count() > 0 && before.iter(*table).eq(wanted.rows.iter(*table));
         prop_assert_eq!(known.equal_to(&wanted.rows), (0..=u8::MAX).map(Table).filter(is_same).collect::<Vec<_>>());

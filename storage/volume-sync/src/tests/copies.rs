@@ -156,7 +156,9 @@ async fn silent_provider_times_out() {
 fn unpausable(folder: &TempDir, writes: u8) -> Volumes {
     use crate::protocol::{Reply, Request};
 
-    let (mut server, file, mut scans) = (writable(folder).server(), folder.path().join("log"), 0);
+    let mut server = writable(folder).server();
+    let file = folder.path().join("log");
+    let mut scans = 0;
     let serve = move |mut stream: &UnixStream| {
         while let Ok(request) = frames::read(&mut stream) {
             if matches!(request, Request::StartScan(..)) && scans < writes {
@@ -183,7 +185,9 @@ async fn source_that_cannot_pause_is_only_copied_if_it_rests() {
 
 /// Serves a sink, and changes the source after each of the first passes has read it.
 fn sink_of_changing(source: &TempDir, target: &TempDir, writes: u8) -> Volumes {
-    let (mut server, file, mut passes) = (writable(target).server(), source.path().join("log"), 0);
+    let mut server = writable(target).server();
+    let file = source.path().join("log");
+    let mut passes = 0;
     let serve = move |mut stream: &UnixStream| {
         while let Ok(request) = frames::read(&mut stream) {
             if matches!(request, crate::protocol::Request::EndPass) && passes < writes {

@@ -59,7 +59,8 @@ pub(super) fn limits() -> Limits {
 
 fn manager(limits: &Limits) -> NodeManager {
     let address = [10, 0, 0, 1].into();
-    let (owner, version) = ("me".to_owned(), "v1.36.0".to_owned());
+    let owner = "me".to_owned();
+    let version = "v1.36.0".to_owned();
     let template = NodeTemplate { owner, address, port: 10250, version, has_provider_id: true };
     NodeManager::new(template, limits.clone())
 }
@@ -130,8 +131,8 @@ impl Cluster {
                 continue;
             }
             let request = kubernetes::requested(pod.spec.as_ref().unwrap());
-            let (request, gpus) =
-                (Resources { gpu: Quantity::ZERO, ..request }, GpuRequest::of(pod.spec.as_ref().unwrap()));
+            let request = Resources { gpu: Quantity::ZERO, ..request };
+            let gpus = GpuRequest::of(pod.spec.as_ref().unwrap());
             let fits = |node: &&Arc<Node>| self.free(node).holds(&request).is_ok() && gpus.accepts(&NodeGpus::of(node));
             let node = self.nodes.values().find(fits).map(|it| it.name_any());
             let Some(pod) = self.pods.get_mut(&name).map(Arc::make_mut) else { continue };
@@ -205,7 +206,8 @@ impl Cluster {
         let now = Some(v1::Time(timestamp(self.now)));
         match action {
             Action::BuyCapacity { id, intent } => {
-                let (resources, place) = (intent.capacity.unwrap(), intent.place.clone());
+                let resources = intent.capacity.unwrap();
+                let place = intent.place.clone();
                 let text = format!("buy {} pods, {} cpu", resources.pods, resources.cpu);
                 self.intent = Some(*intent);
                 self.claims.insert(id, claim(id, place, resources));

@@ -142,7 +142,8 @@ fn label_without_a_gpu_causes_no_node() {
 #[test]
 fn lower_price_for_each_gpu_applies() {
     let bought = |own: &str| {
-        let (max_price, max_gpu_price) = ("9EUR/h".parse().ok(), "1EUR/h".parse().ok());
+        let max_price = "9EUR/h".parse().ok();
+        let max_gpu_price = "1EUR/h".parse().ok();
         let mut cluster = Cluster::new(Limits { max_price, max_gpu_price, ..limits() });
         let mut pod = with_gpu("a", "nvidia.com/gpu", json!({}));
         pod["metadata"]["annotations"] = json!({"tombolo.io/max-gpu-price": own});

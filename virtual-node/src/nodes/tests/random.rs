@@ -19,7 +19,8 @@ fn decide(cluster: &mut Cluster) {
         let claims = cluster.claims.values().filter(|claim| claim.phase == ClaimPhase::Pending);
         claims.map(|claim| claim.resources.pods.to_units()).sum()
     };
-    let (before, waiting) = (buying(cluster), cluster.waiting() as u64);
+    let before = buying(cluster);
+    let waiting = cluster.waiting() as u64;
     cluster.decide();
     let after = buying(cluster);
     assert!(after <= before || after <= waiting, "there is capacity for {after} pods, and {waiting} wait");
@@ -75,7 +76,8 @@ fn check_idle(cluster: &Cluster, empty: &mut BTreeMap<IntentId, Time>) {
 fn random_events_never_break_the_rules() {
     let first = std::env::var("PROPTEST_RNG_SEED").map_or(0, |seed| seed.parse().unwrap());
     for seed in first..first + SEEDS {
-        let (mut cluster, mut random) = (Cluster::new(Limits { nodes: 50, ..limits() }), Rng::from_number(seed));
+        let mut cluster = Cluster::new(Limits { nodes: 50, ..limits() });
+        let mut random = Rng::from_number(seed);
         for number in 0..EVENTS {
             event(&mut cluster, &mut random, number);
             decide(&mut cluster);

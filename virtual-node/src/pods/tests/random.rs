@@ -28,7 +28,8 @@ fn event(harness: &mut Harness, random: &mut Rng) {
 fn random_events_never_break_the_rules() {
     let first = std::env::var("PROPTEST_RNG_SEED").map_or(0, |seed| seed.parse().unwrap());
     for seed in first..first + SEEDS {
-        let (mut harness, mut random) = (Harness::new(pod("Always")), Rng::from_number(seed));
+        let mut harness = Harness::new(pod("Always"));
+        let mut random = Rng::from_number(seed);
         for _ in 0..EVENTS {
             event(&mut harness, &mut random);
             harness.settle();

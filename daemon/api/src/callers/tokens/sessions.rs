@@ -75,7 +75,8 @@ impl Tokens {
     /// Opens a session. Other users of the machine may see the code in the list of processes: if a second browser brings it, the
     /// login of the first one ends, with everything that it has created.
     fn exchange(&self, ExchangeBody { code, remember, key }: ExchangeBody) -> Result<Session, Problem> {
-        let (hash, now) = (Digest::of(code.as_bytes()), (self.clock)());
+        let hash = Digest::of(code.as_bytes());
+        let now = (self.clock)();
         let previous = key.as_deref().and_then(|key| self.key(key));
         if let Some(key) = key.filter(|_| previous.as_ref().is_some_and(|known| known.code == Some(hash))) {
             return self.resume(&key);
@@ -132,7 +133,8 @@ impl Tokens {
     }
 
     fn key(&self, sent: &str) -> Option<StoredToken> {
-        let (hash, now) = (Digest::of(sent.as_bytes()), (self.clock)());
+        let hash = Digest::of(sent.as_bytes());
+        let now = (self.clock)();
         let stored = self.stored.read();
         stored.iter().find(|token| token.hash == hash && token.login.is_some() && token.expires > now).cloned()
     }
@@ -168,7 +170,9 @@ impl Tokens {
                 );
                 return Err(Refusal::new(Code::Overloaded, text).into());
             }
-            let (hash, code, is_of_this_run) = (Digest::of(secret.as_bytes()), Some(code), true);
+            let hash = Digest::of(secret.as_bytes());
+            let code = Some(code);
+            let is_of_this_run = true;
             tokens.push(StoredToken {
                 name,
                 scope,
@@ -292,7 +296,8 @@ mod tests {
         let limited = tokens.issue(Scope::Operate);
         let code = |token: &str| tokens.login_code(tokens.caller(token).unwrap(), SessionBody::default()).code;
         let scope = |token: &str| tokens.caller(token).map(|caller| caller.scope);
-        let (mine, admin) = (tokens.once(&code(&limited)).unwrap(), tokens.once(&code("admin")).unwrap());
+        let mine = tokens.once(&code(&limited)).unwrap();
+        let admin = tokens.once(&code("admin")).unwrap();
         assert_eq!((scope(&mine.token), scope(&admin.token)), (Some(Scope::Operate), Some(Scope::Admin)));
         tokens.revoke("operate").unwrap();
         assert_eq!((scope(&mine.token), scope(&admin.token)), (None, Some(Scope::Admin)));
@@ -306,7 +311,8 @@ mod tests {
         assert!(tokens.once(&stolen).is_err() && tokens.once("guess").is_err());
         assert_eq!([&thief.token, &nested.token, &made.token].map(|token| scope(token)), [None; 3]);
 
-        let (guest, late) = (tokens.issue(Scope::Read), code(&tokens.issue(Scope::Operate)));
+        let guest = tokens.issue(Scope::Read);
+        let late = code(&tokens.issue(Scope::Operate));
         tokens.revoke("operate").unwrap();
         assert!(tokens.once(&late).is_err(), "a code ends with its token");
         for _ in 0..MAX_TOKENS {
@@ -323,7 +329,8 @@ mod tests {
         let body = TokenBody { name: "laptop".to_owned(), user, scope: Scope::Operate, ttl: None };
         let token = tokens.create(body, None).unwrap().token;
         let first = tokens.click(&tokens.link(&token), None).unwrap();
-        let (later, single) = (tokens.resume(&first.key.unwrap()).unwrap(), tokens.once(&tokens.link(&token)).unwrap());
+        let later = tokens.resume(&first.key.unwrap()).unwrap();
+        let single = tokens.once(&tokens.link(&token)).unwrap();
         assert_eq!([first.user, later.user, single.user], [user; 3]);
     }
 
@@ -344,14 +351,16 @@ mod tests {
         let tokens = start(folder.path(), &Arc::default());
         let guest = tokens.issue(Scope::Read);
         let session = tokens.once(&tokens.link(&guest)).unwrap().token;
-        let (admins, oldest) = (tokens.link("admin"), tokens.link(&guest));
+        let admins = tokens.link("admin");
+        let oldest = tokens.link(&guest);
         let later: Vec<_> = (0..MAX_CODES).map(|_| tokens.link(&session)).collect();
         assert_eq!([&admins, &oldest, &later[0]].map(|link| tokens.once(link).is_ok()), [true, false, true]);
     }
 
     #[test]
     fn a_key_opens_sessions_for_a_month_and_only_reads_after_a_restart() {
-        let (folder, now) = (tempfile::tempdir().unwrap(), Arc::default());
+        let folder = tempfile::tempdir().unwrap();
+        let now = Arc::default();
         let tokens = start(folder.path(), &now);
         let first = tokens.click(&tokens.link("admin"), None).unwrap();
         let key = first.key.unwrap();
@@ -374,8 +383,10 @@ mod tests {
     fn a_second_click_ends_a_login_only_if_it_comes_from_another_browser() {
         let folder = tempfile::tempdir().unwrap();
         let tokens = start(folder.path(), &Arc::default());
-        let (link, other_link) = (tokens.link("admin"), tokens.link("admin"));
-        let (first, other) = (tokens.click(&link, None).unwrap(), tokens.click(&other_link, None).unwrap());
+        let link = tokens.link("admin");
+        let other_link = tokens.link("admin");
+        let first = tokens.click(&link, None).unwrap();
+        let other = tokens.click(&other_link, None).unwrap();
         let second = tokens.click(&link, first.key.as_ref()).unwrap();
         assert_eq!([&first, &second].map(|it| tokens.scope(&it.token)), [Some(Scope::Admin); 2]);
 

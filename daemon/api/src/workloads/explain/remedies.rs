@@ -181,7 +181,10 @@ struct Change {
 
 /// Returns the change of the intent with which an offer would suffice now for all replicas.
 fn change(selector: &Selector, offer: &Offer, replicas: Replicas) -> Option<Change> {
-    let (mut relaxed, mut conditions, mut parts, mut distance) = (Selector::default(), Vec::new(), Vec::new(), 0);
+    let mut relaxed = Selector::default();
+    let mut conditions = Vec::new();
+    let mut parts = Vec::new();
+    let mut distance = 0;
     let failed = offer.failed(selector);
     let prices = |filter: &&Filter| matches!(filter, Filter::Price(_));
     for filter in selector.filters.iter().filter(|filter| !prices(filter)) {
@@ -242,7 +245,8 @@ fn relax(
         Filter::Word(Field::Location, WordTest::Is(word)) => leave_out("location", word),
         Filter::Word(Field::Architecture, WordTest::Is(word)) => leave_out("architecture", word),
         Filter::Word(Field::Architecture, WordTest::In(needed)) => {
-            let (needed, offered) = (needed.join(" or "), flavour.kind.architecture()?);
+            let needed = needed.join(" or ");
+            let offered = flavour.kind.architecture()?;
             Some((None, format!("rebuild the {needed} image with `docker build --platform linux/{offered}`"), 0))
         }
         Filter::Word(Field::Tags, WordTest::Is(word)) => leave_out("tags", word),

@@ -121,7 +121,9 @@ mod tests {
 
     #[tokio::test]
     async fn streams_of_a_stranger_stay_unread_and_cause_one_question_until_the_tables_change() {
-        let (gate, bytes, questions) = (Gate::new(), announcement(1).await, Cell::new(0));
+        let gate = Gate::new();
+        let bytes = announcement(1).await;
+        let questions = Cell::new(0);
         for _ in 0..100 {
             let asking = async {
                 questions.set(questions.get() + 1);
@@ -138,7 +140,9 @@ mod tests {
 
     #[tokio::test]
     async fn only_nodes_of_the_domain_may_send_large_requests() {
-        let (gate, small, large) = (Gate::new(), announcement(1).await, announcement(256).await);
+        let gate = Gate::new();
+        let small = announcement(1).await;
+        let large = announcement(256).await;
         let send =
             async |caller, mut bytes: &[u8]| gate.read_request(PEER, 1, async { Some(caller) }, &mut bytes).await;
         send(NetworkCaller::OwnNode, &large).await.unwrap();
@@ -148,7 +152,8 @@ mod tests {
 
     #[tokio::test]
     async fn strangers_take_turns_and_delay_no_known_peer() {
-        let (gate, partner) = (Gate::new(), || async { Some(NetworkCaller::Partner) });
+        let gate = Gate::new();
+        let partner = || async { Some(NetworkCaller::Partner) };
         gate.check(PEER, 1, partner()).await.unwrap();
         let mut first = Box::pin(gate.check(NodeId([2; 32]), 1, pending()));
         assert_eq!(first.as_mut().now_or_never(), None);

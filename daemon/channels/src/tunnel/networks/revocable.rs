@@ -71,7 +71,8 @@ mod tests {
 
     #[tokio::test]
     async fn revocation_fails_a_waiting_read_and_all_later_operations() {
-        let ((near, mut far), (revoke, revoked)) = (duplex(8), oneshot::channel::<()>());
+        let (near, mut far) = duplex(8);
+        let (revoke, revoked) = oneshot::channel::<()>();
         let mut stream = Revocable::new(near, revoked.map(drop).boxed());
         stream.write_u8(7).await.unwrap();
         assert_eq!(far.read_u8().await.unwrap(), 7);

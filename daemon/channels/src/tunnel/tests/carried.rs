@@ -29,8 +29,10 @@ async fn carry(end: &End, secret: u8, listen: &str) -> Handle {
 /// Returns both ends of a contract, each with a transport.
 async fn pair(listen: &str) -> ((End, Handle), (End, Handle)) {
     let timeouts = Timeouts { report: Duration::from_millis(1), ..Timeouts::default() };
-    let (consumer, provider) = (End::new(CONSUMER, timeouts), End::new(PROVIDER, timeouts));
-    let (near, far) = (carry(&consumer, 21, listen).await, carry(&provider, 22, listen).await);
+    let consumer = End::new(CONSUMER, timeouts);
+    let provider = End::new(PROVIDER, timeouts);
+    let near = carry(&consumer, 21, listen).await;
+    let far = carry(&provider, 22, listen).await;
     near.know(far.id(), far.listening().await);
     far.know(near.id(), near.listening().await);
     let to = |node| Party { node, addresses: Vec::new() };
@@ -148,7 +150,8 @@ async fn check_chain(listen: &str) {
     assert_eq!(provider.fake.modules.lock().unwrap().get(&digest), Some(&bytes));
 
     // One direction ends while the other continues.
-    let (mut user, mut workload) = (consumer.opens().await.unwrap(), provider.accepts().await);
+    let mut user = consumer.opens().await.unwrap();
+    let mut workload = provider.accepts().await;
     user.write_all(b"request").await.unwrap();
     user.shutdown().await.unwrap();
     let mut request = String::new();
@@ -164,7 +167,8 @@ async fn check_chain(listen: &str) {
     drop((user, workload));
 
     // A router is removed in the middle of a request.
-    let (mut user, mut workload) = (consumer.opens().await.unwrap(), provider.accepts().await);
+    let mut user = consumer.opens().await.unwrap();
+    let mut workload = provider.accepts().await;
     user.write_all(b"half").await.unwrap();
     user.flush().await.unwrap();
     soon(workload.read_exact(&mut [0; 4])).await.unwrap();
@@ -199,10 +203,12 @@ const UNDER_WAY: usize = 3 * (9 << 20);
 
 async fn check_flow(listen: &str) {
     let [(consumer, a), (_near, b), (_far, c), (mut provider, d)] = chain(listen, 3).await;
-    let (user, workload) = (consumer.opens().await.unwrap(), provider.accepts().await);
+    let user = consumer.opens().await.unwrap();
+    let workload = provider.accepts().await;
     let total = UNDER_WAY + (8 << 20);
     let streams: [(Box<dyn Stream>, Box<dyn Stream>); 2] = {
-        let (other_user, other_workload) = (consumer.opens().await.unwrap(), provider.accepts().await);
+        let other_user = consumer.opens().await.unwrap();
+        let other_workload = provider.accepts().await;
         [(user, Box::new(workload)), (Box::new(other_workload), other_user)]
     };
     for (mut writer, mut reader) in streams {
@@ -217,7 +223,8 @@ async fn check_flow(listen: &str) {
             writer.shutdown().await.unwrap();
             writer
         });
-        let (mut read, mut most) = (0, 0);
+        let mut read = 0;
+        let mut most = 0;
         let mut chunk = vec![0; 16 * 1024];
         soon(async {
             loop {
@@ -294,7 +301,8 @@ const AFTER_THE_CLIENT: usize = 64 << 20;
 
 /// Sends until the stream fails; returns the number of bytes.
 async fn send_until_failure(stream: &mut (impl AsyncWrite + Unpin)) -> usize {
-    let (chunk, mut sent) = (vec![1; 64 * 1024], 0);
+    let chunk = vec![1; 64 * 1024];
+    let mut sent = 0;
     while sent <= AFTER_THE_CLIENT && stream.write_all(&chunk).await.is_ok() {
         sent += chunk.len();
     }
@@ -304,7 +312,8 @@ async fn send_until_failure(stream: &mut (impl AsyncWrite + Unpin)) -> usize {
 async fn check_abandoned(listen: &str) {
     let [(consumer, a), (_near, b), (_far, c), (mut provider, d)] = chain(listen, 3).await;
     for ends_request in [false, true] {
-        let (mut user, mut workload) = (consumer.opens().await.unwrap(), provider.accepts().await);
+        let mut user = consumer.opens().await.unwrap();
+        let mut workload = provider.accepts().await;
         user.write_all(b"request").await.unwrap();
         user.flush().await.unwrap();
         if ends_request {
@@ -335,7 +344,8 @@ const UNREAD: usize = 200_000;
 
 async fn check_late_reader(listen: &str) {
     let [(consumer, a), (_near, b), (_far, c), (mut provider, d)] = chain(listen, 3).await;
-    let (mut user, mut workload) = (consumer.opens().await.unwrap(), provider.accepts().await);
+    let mut user = consumer.opens().await.unwrap();
+    let mut workload = provider.accepts().await;
     soon(workload.write_all(&[1; UNREAD])).await.unwrap();
     workload.shutdown().await.unwrap();
     drop(workload);

@@ -148,7 +148,8 @@ async fn each_direction_ends_by_itself_through_relays() {
 
 /// Writes until the stream accepts nothing more, even after all other tasks on this single thread have run.
 async fn fill(stream: &mut (impl AsyncWrite + Unpin + ?Sized)) -> usize {
-    let (mut taken, mut quiet) = (0, 0);
+    let mut taken = 0;
+    let mut quiet = 0;
     while quiet < 1000 {
         if let Some(written) = stream.write(&[1; 4096]).now_or_never() {
             taken += written.unwrap();
@@ -203,7 +204,8 @@ async fn a_router_removed_anywhere_ends_the_stream_everywhere() {
             chain.cut(which);
             let user = async move { user.read_to_end(&mut Vec::new()).await };
             let workload = async move { workload.read_to_end(&mut Vec::new()).await };
-            let (user, workload) = (tokio::spawn(user), tokio::spawn(workload));
+            let user = tokio::spawn(user);
+            let workload = tokio::spawn(workload);
             let user = soon(user).await.unwrap();
             let _ = soon(workload).await.unwrap();
             assert!(user.is_err(), "the stream must end with an error: {which}");
@@ -258,7 +260,8 @@ async fn a_router_joined_again_keeps_its_streams_unless_it_is_another() {
 #[tokio::test]
 async fn every_node_counts_the_transferred_bytes() {
     let mut chain = Chain::new();
-    let (onward, backward) = (Tap::listening(), Tap::listening());
+    let onward = Tap::listening();
+    let backward = Tap::listening();
     chain.near.is_tapped(FAR, &onward);
     chain.far.is_tapped(NEAR, &backward);
     let (mut user, mut workload) = chain.connection().await;

@@ -19,7 +19,9 @@ impl End {
 async fn exchange(consumer: &End, provider: &mut End, tap: &Tap) -> [bool; 2] {
     let mut ends = [consumer.opens().await.unwrap(), Box::new(provider.accepts().await)];
     for _ in 0..2 {
-        let ([from, to], data, mut read) = (&mut ends, TEXT.repeat(10_000), Vec::new());
+        let [from, to] = &mut ends;
+        let data = TEXT.repeat(10_000);
+        let mut read = Vec::new();
         let sending = async {
             from.write_all(&data).await?;
             from.shutdown().await
@@ -34,7 +36,8 @@ async fn exchange(consumer: &End, provider: &mut End, tap: &Tap) -> [bool; 2] {
 #[tokio::test]
 async fn neighbours_leave_the_encryption_to_the_transport_only_if_both_can() {
     for can in [[true, true], [true, false], [false, true]] {
-        let ((consumer, mut provider), tap) = (pair(), Tap::listening());
+        let (consumer, mut provider) = pair();
+        let tap = Tap::listening();
         consumer.trusts_its_transport(can[0]);
         provider.trusts_its_transport(can[1]);
         consumer.is_tapped(PROVIDER, &tap);
@@ -44,7 +47,8 @@ async fn neighbours_leave_the_encryption_to_the_transport_only_if_both_can() {
 
 #[tokio::test]
 async fn a_relay_sees_no_plain_data() {
-    let (mut chain, tap) = (Chain::new(), Tap::listening());
+    let mut chain = Chain::new();
+    let tap = Tap::listening();
     chain.consumer.trusts_its_transport(true);
     chain.provider.trusts_its_transport(true);
     chain.near.is_tapped(FAR, &tap);

@@ -319,7 +319,8 @@ async fn a_plain_record_is_refused_unless_the_stream_is_direct() {
 #[tokio::test]
 async fn a_lingering_sender_waits_for_a_receiver_that_has_closed_its_own_side() {
     let (sender, receiver) = sealed(PIPE).await;
-    let (mut sender, mut receiver) = (sender.into_connection().lingering(), receiver.into_connection());
+    let mut sender = sender.into_connection().lingering();
+    let mut receiver = receiver.into_connection();
     receiver.shutdown().await.unwrap();
     assert_eq!(sender.read(&mut [0]).await.unwrap(), 0);
     sender.write_all(b"dump").await.unwrap();

@@ -50,7 +50,8 @@ async fn a_relay_can_not_read_relayed_data() {
             [Purpose::Module { digest, size: module.len() as u64 }, Purpose::Port { workload: "web".into(), port: 80 }];
         let openings = openings.map(|purpose| codec::encode(&Opening::from(purpose)));
         let [mine, theirs] = SECRETS;
-        let (mine_public, theirs_public) = (public(&mine), public(&theirs));
+        let mine_public = public(&mine);
+        let theirs_public = public(&theirs);
         let hidden: [&[u8]; 11] = [
             secret,
             b"nobody",
@@ -106,7 +107,8 @@ async fn with(tap: &Arc<Tap>, timeouts: Timeouts) -> Seen {
         let _ = workload.shutdown().await;
         request
     };
-    let (mut user, mut workload) = (std::pin::pin!(user), std::pin::pin!(workload));
+    let mut user = std::pin::pin!(user);
+    let mut workload = std::pin::pin!(workload);
     soon(async {
         let mut request = None;
         let (response, clean) = loop {

@@ -135,7 +135,8 @@ async fn slow_large_components_do_not_block_small_ones() {
     let large = vec![0; crate::tunnel::module_slots::SMALL as usize + 1];
     let mut streams = Vec::new();
     for n in 1..=5 {
-        let (contract, peer) = (ContractId([n; 16]), Party { node: NodeId([n; 32]), addresses: Vec::new() });
+        let contract = ContractId([n; 16]);
+        let peer = Party { node: NodeId([n; 32]), addresses: Vec::new() };
         provider.tunnels.install(Route { contract, peer, ..route(Side::Provider) });
         let mut stream = offers(&provider, NodeId([n; 32]), contract, &large).await;
         if n < 5 {

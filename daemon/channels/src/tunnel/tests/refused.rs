@@ -26,7 +26,8 @@ async fn is_closed(mut stream: DuplexStream) -> bool {
 #[tokio::test]
 async fn a_stream_of_another_peer_is_closed() {
     let mut chain = Chain::new();
-    let (onward, back) = (Tap::listening(), Tap::listening());
+    let onward = Tap::listening();
+    let back = Tap::listening();
     chain.near.is_tapped(FAR, &onward);
     chain.near.is_tapped(CONSUMER, &back);
     let end = &chain.near;
@@ -73,7 +74,8 @@ async fn data_after_the_header_is_checked_by_the_remote_end() {
 async fn a_flood_of_streams_does_not_affect_other_contracts() {
     let mut chain = Chain::new();
     // Contracts of other parties, through the same relay.
-    let (theirs, backing) = (ContractId([20; 16]), ContractId([21; 16]));
+    let theirs = ContractId([20; 16]);
+    let backing = ContractId([21; 16]);
     let mut stranger = End::under(theirs, STRANGER, Timeouts::default());
     let other = End::under(backing, NodeId([6; 32]), Timeouts::default());
     stranger.reaches(&chain.near);

@@ -37,7 +37,8 @@ pub fn with_offers(text: &str, new: &[Offer]) -> Option<String> {
 pub fn with_price(text: &str, rate: &Rate) -> Option<String> {
     let runs_workloads = |offer: &Offer| matches!(offer.kind, Kind::K8Slice(_));
     let mut to_change = Config::parse(text).ok()?.offer.iter().map(runs_workloads).collect::<Vec<_>>().into_iter();
-    let (mut changed, mut is_changed) = (String::new(), false);
+    let mut changed = String::new();
+    let mut is_changed = false;
     for (section, line) in in_sections(text) {
         if line.trim() == "[[offer]]" {
             is_changed = to_change.next()?;

@@ -76,7 +76,8 @@ fn full_name(section: &str, key: &str) -> String {
 
 /// Returns all settings of the program, each with its default as the tables write it, and its explanation.
 fn settings() -> BTreeMap<String, (String, &'static str)> {
-    let (mut all, defaults) = (BTreeMap::new(), table(&Config::default()));
+    let mut all = BTreeMap::new();
+    let defaults = table(&Config::default());
     for section in SECTIONS {
         for (field, about) in section.fields {
             let key = field.replace('_', "-");

@@ -66,7 +66,8 @@ fn the_authority_may_come_with_either_certificate_or_from_the_operator() {
     expired.not_after = date_time_ymd(2029, 6, 1);
     let mut reordered = gamma();
     reordered.subject_alt_names.reverse();
-    let (old, new) = (made(expired, Some(&ca)), made(reordered, Some(&ca)));
+    let old = made(expired, Some(&ca));
+    let new = made(reordered, Some(&ca));
     assert_eq!(check(&[&old, &ca], &[&new], &[]), Ok(Authority));
     assert_eq!(check(&[&old], &[&new, &ca], &[]), Ok(Authority));
     assert_eq!(check(&[&old], &[&new], &[&ca]), Ok(Authority));
@@ -83,7 +84,8 @@ fn an_unchanged_key_needs_no_authority() {
 
 #[test]
 fn an_unchanged_key_does_not_overrule_a_known_authority() {
-    let (ca, namesake) = (made(authority("Authority"), None), made(authority("Authority"), None));
+    let ca = made(authority("Authority"), None);
+    let namesake = made(authority("Authority"), None);
     let old = made(gamma(), Some(&ca));
     let [issued, forged] = [&ca, &namesake].map(|by| with_key(gamma(), key_of(&old), Some(by)));
     assert_eq!(check(&[&old, &ca], &[&issued], &[]), Ok(Authority));
@@ -94,8 +96,10 @@ fn an_unchanged_key_does_not_overrule_a_known_authority() {
 #[test]
 fn another_intermediate_needs_a_trusted_root() {
     let root = made(authority("Root"), None);
-    let (first, second) = (made(authority("R1"), Some(&root)), made(authority("R2"), Some(&root)));
-    let (old, new) = (made(gamma(), Some(&first)), made(gamma(), Some(&second)));
+    let first = made(authority("R1"), Some(&root));
+    let second = made(authority("R2"), Some(&root));
+    let old = made(gamma(), Some(&first));
+    let new = made(gamma(), Some(&second));
     assert_eq!(check(&[&old, &first], &[&new, &second], &[&root]), Ok(Authority));
     assert_eq!(check(&[&old, &first, &root], &[&new, &second, &root], &[]), Err(OtherAuthority));
 }
@@ -123,13 +127,16 @@ fn other_times_names_and_purposes_are_refused() {
 
 #[test]
 fn another_authority_with_the_same_name_is_refused_even_if_it_is_trusted() {
-    let (ca, namesake) = (made(authority("Authority"), None), made(authority("Authority"), None));
-    let (old, new) = (made(gamma(), Some(&ca)), made(gamma(), Some(&namesake)));
+    let ca = made(authority("Authority"), None);
+    let namesake = made(authority("Authority"), None);
+    let old = made(gamma(), Some(&ca));
+    let new = made(gamma(), Some(&namesake));
     assert_eq!(check(&[&old], &[&new, &namesake], &[]), Err(UnknownAuthority));
     assert_eq!(check(&[&old], &[&new, &namesake, &ca], &[&namesake]), Err(OtherAuthority));
     // It also signs the key of the real authority, so that both certificates lead to it.
     let other = made(authority("Other"), None);
-    let (crossed, new) = (with_key(authority("Authority"), key_of(&ca), Some(&other)), made(gamma(), Some(&other)));
+    let crossed = with_key(authority("Authority"), key_of(&ca), Some(&other));
+    let new = made(gamma(), Some(&other));
     assert_eq!(check(&[&old, &ca], &[&new, &crossed, &other], &[&other]), Err(OtherAuthority));
 }
 

@@ -76,7 +76,8 @@ pub(super) async fn uninvite(global: &Global, pool: &str, to: &str) -> anyhow::R
 
 /// Describes a pool's members, and who is still on the way in.
 pub(in crate::cli) fn describe(pool: &Pool, is_new: bool) -> String {
-    let (name, founder) = (pool.name.cell(), pool.founder.cell());
+    let name = pool.name.cell();
+    let founder = pool.founder.cell();
     let list = |names: &[String]| names.join(", ").cell();
     let mut lines = vec![match &pool.members[..] {
         _ if is_new => format!("{name}, newly created; you can now invite members"),

@@ -31,7 +31,8 @@ pub(super) fn describe(
 ) -> Vec<(&'static str, String)> {
     let Lent { loan, offers, others, other_zones, .. } = lent;
     let config = settings.map(|settings| &settings.config);
-    let (runtime, cluster) = (config.map(|config| &config.runtime), status.and_then(|status| status.cluster.as_ref()));
+    let runtime = config.map(|config| &config.runtime);
+    let cluster = status.and_then(|status| status.cluster.as_ref());
     let offers: Vec<&Flavour> = offers.iter().filter(|offer| offer.characteristics.runtimes.is_some()).collect();
     let all = offers.iter().fold(Resources::default(), |sum, offer| sum.saturating_add(&offer.characteristics.base.0));
     let amounts = match offers[..] {

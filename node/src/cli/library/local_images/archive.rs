@@ -74,7 +74,8 @@ pub(super) fn read(mut input: impl Read, store: &impl Store) -> anyhow::Result<I
     let contents = Contents::read(&mut input, store)?;
     // This verifies gzip's checksum, and lets the writer of a pipe finish.
     io::copy(&mut input, &mut io::sink()).context(NOT_AN_IMAGE)?;
-    let (mut images, mut new_bytes) = (BTreeMap::new(), 0);
+    let mut images = BTreeMap::new();
+    let mut new_bytes = 0;
     for listed in contents.images()? {
         let (platform, manifest) = contents.store_image(&listed, store, &mut new_bytes)?;
         ensure!(images.insert(platform, manifest).is_none(), SEVERAL_IMAGES);
@@ -137,7 +138,9 @@ impl Contents {
     /// Returns the image for each platform.
     fn images(&self) -> anyhow::Result<Vec<Listed>> {
         let path = |blob: &Descriptor| format!("blobs/sha256/{}", digits(&blob.digest));
-        let (mut open, mut seen, mut images) = (vec!["index.json".to_owned()], BTreeSet::new(), Vec::new());
+        let mut open = vec!["index.json".to_owned()];
+        let mut seen = BTreeSet::new();
+        let mut images = Vec::new();
         while let Some(next) = open.pop() {
             // An index also lists attestations, and platforms that the engine hasn't pulled.
             let Some(Manifest { config, layers, manifests, .. }) = self.document(&next) else { continue };

@@ -130,7 +130,8 @@ impl Engine {
     }
 
     pub(super) async fn build(&self, build: &Build) -> anyhow::Result<Image> {
-        let (program, image) = (&self.0, build.image.cell());
+        let program = &self.0;
+        let image = build.image.cell();
         terminal::eprint_line(&format!("building {image} with {program}"));
         let mut command = Command::new(program);
         command.arg("build").arg(format!("--tag={}", build.image)).args(&build.options);

@@ -85,7 +85,8 @@ impl Library {
     async fn learn(&mut self, revision: &Revision, is_current: bool) -> Option<()> {
         let digest = revision.digest?;
         let Manifest { config, layers, .. } = self.document(&digest.to_string()).await?;
-        let (config, layers) = (config.filter(|it| it.media_type == oci::CONFIG)?, layers?);
+        let config = config.filter(|it| it.media_type == oci::CONFIG)?;
+        let layers = layers?;
         let Config { rootfs, .. } = self.document(&config.digest).await?;
         for (layer, diff_id) in layers.iter().zip(&rootfs.diff_ids) {
             self.layers.extend([diff_id, &layer.digest].map(|key| (digits(key).to_owned(), layer.clone())));

@@ -128,7 +128,8 @@ async fn ask(helper: &mut Command, address: &str, limit: Duration) -> anyhow::Re
     }
     ensure!(output.status.success(), "it failed ({})", output.status);
     let response: Value = serde_json::from_slice(&output.stdout).ok().context("its response isn't valid JSON")?;
-    let (user, secret) = (&response["Username"], &response["Secret"]);
+    let user = &response["Username"];
+    let secret = &response["Secret"];
     let login = if user == "<token>" {
         json!({ "identitytoken": secret })
     } else {

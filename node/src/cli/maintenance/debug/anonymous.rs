@@ -89,7 +89,8 @@ impl Numbers {
             Value::Array(items) => items.iter().for_each(|item| self.collect(item)),
             Value::Object(fields) => {
                 for (key, value) in fields {
-                    let (is_name, is_map) = (NAMES.contains(&key.as_str()), MAPS.contains(&key.as_str()));
+                    let is_name = NAMES.contains(&key.as_str());
+                    let is_map = MAPS.contains(&key.as_str());
                     let texts: Vec<_> = match value {
                         Value::Object(chosen) if is_map => {
                             chosen.keys().map(String::as_str).chain(chosen.values().filter_map(Value::as_str)).collect()
@@ -261,7 +262,8 @@ mod tests {
             String::from_utf8(bytes.clone()).unwrap()
         };
         let members: Value = serde_json::from_str(&text("members.json")).unwrap();
-        let (name, domain) = (members[0]["name"].as_str().unwrap(), members[0]["domain"].as_str().unwrap());
+        let name = members[0]["name"].as_str().unwrap();
+        let domain = members[0]["domain"].as_str().unwrap();
         // The field stays, although a tag has the same name.
         assert_eq!((&members[0]["cpu"], &members[0]["node"]), (&4.into(), &"node-1".into()));
         assert_eq!((&members[0]["latitude"], members[0]["additional"].get("rack")), (&Value::Null, None));

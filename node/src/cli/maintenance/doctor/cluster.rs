@@ -81,7 +81,8 @@ fn rights(manifest: &str, role: &str) -> Vec<Right> {
     };
     let general = rules.iter().filter(|rule| rule.get("resourceNames").is_none());
     let rights = general.flat_map(|rule| {
-        let (groups, verbs) = (texts(&rule["apiGroups"]), texts(&rule["verbs"]));
+        let groups = texts(&rule["apiGroups"]);
+        let verbs = texts(&rule["verbs"]);
         texts(&rule["resources"]).into_iter().flat_map(move |resource| {
             let group = groups.first().cloned().unwrap_or_default();
             verbs.clone().into_iter().map(move |verb| Right { group: group.clone(), resource: resource.clone(), verb })

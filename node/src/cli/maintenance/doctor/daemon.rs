@@ -44,7 +44,8 @@ pub(super) async fn checks(global: &Global, config: Option<&Config>) -> Vec<Chec
         // Earlier daemons don't have this table.
         let virtual_nodes = client.read("/v1/virtual-nodes").await.unwrap_or_default();
         let flavours: Vec<Flavour> = client.read("/v1/flavours").await?;
-        let (partners, peers) = (client.read("/v1/partners").await?, client.read("/v1/peers").await?);
+        let partners = client.read("/v1/partners").await?;
+        let peers = client.read("/v1/peers").await?;
         Ok::<_, anyhow::Error>((status, partners, peers, zones, virtual_nodes, flavours))
     };
     // Earlier daemons can't have their addresses tested.
@@ -90,10 +91,12 @@ pub(super) async fn checks(global: &Global, config: Option<&Config>) -> Vec<Chec
 
 /// Checks whether another program uses an address of `listen`.
 fn port(address: &str) -> Option<Check> {
-    let mut parts = address.split('/').skip(1);
-    let (_, ip, protocol, port) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
-    let ip: std::net::IpAddr = ip.parse().ok()?;
-    free(protocol, SocketAddr::new(ip, port.parse().ok()?), "listen")
+    // The address looks like `/ip4/0.0.0.0/tcp/4001`.
+    let mut parts = address.split('/').skip(2);
+    let ip: std::net::IpAddr = parts.next()?.parse().ok()?;
+    let protocol = parts.next()?;
+    let port = parts.next()?.parse().ok()?;
+    free(protocol, SocketAddr::new(ip, port), "listen")
 }
 
 /// Checks whether another program uses the port of a setting.

@@ -26,7 +26,8 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
 }
 
 fn judge(space: DiskSpace, config: &Config) -> Check {
-    let (free, floor) = (space.free / MIB, engine_floor(config).bytes(space) / MIB);
+    let free = space.free / MIB;
+    let floor = engine_floor(config).bytes(space) / MIB;
     let remedy =
         "free up space on that disk (see `docker system df`), or lower runtime.engine-floor-mib in config.toml";
     if free < floor {

@@ -126,7 +126,8 @@ mod tests {
 
     #[test]
     fn tests_by_other_nodes_show_closed_ports() {
-        let (udp, tcp) = ("/ip4/192.0.2.9/udp/7401/quic-v1", "/ip4/192.0.2.9/tcp/7401");
+        let udp = "/ip4/192.0.2.9/udp/7401/quic-v1";
+        let tcp = "/ip4/192.0.2.9/tcp/7401";
         let results = |role, reached: &[&str], missed: &[&str]| {
             let texts = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect();
             let name = Some("beta".to_owned());

@@ -63,9 +63,12 @@ pub(super) async fn show(global: &Global, path: ApiPath, partner: Option<&str>) 
 }
 
 fn print_table(receipts: &[Receipt], name: impl Fn(&ReceiptSide) -> String) -> anyhow::Result<()> {
-    let (mut rows, mut notes) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut notes = Vec::new();
     for (receipt, is_superseded) in with_supersession(receipts) {
-        let (month, partner, signed) = (&receipt.month, name(&receipt.sides[1]), moment(signed_at(receipt)));
+        let month = &receipt.month;
+        let partner = name(&receipt.sides[1]);
+        let signed = moment(signed_at(receipt));
         for Direction { name: direction, agreed, counted: [own, theirs], differs } in directions(receipt)? {
             if is_superseded {
                 notes.push(format!(
@@ -159,7 +162,8 @@ fn directions(receipt: &Receipt) -> anyhow::Result<Vec<Direction<'_>>> {
     let signed = receipt.verify()?;
     let [one, other] = signed.verify()?.map(|side| &side.statement.used);
     let differ = |a, b| exceeds(a, b) || exceeds(b, a);
-    let ([first, second], agreed) = (receipt.sides.each_ref().map(|side| &side.counted), &receipt.agreed);
+    let [first, second] = receipt.sides.each_ref().map(|side| &side.counted);
+    let agreed = &receipt.agreed;
     let both = [
         Direction {
             name: "lent",

@@ -212,7 +212,8 @@ pub(crate) const DECISIONS: Table<SignedDecision> = Table {
 
 /// Returns the command that makes a partner's zone usable, unless this domain has registered the zone.
 pub(crate) fn registration_hint(zone: &Zone) -> Option<String> {
-    let (name, partner) = (zone.zone.cell(), zone.owner.cell());
+    let name = zone.zone.cell();
+    let partner = zone.owner.cell();
     (zone.offered.is_some() && zone.state == ZoneState::Planned)
         .then(|| format!("{partner} shares a zone; to use it, run `tombolo zone register {name} --partner {partner}`"))
 }

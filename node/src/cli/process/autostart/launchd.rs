@@ -13,7 +13,8 @@ pub(super) fn is_enabled(script: &Script) -> bool {
 }
 
 pub(super) fn add(script: &Script) -> anyhow::Result<()> {
-    let (name, path) = (&script.name, script.path.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"));
+    let name = &script.name;
+    let path = script.path.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
     let text = format!(
         r#"<?xml version="1.0" encoding="UTF-8"?>
 <plist version="1.0">

@@ -37,7 +37,8 @@ pub(super) struct Listing {
 
 /// Lists `source` under this name; with an empty name, only the content of the folder.
 pub(super) fn list(source: &Path, name: &Path, leave_out: impl Fn(&Path, &str)) -> anyhow::Result<Listing> {
-    let (mut waiting, mut entries) = (vec![(source.to_owned(), name.to_owned())], Vec::new());
+    let mut waiting = vec![(source.to_owned(), name.to_owned())];
+    let mut entries = Vec::new();
     while let Some((path, name)) = waiting.pop() {
         let mut visit = || {
             let kind = fs::symlink_metadata(&path)?.file_type();

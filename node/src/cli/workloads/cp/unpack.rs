@@ -133,7 +133,8 @@ mod tests {
     #[test]
     fn entries_that_lead_out_or_are_special_are_left_out() {
         let folder = tempfile::tempdir().unwrap();
-        let (root, outside) = (folder.path().join("copy"), folder.path().join("outside"));
+        let root = folder.path().join("copy");
+        let outside = folder.path().join("outside");
         let kept = [
             ("a", EntryType::Directory, ""),
             ("a/b/file", EntryType::Regular, ""),
@@ -171,7 +172,8 @@ mod tests {
     #[test]
     fn incomplete_archive_fails_and_leaves_the_older_file() {
         let folder = tempfile::tempdir().unwrap();
-        let (file, bytes) = (folder.path().join("file"), archive(&[("other", EntryType::Regular, "")]));
+        let file = folder.path().join("file");
+        let bytes = archive(&[("other", EntryType::Regular, "")]);
         fs::write(&file, "old").unwrap();
         assert!(unpack(&bytes[..513], None, &file, |_, _| ()).is_err());
         assert_eq!(fs::read_to_string(&file).unwrap(), "old");

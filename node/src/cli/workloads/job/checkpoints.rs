@@ -36,7 +36,8 @@ fn describe(checkpoint: &Checkpoint) -> String {
 pub(super) async fn fetch(global: &Global, selection: Selection) -> anyhow::Result<()> {
     let client = Client::find(global)?;
     let job: Intent = client.read(intents::path(&selection.name)?).await?;
-    let (id, name) = (job.id.to_string(), job.name.cell());
+    let id = job.id.to_string();
+    let name = job.name.cell();
     let StoredResults { mut checkpoints, .. } = client.read(stored::path(&id, None)?).await?;
     checkpoints.retain(|checkpoint| selection.has(checkpoint.task));
     anyhow::ensure!(
@@ -49,7 +50,8 @@ pub(super) async fn fetch(global: &Global, selection: Selection) -> anyhow::Resu
     let mut writer = Writer::new(Destinations::new(vec![out], true), job.name, job.id, 1, clock::wall());
     let tell = |note: &String| terminal::eprint_line(&format!("{name}: {note}"));
     for checkpoint in &checkpoints {
-        let (task, number) = (checkpoint.task, checkpoint.task.to_string());
+        let task = checkpoint.task;
+        let number = checkpoint.task.to_string();
         let bytes = client.reader(intents::path(&id)?.push("checkpoints").push_name("task", &number)?).await?;
         block_in_place(|| unpacking::stage_checkpoint(&mut writer, task, &root, bytes))?;
         let folder = root.join(&number);

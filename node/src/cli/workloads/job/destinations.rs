@@ -211,7 +211,9 @@ impl Destinations {
         path: &Path,
         is_dir: bool,
     ) -> Option<Destination> {
-        let (below, is_named, is_own) = (below(out, glob, path)?, out.path != "." && glob.is_none(), own.is_some());
+        let below = below(out, glob, path)?;
+        let is_named = out.path != "." && glob.is_none();
+        let is_own = own.is_some();
         // The hidden files of a project or a home folder are settings.
         let is_setting = out.shared.is_some() && starts_hidden(below);
         let is_allowed =

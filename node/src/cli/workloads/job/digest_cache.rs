@@ -59,7 +59,8 @@ impl Entry {
             return None;
         }
         fs::create_dir_all(cache).ok()?;
-        let (mut headers, mut states) = (Vec::new(), Some(String::new()));
+        let mut headers = Vec::new();
+        let mut states = Some(String::new());
         for file in files {
             let found = fs::symlink_metadata(&file.path).ok()?;
             let contents = found.is_file().then(|| (found.len(), found.mtime()));
@@ -118,13 +119,15 @@ mod tests {
         let files = [File { path: folder.path().join("data"), name: "data".into(), size: LARGE, is_folder: false }];
         let data = fs::File::create(&files[0].path).unwrap();
         data.set_len(LARGE).unwrap();
-        let (entry, digest) = (|| Entry::of(&folder.path().join("cache"), &files).unwrap(), Digest::of(b"archive"));
+        let entry = || Entry::of(&folder.path().join("cache"), &files).unwrap();
+        let digest = Digest::of(b"archive");
         assert_eq!(entry().recall(), Recall::New);
         entry().store(digest);
         let known = if system::files::has_reliable_times(&data) { Recall::Unchanged(digest) } else { Recall::Unsure };
         assert_eq!(entry().recall(), known);
 
-        let (before_reading, modified) = (entry(), data.metadata().unwrap().modified().unwrap());
+        let before_reading = entry();
+        let modified = data.metadata().unwrap().modified().unwrap();
         data.write_all_at(b"edit", 0).unwrap();
         data.set_modified(modified).unwrap();
         before_reading.store(digest);

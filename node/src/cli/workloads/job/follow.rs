@@ -70,7 +70,8 @@ pub(super) struct Follow {
 pub(super) async fn count_results(client: &Client, name: &str) -> anyhow::Result<usize> {
     // The check withdraws damaged results, so it comes first.
     stored::parse(client.get(stored::path(name, None)?).await)?;
-    let (mut after, mut count) = (0, 0);
+    let mut after = 0;
+    let mut count = 0;
     loop {
         let Results { results, next, more, .. } = client.read(results_path(name, after)?).await?;
         (after, count) = (next, count + results.len());
@@ -105,8 +106,9 @@ impl Follow {
             let mut client = PatientClient::find(global)?;
             let job: Intent = read(&client.get(intents::path(&self.selection.name)?).await?)?;
             client.now().learn_names().await;
-            let (name, stop, interrupt) =
-                (full_name(&job), intents::path(&job.id.to_string())?.push("stop"), self.interrupt);
+            let name = full_name(&job);
+            let stop = intents::path(&job.id.to_string())?.push("stop");
+            let interrupt = self.interrupt;
             let attach = global.command(&format!("tombolo job attach {name}"));
             client.limit_wait(format!("run `{attach}` to get the job's output and files"));
             let mut signals = Signals::watch(interrupt, Client::find(global)?, stop.clone())?;
@@ -273,7 +275,8 @@ impl<'a> Follower<'a> {
     async fn follow(&mut self) -> anyhow::Result<()> {
         self.check().await?;
         let may_change = self.plan.waits && !self.tasks().ended;
-        let (mut watch, mut wait) = (Stopwatch::start(), Duration::ZERO);
+        let mut watch = Stopwatch::start();
+        let mut wait = Duration::ZERO;
         loop {
             let mut path = results_path(&self.job.id.to_string(), self.after)?
                 .with_query("waitMs", &wait.as_millis().to_string())?;
@@ -343,13 +346,15 @@ impl<'a> Follower<'a> {
 
     /// Handles a result. One that is not new has been printed by an earlier command.
     async fn take(&mut self, result: TaskResult, is_new: bool) -> anyhow::Result<()> {
-        let (prints, has_failed) = (self.plan.prints && is_new, result.failure.is_some());
+        let prints = self.plan.prints && is_new;
+        let has_failed = result.failure.is_some();
         self.unreadable.remove(&result.task);
         if self.is_json && prints {
             let archive = result.archive.clone().map(|archive| ResultArchive { data: None, ..archive });
             terminal::print_line(&serde_json::to_string(&TaskResult { archive, ..result.clone() })?)?;
         }
-        let (prints, is_only) = (prints && !self.is_json, self.tasks().count == 1);
+        let prints = prints && !self.is_json;
+        let is_only = self.tasks().count == 1;
         // Another attempt may follow a failed one. Its errors can't wait for that, but its standard output and the files of a
         // single task do: they go to the user's own folders.
         let is_held = self.single.is_none() && (has_failed || self.plan.keep_order);

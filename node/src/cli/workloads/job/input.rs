@@ -115,14 +115,16 @@ struct Source {
 
 impl Source {
     fn read(base: &Path, written: &Path, out: &[Out]) -> anyhow::Result<Self> {
-        let (bytes, path) = (written.as_os_str().as_bytes(), |bytes| Path::new(OsStr::from_bytes(bytes)));
+        let path = |bytes| Path::new(OsStr::from_bytes(bytes));
+        let bytes = written.as_os_str().as_bytes();
         // Names may contain colons, so the source is the longest beginning that exists.
         let colons = (1..bytes.len()).rev().filter(|at| bytes[*at] == b':');
         let end = [bytes.len()].into_iter().chain(colons).find(|end| base.join(path(&bytes[..*end])).exists());
         let (source, target) = end.map_or((written, None), |end| (path(&bytes[..end]), bytes.get(end + 1..)));
         let root =
             base.join(source).canonicalize().with_context(|| format!("cannot read {}", base.join(source).display()))?;
-        let (is_folder, file_name) = (root.is_dir(), source.file_name().unwrap_or_default());
+        let is_folder = root.is_dir();
+        let file_name = source.file_name().unwrap_or_default();
         ensure!(
             is_folder || root.is_file(),
             "{} is not a regular file or a folder: save its data to a file",
@@ -175,7 +177,8 @@ impl Walk {
         if let Some(target) = target.as_ref().filter(|_| self.follows_links) {
             (metadata, path) = (fs::metadata(target).with_context(unreadable)?, target.clone());
         }
-        let (name, is_folder) = (source.name_of(below), metadata.is_dir());
+        let name = source.name_of(below);
+        let is_folder = metadata.is_dir();
         if let Some(file_name) = below.file_name() {
             let stays = match source.rules.matched(below, is_folder) {
                 Match::Ignore(_) => true,
@@ -225,7 +228,9 @@ impl Walk {
 }
 
 fn clash(one: &File, other: &File) -> anyhow::Error {
-    let (name, one, other) = (one.name.display(), one.path.display(), other.path.display());
+    let name = one.name.display();
+    let one = one.path.display();
+    let other = other.path.display();
     anyhow::anyhow!(
         "{one} and {other} would both be copied to {name} in the working folder: give one of them another \
          destination with --in SOURCE:PATH"
@@ -233,7 +238,8 @@ fn clash(one: &File, other: &File) -> anyhow::Error {
 }
 
 fn rules(root: &Path) -> anyhow::Result<Gitignore> {
-    let (file, mut builder) = (root.join(RULES), GitignoreBuilder::new(root));
+    let file = root.join(RULES);
+    let mut builder = GitignoreBuilder::new(root);
     if file.exists() {
         let text = text::read(&file, MAX_RULES).with_context(|| format!("cannot read {}", file.display()))?;
         for (line, number) in text.lines().zip(1_u32..) {

@@ -79,7 +79,8 @@ impl Input {
         let Some(component) = intent.workloads.iter_mut().find(|it| it.tasks.is_some()) else {
             return Ok(Self::default());
         };
-        let (command, tasks) = (component.command(), component.tasks.get_or_insert_default());
+        let command = component.command();
+        let tasks = component.tasks.get_or_insert_default();
         let Some(worker) = &mut tasks.worker else { return Ok(Self::default()) };
         let mut listing = sources.list(base, &worker.out)?;
         let (values, mut notes) = values::read(base, each, listing.as_ref().map(|listing| &*listing.files), &command)?;
@@ -156,7 +157,8 @@ impl Input {
             let mut uploads = Vec::new();
             for (parts, ending) in [(common, ARCHIVE_ENDING), (own, Worker::SCATTERED)] {
                 for (number, part) in parts.into_iter().enumerate() {
-                    let (cache, bar) = (cache.clone(), &bar);
+                    let cache = cache.clone();
+                    let bar = &bar;
                     uploads.push(async move {
                         let digest = upload_archive(client, part, cache).await?;
                         bar.inc(bytes_of(part));
@@ -266,7 +268,8 @@ async fn has(client: &Client, digest: Digest) -> anyhow::Result<bool> {
 }
 
 async fn digest_of(files: &[File]) -> anyhow::Result<Digest> {
-    let (paths, mut hashing) = (paths(files), archive::Hashing::new(io::sink()));
+    let paths = paths(files);
+    let mut hashing = archive::Hashing::new(io::sink());
     Ok(spawn_blocking(move || archive::write(paths, &mut hashing).and_then(|()| hashing.finish())).await??.digest)
 }
 

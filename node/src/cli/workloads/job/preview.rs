@@ -35,7 +35,8 @@ pub(super) fn show(global: &Global, intent: &Intent, values: &Values, notes: &[S
 
 /// Returns notes on texts that look like placeholders, but aren't replaced.
 pub(super) fn unreplaced(component: &Component, values: &Values) -> Vec<String> {
-    let (task, command) = (Task { number: 1, values: values.of(1) }, component.command());
+    let task = Task { number: 1, values: values.of(1) };
+    let command = component.command();
     let listed = |names: BTreeSet<&str>| names.iter().map(|name| format!("{{{name}}}")).collect::<Vec<_>>().join(", ");
     let mut notes = Vec::new();
     let unknown = command.iter().flat_map(|word| names(word)).filter(|name| is_name(name) && !task.knows(name));

@@ -130,7 +130,8 @@ impl Writer {
             self.discard(root, &failed).with_context(|| format!("cannot remove {}", root.join(&failed).display()))?;
         }
         // A task's new folder is assembled elsewhere, so that it appears whole.
-        let (mut assembled, mut folders) = (BTreeMap::new(), Vec::new());
+        let mut assembled = BTreeMap::new();
+        let mut folders = Vec::new();
         let mut written = Written::default();
         // If the disk takes a file and a folder for namesakes, the file can get another name.
         self.staged.sort_by_key(|(_, staged)| matches!(staged, Staged::File(_)));
@@ -192,7 +193,8 @@ impl Writer {
         if result.failure.is_some() {
             self.remarks.lacks_attributes |= attributes::mark_provisional(from, self.id).is_err();
         }
-        let (mut name, mut conflicts) = (to.name.clone(), 0);
+        let mut name = to.name.clone();
+        let mut conflicts = 0;
         while let Ok(old) = fs::symlink_metadata(root.join(&name)) {
             let path = root.join(&name);
             let is_outdated = to.replaces && conflicts == 0 && !attributes::has_changed_since(&old, self.began);
@@ -230,7 +232,8 @@ impl Writer {
             // It stays while it has a task.
             let _ = fs::remove_dir(root.join(FAILED));
         }
-        let (path, mut staging) = (folder.join(TABLE), Staging::default());
+        let path = folder.join(TABLE);
+        let mut staging = Staging::default();
         let mut writing = || {
             let old = fs::read_to_string(&path).ok().filter(|text| text.starts_with(table::HEADER));
             if old.is_none() && path.exists() {
@@ -256,7 +259,8 @@ impl Writer {
 
 /// Creates a folder below `root`, and returns the attributes that it gets once its contents are there.
 fn create_folder(root: &Path, to: &Destination, attributes: Attributes, result: &TaskResult) -> io::Result<Attributes> {
-    let (path, is_root) = (root.join(&to.name), to.name.as_os_str().is_empty());
+    let path = root.join(&to.name);
+    let is_root = to.name.as_os_str().is_empty();
     if is_root && to.scope == Scope::Shared {
         return fs::create_dir_all(path).map(|()| Attributes::default());
     }

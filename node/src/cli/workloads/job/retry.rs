@@ -59,9 +59,11 @@ pub(crate) struct RetryArgs {
 }
 
 pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()> {
-    let (client, name) = (Client::find(global)?, &args.name);
+    let client = Client::find(global)?;
+    let name = &args.name;
     let job: Intent = client.read(intents::path(name)?).await?;
-    let (id, tasks) = (job.id.to_string(), job.tasks.with_context(|| format!("{name} has no tasks to retry"))?);
+    let id = job.id.to_string();
+    let tasks = job.tasks.with_context(|| format!("{name} has no tasks to retry"))?;
     let out: Vec<_> = tasks.out.iter().filter_map(|out| out.parse().ok()).collect();
     let mut listing = args.sources.list(Path::new(""), &out)?;
     ensure!(
@@ -115,6 +117,7 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     if args.detach {
         return Ok(terminal::print_line(&if global.json() { response.to_string() } else { args.name })?);
     }
-    let (all, interrupt) = (Follow::of(Selection::all(id)), Interrupt::Stops);
+    let all = Follow::of(Selection::all(id));
+    let interrupt = Interrupt::Stops;
     Follow { prints: true, printed, writes: true, waits: true, removes: args.rm, interrupt, ..all }.run(global).await
 }

@@ -195,7 +195,8 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
     if args.detach {
         return Ok(terminal::print_line(&if global.json() { response.to_string() } else { name })?);
     }
-    let (keep_order, interrupt) = (args.keep_order, Interrupt::Stops);
+    let keep_order = args.keep_order;
+    let interrupt = Interrupt::Stops;
     let all = Follow::of(Selection::all(id.to_string()));
     Follow { prints: true, writes: true, waits: true, removes: args.rm, keep_order, interrupt, ..all }.run(global).await
 }

@@ -20,7 +20,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) async fn stop(global: &Global, name: &str, detaches: bool) -> anyhow::Result<()> {
     let mut client = PatientClient::find(global)?;
     let response = client.now().post_empty(intents::path(name)?.push("stop")).await?;
-    let (Submitted { id }, name, mut told) = (read(&response)?, name.cell(), None);
+    let Submitted { id } = read(&response)?;
+    let name = name.cell();
+    let mut told = None;
     let text = loop {
         let job: Intent = read(&client.get(intents::path(&id.to_string())?).await?)?;
         let Some(waiting) = waiting(&job) else { break format!("stopped {name}: {}", next_steps(&name)) };

@@ -185,7 +185,8 @@ fn place(replicas: &[&Workload]) -> String {
 /// Prints the time and the addresses. Returns whether no workload has failed.
 fn report_success(global: &Global, intent: &Intent, took: Duration) -> anyhow::Result<bool> {
     if !global.json() {
-        let (phase, took) = (intent.phase.name().to_lowercase(), took.as_millis());
+        let phase = intent.phase.name().to_lowercase();
+        let took = took.as_millis();
         let phase = if intent.state == Condition::Stopped { "stopped" } else { &phase };
         terminal::print_line(&format!("{GOOD}{phase}{GOOD:#} after {took} ms"))?;
         print_addresses(intent)?;
@@ -193,7 +194,8 @@ fn report_success(global: &Global, intent: &Intent, took: Duration) -> anyhow::R
     // Other workloads go on without a failed one, but a script must learn of it.
     let failed = intent.workloads.iter().find(|workload| workload.status == ReplicaStatus::Failed);
     if let Some(workload) = failed {
-        let (name, reason) = (workload.name.cell(), workload.reason.cell());
+        let name = workload.name.cell();
+        let reason = workload.reason.cell();
         terminal::eprint_line(&format!("tombolo: workload {name} {BAD}failed{BAD:#}: {reason}"));
     }
     Ok(failed.is_none())

@@ -5,7 +5,8 @@ use super::*;
 #[test]
 fn repair_of_an_ended_job_keeps_its_results() {
     let mut batch = Batch::new("count: 2, atOnce: 1");
-    let (memory, time) = ("3Gi".parse().ok(), Some(Span::secs(7)));
+    let memory = "3Gi".parse().ok();
+    let time = Some(Span::secs(7));
     let retry = UserCommand::RetryTasks(Repair { memory, time, ..Repair::default() });
     batch.connect(0);
     batch.control(retry.clone());

@@ -115,7 +115,8 @@ fn leaving_providers_use_up_neither_retries_nor_losses() {
             assert!(batch.plan(slot).is_empty());
             batch.report(slot, SlotNews::Disconnected);
         } else {
-            let (request, reason) = (batch.slots[slot], EndReason::Released);
+            let request = batch.slots[slot];
+            let reason = EndReason::Released;
             batch.handle(Input::Manager(ToOrchestrator::Ended { request, reason, text: String::new() }));
         }
     }

@@ -30,7 +30,8 @@ pub(super) fn divide(demands: &[Demand], machine: u64) -> Vec<u64> {
         sharing.iter().for_each(|(at, ..)| quotas[*at] = machine);
         return quotas;
     }
-    let (mut from_offers, mut to_customers) = (BTreeMap::new(), BTreeMap::new());
+    let mut from_offers = BTreeMap::new();
+    let mut to_customers = BTreeMap::new();
     for round in ROUNDS {
         let mut open = sharing.clone();
         while let Some(poorest) = (0..open.len()).min_by_key(|it| quotas[open[*it].0] * 1000 / open[*it].1.reserved) {

@@ -97,7 +97,8 @@ fn growth_of_long_ago_stops_no_pod() {
 
 #[test]
 fn restarts_let_a_pod_delete_kept_files_but_not_add_to_them() {
-    let (mut all, spec) = (Accounts::default(), pod("shop/database", 300, 300));
+    let mut all = Accounts::default();
+    let spec = pod("shop/database", 300, 300);
     let starts = |all: &mut Accounts, spec: &PodSpec, mib: u64| all.start(spec, 0, Some(mib << 20), START);
     assert_eq!(
         [0, 400, 400, 410, 420, 420].map(|mib| starts(&mut all, &spec, mib)),

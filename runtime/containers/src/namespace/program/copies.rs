@@ -24,7 +24,8 @@ pub(super) fn update(original: &Path, folder: &Path, name: &str) -> io::Result<(
     if system::files::is_noexec(folder)? {
         return Err(io::Error::other("its file system is mounted with noexec"));
     }
-    let (copy, next) = (folder.join(name), folder.join(format!("{name}.new")));
+    let copy = folder.join(name);
+    let next = folder.join(format!("{name}.new"));
     if is_public(&copy) && is_equal(original, &copy).unwrap_or(false) {
         return Ok(());
     }
@@ -56,7 +57,8 @@ fn is_equal(one: &Path, other: &Path) -> io::Result<bool> {
     if inode(one)? == inode(other)? {
         return Ok(true);
     }
-    let (mut one, mut other) = (BufReader::new(File::open(one)?), BufReader::new(File::open(other)?));
+    let mut one = BufReader::new(File::open(one)?);
+    let mut other = BufReader::new(File::open(other)?);
     while one.fill_buf()? == other.fill_buf()? {
         let length = one.buffer().len();
         if length == 0 {

@@ -27,7 +27,8 @@ pub(super) fn nested(path: &[u16], value: &[u8]) -> Vec<u8> {
 /// Returns the first bytes of the response. The socket can only be used again if that was a mere acknowledgement or an error.
 pub(super) fn request(socket: &OwnedFd, kind: u16, flags: u16, parts: &[Vec<u8>]) -> io::Result<[u8; 8]> {
     let body = parts.concat();
-    let (length, flags) = ((HEADER + body.len()) as u32, flags | NLM_F_REQUEST_AND_ACK);
+    let length = (HEADER + body.len()) as u32;
+    let flags = flags | NLM_F_REQUEST_AND_ACK;
     let message = [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), &flags.to_ne_bytes(), &[0; 8], &body].concat();
     send(socket, &message, SendFlags::empty())?;
     let mut response = [[0; 8]; 3];

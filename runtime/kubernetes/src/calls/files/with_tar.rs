@@ -56,7 +56,8 @@ mod tests {
 
     #[test]
     fn interrupted_copy_leaves_the_old_file() {
-        let (from, to) = (folder(&[("site", &"new".repeat(9000))]), folder(&[("site", "old")]));
+        let from = folder(&[("site", &"new".repeat(9000))]);
+        let to = folder(&[("site", "old")]);
         assert!(!copy(from.path(), to.path(), 20_480));
         assert_eq!(fs::read_to_string(to.path().join("site")).unwrap(), "old");
     }
@@ -64,7 +65,8 @@ mod tests {
     #[test]
     fn folders_are_merged_whatever_their_files_are_called() {
         let new = ["site/a/page", "site/.env", "site/..x", "site/-r *\n$(id)", "site/b/page"].map(|name| (name, "new"));
-        let (from, to) = (folder(&new), folder(&[("site/a/page", "old"), ("site/a/other", "old")]));
+        let from = folder(&new);
+        let to = folder(&[("site/a/page", "old"), ("site/a/other", "old")]);
         symlink("b", from.path().join("site/current")).unwrap();
         symlink("a", to.path().join("site/current")).unwrap();
         assert!(copy(from.path(), to.path(), usize::MAX));
@@ -86,7 +88,8 @@ mod tests {
 
     #[test]
     fn file_and_folder_do_not_replace_each_other() {
-        let (file, tree) = (folder(&[("site", "")]), folder(&[("site/page", "")]));
+        let file = folder(&[("site", "")]);
+        let tree = folder(&[("site/page", "")]);
         assert!(!copy(file.path(), tree.path(), usize::MAX) && !copy(tree.path(), file.path(), usize::MAX));
         assert!(file.path().join("site").is_file() && tree.path().join("site/page").is_file());
     }

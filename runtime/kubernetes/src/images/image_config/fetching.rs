@@ -207,7 +207,8 @@ async fn send(url: &Uri, authorisation: Option<&str>) -> Result<Response<Bytes>,
 }
 
 async fn connect(url: &Uri) -> std::io::Result<Box<dyn Stream>> {
-    let (host, is_plain) = (url.host().unwrap_or_default(), url.scheme_str() == Some("http"));
+    let host = url.host().unwrap_or_default();
+    let is_plain = url.scheme_str() == Some("http");
     let port = url.port_u16().unwrap_or(if is_plain { 80 } else { 443 });
     let stream = Box::new(TcpStream::connect(format!("{host}:{port}")).await?);
     if is_plain { Ok(stream) } else { TLS.start(host, stream).await }

@@ -16,7 +16,9 @@ struct Case {
 
 impl Case {
     fn new() -> Self {
-        let (cpu, memory, pods) = (Quantity::units(2), Quantity::bytes(4 << 30), Quantity::units(20));
+        let cpu = Quantity::units(2);
+        let memory = Quantity::bytes(4 << 30);
+        let pods = Quantity::units(20);
         let sale = Sale {
             contract: ContractId([0xab; 16]),
             placeholder: "shop".to_owned(),

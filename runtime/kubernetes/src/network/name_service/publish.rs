@@ -69,7 +69,8 @@ impl NameService {
         let service = Service { metadata: metadata.clone(), spec: Some(spec), status: None };
         let service = cluster.apply(&self.namespace, service).await?;
         let ready = ports.iter().filter(|(_, is_ready)| **is_ready).filter_map(|(port, _)| {
-            let (number, protocol) = (listeners.get(port)?.number.into(), Some(port.0.name()));
+            let number = listeners.get(port)?.number.into();
+            let protocol = Some(port.0.name());
             Some(EndpointPort { name: name_of(port), port: number, protocol, ..EndpointPort::default() })
         });
         cluster.publish_endpoints(&self.namespace, metadata, address, ready.collect()).await?;
@@ -85,12 +86,16 @@ impl NameService {
         name: String,
     ) -> io::Result<OwnPort> {
         let mut senders = Senders::new(UdpSocket::bind((cluster.listen_address().await, 0)).await?)?;
-        let (number, clients, network) = (senders.address().port(), Arc::clone(&self.clients), Arc::clone(network));
+        let number = senders.address().port();
+        let clients = Arc::clone(&self.clients);
+        let network = Arc::clone(network);
         let accepting = async move {
             let mut open = JoinSet::new();
             while let Ok((from, mut near)) = senders.accept_from().await {
                 while open.try_join_next().is_some() {}
-                let (clients, network, name) = (Arc::clone(&clients), Arc::clone(&network), name.clone());
+                let clients = Arc::clone(&clients);
+                let network = Arc::clone(&network);
+                let name = name.clone();
                 open.spawn(async move {
                     let (id, client) = clients.find(from.ip()).await?;
                     let _slot = client.senders.try_acquire().ok()?;
@@ -112,11 +117,15 @@ impl NameService {
     ) -> io::Result<OwnPort> {
         let listener = TcpListener::bind((cluster.listen_address().await, 0)).await?;
         let number = listener.local_addr()?.port();
-        let (clients, network, accepting) = (Arc::clone(&self.clients), Arc::clone(network), Arc::clone(cluster));
+        let clients = Arc::clone(&self.clients);
+        let network = Arc::clone(network);
+        let accepting = Arc::clone(cluster);
         // Each pod has a limit of its own.
         let all = Arc::new(Semaphore::new(Semaphore::MAX_PERMITS));
         let accepting = serve(listener, all, move |stream| {
-            let (clients, network, target) = (Arc::clone(&clients), Arc::clone(&network), target.clone());
+            let clients = Arc::clone(&clients);
+            let network = Arc::clone(&network);
+            let target = target.clone();
             let cluster = Arc::clone(&accepting);
             async move {
                 let from = cluster.origin(stream.peer_addr()?);

@@ -143,7 +143,8 @@ mod tests {
     async fn each_direction_ends_alone_and_an_early_end_is_an_error() {
         // So small that lengths and bytes arrive in pieces.
         let (one, other) = tokio::io::duplex(3);
-        let (mut one, mut other) = (Channel::new(one), Channel::new(other));
+        let mut one = Channel::new(one);
+        let mut other = Channel::new(other);
         let sent = vec![7; MAX_PART + 1];
         let sending = async {
             one.write_all(&sent).await.unwrap();

@@ -62,7 +62,8 @@ impl Header {
     }
 
     pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Self> {
-        let (kind, port) = (stream.read_u8().await?, stream.read_u16().await?);
+        let kind = stream.read_u8().await?;
+        let port = stream.read_u16().await?;
         let address = IpAddr::V6(stream.read_u128().await?.into()).to_canonical();
         Ok(match kind {
             0 => Self::Ping,
@@ -96,7 +97,8 @@ mod tests {
 
     #[tokio::test]
     async fn headers_are_read_as_they_were_written() {
-        let (protocol, from) = (Protocol::Udp, "2001:db8::1".parse().unwrap());
+        let protocol = Protocol::Udp;
+        let from = "2001:db8::1".parse().unwrap();
         let headers = [
             Header::Ping,
             Header::Connect { address: "192.0.2.1".parse().unwrap(), port: 80 },

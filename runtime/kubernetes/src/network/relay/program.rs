@@ -129,12 +129,16 @@ pub(super) async fn pass(near: TcpStream, from: IpAddr, port: u16, opener: Opene
 
 /// Passes pods' DNS queries to the node, and its answers back.
 async fn receive(socket: UdpSocket, port: u16, opener: Opener) {
-    let (socket, mut tasks, mut query) = (Arc::new(socket), JoinSet::new(), [0; MAX_QUERY]);
+    let socket = Arc::new(socket);
+    let mut tasks = JoinSet::new();
+    let mut query = [0; MAX_QUERY];
     loop {
         while tasks.try_join_next().is_some() {}
         // An error is that of an earlier answer.
         let Ok((length, from)) = socket.recv_from(&mut query).await else { continue };
-        let (socket, opener, query) = (Arc::clone(&socket), opener.clone(), query[..length].to_vec());
+        let socket = Arc::clone(&socket);
+        let opener = opener.clone();
+        let query = query[..length].to_vec();
         tasks.spawn(timeout(RESPONSE_TIMEOUT, async move {
             let arrived = Header::Arrived { protocol: Protocol::Udp, port, from: from.ip().to_canonical() };
             let mut stream = request(&opener, arrived).await?;

@@ -33,12 +33,16 @@ impl PodTask {
         let memory = Quantity::bytes(spec.limits.memory_bytes).to_string();
         let mut pod = cluster.pods.follow(key);
         let outputs = spec.pod.all_containers().map(|container| {
-            let (pods, name, pod) = (cluster.api::<Pod>(&key.0), key.1.clone(), pod.clone());
+            let pods = cluster.api::<Pod>(&key.0);
+            let name = key.1.clone();
+            let pod = pod.clone();
             let copying = output::copy(pods, name, container.name.clone(), pod, Arc::clone(logs));
             AbortOnDropHandle::new(driver::tasks::spawn(copying))
         });
         let outputs: Vec<_> = outputs.collect();
-        let (mut last, mut has_way, mut is_preempted) = (lifecycle.status(), false, false);
+        let mut last = lifecycle.status();
+        let mut has_way = false;
+        let mut is_preempted = false;
         let mut inherits_room = false;
         let mut unchanged = std::pin::pin!(tokio::time::sleep(PLACEHOLDER_TIMEOUT));
         let ended = loop {

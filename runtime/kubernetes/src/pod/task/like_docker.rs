@@ -39,7 +39,8 @@ pub(super) fn needs_empty_shared_memory(pod: &Pod, cause: Option<Cause>) -> bool
 impl PodTask {
     /// Lets `/dev/shm` use a container's memory. Manifests keep the usual size.
     pub(super) fn enlarge_shared_memory(&self, pod: &mut PodSpec) {
-        let (spec, options) = (&self.workload.spec, self.workload.data.options());
+        let spec = &self.workload.spec;
+        let options = self.workload.data.options();
         let is_service = options.lifetimes == Lifetimes::Docker || options.resumes;
         for (number, made) in pod.init_containers.iter_mut().flatten().chain(&mut pod.containers).enumerate() {
             let asked = spec.pod.all_containers().find(|it| it.name == made.name && (is_service || it.worker));
@@ -48,8 +49,10 @@ impl PodTask {
             if size <= USUAL_SIZE || mounts.any(|it| Path::new(&it.mount_path) == Path::new(SHARED_MEMORY)) {
                 continue;
             }
-            let (name, mount_path) = (format!("{VOLUME}-{number}"), SHARED_MEMORY.to_owned());
-            let (medium, size_limit) = (Some("Memory".to_owned()), Some(Quantity(size.to_string())));
+            let name = format!("{VOLUME}-{number}");
+            let mount_path = SHARED_MEMORY.to_owned();
+            let medium = Some("Memory".to_owned());
+            let size_limit = Some(Quantity(size.to_string()));
             let empty_dir = Some(EmptyDirVolumeSource { medium, size_limit });
             pod.volumes.get_or_insert_default().push(Volume { name: name.clone(), empty_dir, ..Volume::default() });
             made.volume_mounts.get_or_insert_default().push(VolumeMount { name, mount_path, ..VolumeMount::default() });

@@ -64,7 +64,8 @@ impl PodTask {
     pub(super) async fn remove_pod(&self) {
         let Workload { spec, lifecycle, cluster, key, .. } = &*self.workload;
         let own = self.workload.grace;
-        let (pods, mut order) = (cluster.api::<Pod>(&key.0), lifecycle.stop_order());
+        let pods = cluster.api::<Pod>(&key.0);
+        let mut order = lifecycle.stop_order();
         let mut is_late = false;
         loop {
             let grace = order.borrow_and_update().map_or(own, |ordered| ordered.min(own));

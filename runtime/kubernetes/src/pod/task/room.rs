@@ -47,7 +47,8 @@ impl PodTask {
     /// Chooses the machines and the priority of the pod, and gives its containers their GPUs.
     pub(super) fn place(&self, pod: &mut PodSpec) -> Result<Priority, Ended> {
         let Workload { spec, cluster, notice, .. } = &*self.workload;
-        let (asked, bought) = (spec.pod.gpus(), spec.place.gpus);
+        let asked = spec.pod.gpus();
+        let bought = spec.place.gpus;
         if asked > bought {
             let gpus = if asked == 1 { "GPU" } else { "GPUs" };
             return Err(Ended::Final(format!(
@@ -61,7 +62,8 @@ impl PodTask {
             Search::Reclaiming if cluster.may_reclaim(sold.as_ref()) => Priority::Reclaim,
             Search::Sold | Search::Reclaiming | Search::Anywhere => Priority::Firm,
         };
-        let (place, machines) = (Place { machine: sold, ..spec.place.clone() }, cluster.machines.borrow());
+        let place = Place { machine: sold, ..spec.place.clone() };
+        let machines = cluster.machines.borrow();
         let Some(placement) = Placement::find(&place, machines.as_deref().unwrap_or_default()) else {
             cluster.displacements.note_waiting(&spec.id);
             let reason = "no machine of the cluster currently has the GPUs that the pod's contract specifies";

@@ -39,8 +39,8 @@ impl PodTask {
         for claim in &mut *volumes.claims.lock() {
             claim.is_bound |= volumes.layout.claims.iter().any(|mounted| mounted.name == claim.name);
         }
-        let (before, new) =
-            (data.report().unwrap_or_default(), report::of(&volumes.claims.lock(), cluster.can_prepare_volumes()));
+        let before = data.report().unwrap_or_default();
+        let new = report::of(&volumes.claims.lock(), cluster.can_prepare_volumes());
         let of_files = first_files::warnings(pod);
         of_files.iter().filter(|text| !before.warnings.contains(text)).for_each(|text| logs.note(text));
         data.note_conflicts([&volumes.warnings[..], &of_files, &nearly_full(volumes)].concat());
@@ -60,7 +60,8 @@ impl PodTask {
         if !self.lists_volumes() {
             return std::future::pending().await;
         }
-        let (mut states, mut due) = (cluster.pods.follow(key), now());
+        let mut states = cluster.pods.follow(key);
+        let mut due = now();
         loop {
             let runs = |pod: &Pod| spec.pod.containers.iter().any(|it| is_running(pod, &it.name));
             let state = states.wait_for(|pod| pod.as_deref().is_some_and(runs)).await.map(|pod| pod.clone());
@@ -142,7 +143,8 @@ impl PodTask {
     /// While a provisioner works on a claim, its pod shows no problem, even if that never ends.
     async fn until_bound(&self, volumes: &PodVolumes) {
         let Workload { spec, cluster, key, lifecycle, logs, .. } = &*self.workload;
-        let (mut states, mut reported) = (cluster.pods.follow(key), None);
+        let mut states = cluster.pods.follow(key);
+        let mut reported = None;
         while timeout(BIND_TIMEOUT, states.wait_for(|pod| pod.as_deref().is_some_and(status::is_bound))).await.is_err()
         {
             let Ok(stored) = cluster.claims(&spec.id, key).await else { continue };
@@ -171,7 +173,8 @@ impl PodTask {
 
 /// Warns about the volumes that have less than a fifth of their space left.
 fn nearly_full(volumes: &PodVolumes) -> Vec<String> {
-    let (claims, free) = (volumes.claims.lock(), volumes.free.lock());
+    let claims = volumes.claims.lock();
+    let free = volumes.free.lock();
     let warning = |volume: &PlannedVolume| {
         let (used, capacity) = claims.iter().find_map(|it| Some((it.get(volume.id)?.bytes, it.capacity)))?;
         let left = capacity.saturating_sub(used).min(*free.get(&volume.key).unwrap_or(&capacity));

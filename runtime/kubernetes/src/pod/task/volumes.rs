@@ -80,7 +80,8 @@ impl PodTask {
     /// Decides where the volumes of the next pod are, after growing those that are too small.
     pub(super) async fn plan_volumes(&self, images: &ImageConfigs) -> Result<PodVolumes, Ended> {
         let Workload { spec, cluster, key, data, .. } = &*self.workload;
-        let (options, refusal) = (data.options(), |error| self.refusal(&error));
+        let options = data.options();
+        let refusal = |error| self.refusal(&error);
         let keeps_files = options.lifetimes == Lifetimes::Docker;
         if !keeps_files && !options.resumes && !spec.pod.keeps_data() {
             return Ok(PodVolumes::default());
@@ -94,7 +95,9 @@ impl PodTask {
         }
         let plan = |stored: &Claims| {
             cluster.allowances.plan_claims(key, spec, &options, |allowance| {
-                let (mut options, stored, known) = (options, &stored.current, &data.known());
+                let mut options = options;
+                let stored = &stored.current;
+                let known = &data.known();
                 options.allowance = allowance;
                 let layout = Planner { spec, pod: &key.1, options, images, stored, known, can_prepare }.plan();
                 let unreserved = layout.unreserved();
@@ -121,7 +124,8 @@ impl PodTask {
         };
         let wants_more = layout.claims.iter().enumerate().any(|(index, it)| is_optional(it, layout.is_declared(index)));
         let is_limited = !can_prepare || wants_more && !cluster.has_default_class().await.map_err(refusal)?;
-        let (mut warnings, mut unkept) = (warnings.unwrap_or_default(), None);
+        let mut warnings = warnings.unwrap_or_default();
+        let mut unkept = None;
         if is_limited {
             let dropped = layout.retain(|claim, is_declared| !is_optional(claim, is_declared));
             warnings.extend(dropped.iter().filter_map(without_claim));
@@ -141,7 +145,8 @@ impl PodTask {
     /// Returns warnings about the claims that stay too small, or `None` if none was. The pod then starts with the room it has.
     async fn grow_claims(&self, layout: &Layout, stored: &Claims) -> Result<Option<Vec<String>>, Ended> {
         let Workload { spec, cluster, key, logs, has_tried_copy, .. } = &*self.workload;
-        let (mut warnings, refusal) = (None::<Vec<String>>, |error| self.refusal(&error));
+        let mut warnings = None::<Vec<String>>;
+        let refusal = |error| self.refusal(&error);
         let may_copy = !has_tried_copy.swap(true, Ordering::Relaxed) && cluster.can_prepare_volumes();
         let mut requested = stored.requested;
         if !self.fits_contract(stored) {
@@ -163,7 +168,8 @@ impl PodTask {
             if old.is_bound && cluster.expand(old, wanted.size).await.map_err(refusal)? || !needs_room {
                 continue;
             }
-            let (name, size) = (wanted.volume.as_deref().unwrap_or_default(), Quantity::bytes(old.capacity));
+            let name = wanted.volume.as_deref().unwrap_or_default();
+            let size = Quantity::bytes(old.capacity);
             let why = if !has_pod && !old.is_bound {
                 cluster.delete_claim(old).await.map_err(refusal)?;
                 continue;
@@ -204,7 +210,8 @@ impl PodTask {
         let stored = self.stored_claims().await?;
         let mut existing: BTreeSet<_> = stored.current.iter().map(|claim| claim.name.clone()).collect();
         let persistent = report::of(&stored.current, false).volumes;
-        let (mut declared, mut of_images) = (Vec::new(), Vec::new());
+        let mut declared = Vec::new();
+        let mut of_images = Vec::new();
         for (index, claim) in layout.claims.iter().enumerate().filter(|(_, claim)| claim.is_persistent()) {
             if layout.is_declared(index) { &mut declared } else { &mut of_images }.push(claim.name.clone());
         }
@@ -244,11 +251,13 @@ impl PodTask {
     /// Creates the claims that are new. The caller holds the lock on the claims until the pod exists.
     pub(super) async fn provide_claims(&self, volumes: &PodVolumes) -> Result<(), Ended> {
         let Workload { spec, cluster, key, data, .. } = &*self.workload;
-        let (layout, refusal) = (&volumes.layout, |error| self.refusal(&error));
+        let layout = &volumes.layout;
+        let refusal = |error| self.refusal(&error);
         if layout.claims.is_empty() && data.known().is_empty() {
             return Ok(());
         }
-        let (mut stored, mut waited) = (self.check_claims(layout).await?, Duration::ZERO);
+        let mut stored = self.check_claims(layout).await?;
+        let mut waited = Duration::ZERO;
         while layout.claims.iter().any(|claim| stored.ending.contains(&claim.name)) {
             waited += CHECK_INTERVAL;
             if waited > ENDING_TIMEOUT {
@@ -309,7 +318,8 @@ impl PodTask {
     async fn store_claims(&self, volumes: &PodVolumes, mut stored: Claims) -> Result<(), Ended> {
         let Workload { spec, cluster, .. } = &*self.workload;
         for claim in &mut stored.current {
-            let (before, layout) = (claim.clone(), &volumes.layout);
+            let before = claim.clone();
+            let layout = &volumes.layout;
             let index = layout.claims.iter().position(|planned| planned.name == claim.name);
             let reserved = index.filter(|index| layout.is_declared(*index)).map_or(0, |it| layout.claims[it].size);
             claim.contents.unreserved = claim.size.saturating_sub(reserved);

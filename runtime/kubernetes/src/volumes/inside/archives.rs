@@ -57,7 +57,8 @@ pub(crate) fn unpack(from: impl Read, folder: &Path) -> io::Result<()> {
     // Their permissions may forbid adding files, so they come last.
     let mut new_folders = Vec::new();
     let read = archive::read(BufReader::with_capacity(BUFFER, from), |entry| {
-        let (path, permissions) = (folder.join(&entry.path), Permissions::from_mode(entry.mode.unwrap_or(0o644)));
+        let path = folder.join(&entry.path);
+        let permissions = Permissions::from_mode(entry.mode.unwrap_or(0o644));
         let mut write = || {
             path.parent().map_or(Ok(()), fs::create_dir_all)?;
             match &entry.kind {
@@ -117,7 +118,8 @@ mod tests {
 
     #[test]
     fn interrupted_copy_leaves_the_old_file() {
-        let (folder, mut archive) = (tempfile::tempdir().unwrap(), Vec::new());
+        let folder = tempfile::tempdir().unwrap();
+        let mut archive = Vec::new();
         let file = folder.path().join("db");
         fs::write(&file, [1; 8192]).unwrap();
         pack(folder.path(), "db".as_ref(), &mut archive).unwrap();
@@ -151,7 +153,8 @@ mod tests {
 
     #[test]
     fn folder_arrives_with_its_links_and_permissions_but_without_sockets() {
-        let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let from = tempfile::tempdir().unwrap();
+        let to = tempfile::tempdir().unwrap();
         let site = from.path().join("site");
         fs::create_dir(&site).unwrap();
         fs::write(site.join("run"), "text").unwrap();

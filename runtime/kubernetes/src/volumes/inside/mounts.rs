@@ -13,7 +13,8 @@ pub(crate) fn image_volumes(mounts: &str) -> Vec<String> {
     let is_id = |name: &str| name.len() == ID_LENGTH && name.bytes().all(|it| it.is_ascii_hexdigit());
     let path = |line: &str| {
         let mut fields = line.split(' ').skip(3);
-        let (source, path) = (fields.next()?, fields.next()?);
+        let source = fields.next()?;
+        let path = fields.next()?;
         let name = source.rsplit_once("/volumes/")?.1.trim_end_matches("/_data");
         is_id(name).then(|| path.replace("\\040", " ").replace("\\134", "\\"))
     };

@@ -93,7 +93,8 @@ impl Action {
 /// Makes a folder equal to another, and waits for the disk.
 pub(super) async fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
-    let (source, sink) = (&Volumes::folder(from), &Volumes::writable_folder(to));
+    let source = &Volumes::folder(from);
+    let sink = &Volumes::writable_folder(to);
     let transfer =
         Transfer { source, sink, volumes: &[(VolumeId::ONLY, VolumeId::ONLY)], progress: &Progress::default() };
     transfer.run().await.map(drop).map_err(io::Error::other)
@@ -109,7 +110,8 @@ mod tests {
 
     #[tokio::test]
     async fn only_an_empty_volume_gets_the_files_and_the_permissions_of_the_image() {
-        let (image, claim) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let image = tempfile::tempdir().unwrap();
+        let claim = tempfile::tempdir().unwrap();
         fs::write(image.path().join("a"), "image").unwrap();
         fs::set_permissions(image.path(), Permissions::from_mode(0o710)).unwrap();
         let volume = claim.path().join("volume");
@@ -129,7 +131,8 @@ mod tests {
         let volume = tempfile::tempdir().unwrap();
         let own = fs::metadata(&volume).unwrap();
         let submit = |text: &str| {
-            let (user, mount) = (format!("{}:{}", own.uid(), own.gid()), ("web".to_owned(), "/srv".to_owned()));
+            let user = format!("{}:{}", own.uid(), own.gid());
+            let mount = ("web".to_owned(), "/srv".to_owned());
             let files = vec![("a".to_owned(), text.into(), 0o644)];
             Action::Merge { user, files, mount, is_single_file: false }.apply(volume.path())
         };

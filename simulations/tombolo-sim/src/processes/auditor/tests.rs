@@ -240,7 +240,8 @@ fn capacity_held_after_the_end_is_found() {
 }
 
 fn held() -> Reservation {
-    let (buyer, seller) = (node("a"), node("b"));
+    let buyer = node("a");
+    let seller = node("b");
     let partition = cores(1);
     Reservation {
         id: Key([1; 16]),

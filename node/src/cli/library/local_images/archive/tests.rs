@@ -85,7 +85,8 @@ fn layout(layer: &[u8], platforms: &[(&str, &str)]) -> Vec<u8> {
 
 #[test]
 fn all_formats_give_the_same_manifest() {
-    let (store, platforms) = (Memory::default(), [("linux", "amd64"), ("unknown", "unknown")]);
+    let store = Memory::default();
+    let platforms = [("linux", "amd64"), ("unknown", "unknown")];
     let manifest = store.import(&docker("files", 1)).unwrap();
     assert_eq!(manifest["layers"][1]["digest"], format!("sha256:{}", Digest::of(&gzip(b"files"))));
     assert_eq!(store.import(docker("files", 1).strip_suffix(&[0; 1024]).unwrap()).unwrap(), manifest);

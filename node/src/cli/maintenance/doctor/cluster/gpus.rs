@@ -170,7 +170,8 @@ mod tests {
     use super::{super::super::Outcome, *};
 
     fn l4() -> Description {
-        let (model, memory) = (Some("NVIDIA-L4".to_owned()), Some(Quantity::bytes(24 << 30)));
+        let model = Some("NVIDIA-L4".to_owned());
+        let memory = Some(Quantity::bytes(24 << 30));
         Description { model, memory, ..Description::default() }
     }
 

@@ -19,7 +19,8 @@ pub(super) fn rights(config: &Config) -> Vec<Right> {
 
 /// Returns the check of Liqo, if a setting uses it.
 pub(super) async fn check(cluster: &ClusterAccess, config: &Config) -> Option<Check> {
-    let (sells, namespace) = (config.runtime.liqo, &config.runtime.liqo_namespace);
+    let sells = config.runtime.liqo;
+    let namespace = &config.runtime.liqo_namespace;
     if !sells && !config.virtual_nodes.liqo {
         return None;
     }

@@ -55,7 +55,8 @@ impl Follower<'_> {
             (Some(writer), _) => writer.notes(has_all),
             (None, (0, _)) => Vec::new(),
             (None, (files, bytes)) => {
-                let (files, name) = (count(files, "new file"), full_name(&self.job));
+                let files = count(files, "new file");
+                let name = full_name(&self.job);
                 vec![format!(
                     "{files}, {}: run `tombolo job fetch {name}` to download the results to this folder",
                     size(bytes)
@@ -80,7 +81,8 @@ impl Follower<'_> {
 
     /// Deletes the job, unless that would lose something. Returns whether it has.
     async fn remove(&mut self) -> anyhow::Result<bool> {
-        let (tasks, name) = (self.tasks(), full_name(&self.job));
+        let tasks = self.tasks();
+        let name = full_name(&self.job);
         let stored = stored::parse(self.client.get(stored::path(&self.job.id.to_string(), None)?).await)?;
         let reason = if tasks.succeeded + tasks.failed < tasks.count {
             "it has unfinished tasks"

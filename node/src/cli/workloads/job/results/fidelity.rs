@@ -63,7 +63,8 @@ fn fill(folder: &Path, depth: usize, random: &mut StdRng) {
     for number in 0..random.random_range(0..6) {
         let mut name =
             || PathBuf::from(OsStr::from_bytes(&[*NAMES.choose(random).unwrap(), &[b'0' + number]].concat()));
-        let (path, target) = (folder.join(name()), name());
+        let path = folder.join(name());
+        let target = name();
         let modes: &[u32] = match random.random_range(0..5) {
             0 => {
                 symlink(Path::new(&"../".repeat(random.random_range(0..=depth))).join(target), path).unwrap();
@@ -104,8 +105,10 @@ fn describe(folder: &Path) -> BTreeMap<PathBuf, String> {
 
 /// Runs tasks in a new worker, and returns the archive of each.
 fn run_slot(folder: PathBuf, input: &Path, script: &str, count: u32, tasks: &[u32]) -> Vec<(u32, Vec<u8>)> {
-    let (listener, key) = (TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap(), Key([7; 16]));
-    let (address, command) = (listener.local_addr().unwrap(), ["sh", "-c", script].map(str::to_owned).into());
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let key = Key([7; 16]);
+    let address = listener.local_addr().unwrap();
+    let command = ["sh", "-c", script].map(str::to_owned).into();
     let settings = worker::Settings {
         folder,
         input: input.to_owned(),
@@ -151,12 +154,14 @@ fn run_slot(folder: PathBuf, input: &Path, script: &str, count: u32, tasks: &[u3
 }
 
 fn compare(seed: u64) {
-    let (directory, random) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed));
+    let directory = tempfile::tempdir().unwrap();
+    let random = &mut StdRng::seed_from_u64(seed);
     let at = |name: &str| directory.path().join(name);
     fill(&at("project/data"), 0, random);
     fs::write(at("project/data/settings"), "initial").unwrap();
     fs::write(at("project/.tomboloignore"), "!.*").unwrap();
-    let (script, count) = (script(random), random.random_range(1..=4));
+    let script = script(random);
+    let count = random.random_range(1..=4);
     let values: Vec<String> = (0..count).map(|_| (0..3).map(|_| *VALUES.choose(random).unwrap()).collect()).collect();
 
     let listing = Sources { paths: vec![at("project")], follow_links: false }.list(&at(""), &[]).unwrap().unwrap();
@@ -167,7 +172,8 @@ fn compare(seed: u64) {
     }
     let lists = vec![List { values: values.clone(), ..List::default() }];
     fs::write(at("input").join(VALUES_FILE), serde_json::to_vec(&Values { lists }).unwrap()).unwrap();
-    let (mut fetch, tasks) = (Fetch::new(&at("fetched"), "out", 1, count), Vec::from_iter(1..=count));
+    let mut fetch = Fetch::new(&at("fetched"), "out", 1, count);
+    let tasks = Vec::from_iter(1..=count);
     let remote = script.replace("<v>", "{}").replace("<q>", "{}");
     for tasks in tasks.chunks(random.random_range(1..=4)) {
         for (task, archive) in run_slot(at(&format!("slot{}", tasks[0])), &at("input"), &remote, count, tasks) {

@@ -46,7 +46,8 @@ fn archive(entries: &[&str]) -> Vec<u8> {
     let mut builder = tar::Builder::new(Vec::new());
     for entry in entries {
         let (name, text) = entry.split_once(['=', '>']).unwrap_or((entry, ""));
-        let (mut header, name) = (Header::new_gnu(), format!("files/{name}"));
+        let mut header = Header::new_gnu();
+        let name = format!("files/{name}");
         header.set_mode(0o4777);
         header.set_size(if entry.contains('=') { text.len() as u64 } else { 0 });
         if entry.contains('>') {
