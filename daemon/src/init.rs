@@ -345,12 +345,11 @@ mod tests {
                 .map(String::from)
                 .into();
         let text = silence(&addresses);
-        assert!(
-            text.starts_with("it is not responding at 192.168.1.11:7401. ") && text.contains("its own network"),
-            "{text}"
-        );
+        assert!(text.starts_with("it is not responding at 192.168.1.11:7401. "), "{text}");
+        assert!(text.contains("its own network"), "{text}");
         addresses.push("/ip6/2001:db8::1/tcp/443".to_owned());
         let text = silence(&addresses);
-        assert!(text.starts_with("it is not responding at [2001:db8::1]:443. ") && text.contains("firewall"), "{text}");
+        assert!(text.starts_with("it is not responding at [2001:db8::1]:443. "), "{text}");
+        assert!(text.contains("firewall"), "{text}");
     }
 }

@@ -117,7 +117,8 @@ fn response_fits_its_frame() {
     let [.., Effect::Reply { answer: answer @ Response::Flavours(listed), .. }] = effects.as_slice() else {
         panic!("{effects:?}")
     };
-    assert!(listed.partial && listed.flavours.len() > 50);
+    assert!(listed.partial);
+    assert!(listed.flavours.len() > 50);
     assert!(rear_proto::wire::codec::encode(answer).len() < rear_proto::wire::frame::MAX_ANSWER as usize);
 }
 

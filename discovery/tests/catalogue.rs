@@ -367,7 +367,8 @@ fn nodes_without_a_supernode_find_offers_at_their_catalogue() {
     own(&mut net, 1, 1, 2);
     settle(&mut net);
     net.discover(2, "cpu>=8");
-    assert!(net.sent(1, 0).is_empty() && net.sent(2, 0).is_empty(), "a supernode makes the catalogue unnecessary");
+    assert!(net.sent(1, 0).is_empty(), "a supernode makes the catalogue unnecessary");
+    assert!(net.sent(2, 0).is_empty(), "a supernode makes the catalogue unnecessary");
 
     net.cut(3, 1);
     net.cut(3, 2);

@@ -68,7 +68,9 @@ fn partner_gets_a_digest_on_connect_and_at_each_heartbeat() {
     offers(&mut net, 4, 1);
     net.pass(Span::ZERO);
     let first = digests_sent(&net, SP, SC);
-    assert!(first.len() == 1 && may_have(first[0], "cpu>=4") && !may_have(first[0], "cpu>=5"), "{first:#?}");
+    assert!(first.len() == 1, "{first:#?}");
+    assert!(may_have(first[0], "cpu>=4"), "{first:#?}");
+    assert!(!may_have(first[0], "cpu>=5"), "{first:#?}");
     assert!(rear_proto::wire::codec::encode(first[0]).len() < 200);
     settle(&mut net);
     net.pass(Span::secs(3600));
@@ -89,7 +91,8 @@ fn growth_is_sent_after_a_short_delay_in_one_digest() {
         offers(&mut net, cpu, changes);
         net.pass(Span::millis(30));
     }
-    assert!(digests_sent(&net, SP, SC).is_empty() && !queries_first(&mut net, "cpu>=6"));
+    assert!(digests_sent(&net, SP, SC).is_empty());
+    assert!(!queries_first(&mut net, "cpu>=6"));
     net.pass(Span::millis(10));
     assert_eq!(digests_sent(&net, SP, SC).len(), 1);
     assert!(queries_first(&mut net, "cpu>=6"));
@@ -116,7 +119,8 @@ fn decrease_is_sent_late_and_growth_soon() {
     offers(&mut net, 2, 2);
     net.pass(Span::secs(5));
     // Until the decrease is announced, such queries get empty responses.
-    assert!(digests_sent(&net, SP, SC).is_empty() && queries_first(&mut net, "cpu>=8"));
+    assert!(digests_sent(&net, SP, SC).is_empty());
+    assert!(queries_first(&mut net, "cpu>=8"));
     let mut other = offer(&net.nodes[P], 7, 1, 3);
     let Kind::K8Slice(slice) = &mut other.kind else { panic!("expected a slice") };
     slice.architecture = "arm64".to_owned();
@@ -124,14 +128,13 @@ fn decrease_is_sent_late_and_growth_soon() {
     // The offer is advertised to the supernode within one second.
     net.pass(Span::secs(1).plus(GROWTH));
     assert_eq!(digests_sent(&net, SP, SC).len(), 1);
-    assert!(queries_first(&mut net, "arch=arm64, cpu>=1") && queries_first(&mut net, "cpu>=8"));
+    assert!(queries_first(&mut net, "arch=arm64, cpu>=1"));
+    assert!(queries_first(&mut net, "cpu>=8"));
     net.pass(Span::secs(4));
     assert_eq!(digests_sent(&net, SP, SC).len(), 2);
-    assert!(
-        queries_first(&mut net, "arch=arm64, cpu>=1")
-            && !queries_first(&mut net, "cpu>=8")
-            && queries_first(&mut net, "cpu>=2")
-    );
+    assert!(queries_first(&mut net, "arch=arm64, cpu>=1"));
+    assert!(!queries_first(&mut net, "cpu>=8"));
+    assert!(queries_first(&mut net, "cpu>=2"));
 }
 
 #[test]
@@ -158,11 +161,14 @@ fn constant_growth_claims_that_any_offer_may_exist() {
         net.pass(Span::millis(200));
     }
     let digests = digests_sent(&net, SP, SC);
-    assert!(digests.len() == 4 && digests[3].everything && digests[3].groups.is_empty(), "{digests:#?}");
+    assert!(digests.len() == 4, "{digests:#?}");
+    assert!(digests[3].everything, "{digests:#?}");
+    assert!(digests[3].groups.is_empty(), "{digests:#?}");
     assert!(queries_first(&mut net, "cpu>=100"));
     net.pass(SHRINK);
     assert_eq!(digests_sent(&net, SP, SC).len(), 5);
-    assert!(!queries_first(&mut net, "cpu>=100") && queries_first(&mut net, "cpu>=7"));
+    assert!(!queries_first(&mut net, "cpu>=100"));
+    assert!(queries_first(&mut net, "cpu>=7"));
 }
 
 #[test]
@@ -204,7 +210,8 @@ fn reconnect_invalidates_old_digests() {
         pass_without_digests(&mut net, Span::secs(5));
         assert!(queries_first(&mut net, "cpu>=8"), "an old digest must not count after a restart");
         net.pass(HEARTBEAT);
-        assert!(!queries_first(&mut net, "cpu>=8") && queries_first(&mut net, "cpu>=2"));
+        assert!(!queries_first(&mut net, "cpu>=8"));
+        assert!(queries_first(&mut net, "cpu>=2"));
     }
 }
 
@@ -232,7 +239,8 @@ fn restart_does_not_rule_out_unchanged_offers() {
         let flavour = offer(&net.nodes[P], 1, 8, 1);
         net.own(P, flavour);
         settle(&mut net);
-        assert!(queries_first(&mut net, "cpu>=8") && !queries_first(&mut net, "cpu>=9"));
+        assert!(queries_first(&mut net, "cpu>=8"));
+        assert!(!queries_first(&mut net, "cpu>=9"));
         if keeps {
             net.restart_with_rows(SP)
         } else {
@@ -253,9 +261,8 @@ fn reseller_claims_that_any_offer_may_exist() {
     let mut net = world_with(Config { expose: vec![rule], digests: true, ..Config::default() });
     settle(&mut net);
     net.pass(HEARTBEAT);
-    assert!(
-        digests_sent(&net, SP, SC).iter().all(|digest| digest.everything) && !digests_sent(&net, SP, SC).is_empty()
-    );
+    assert!(digests_sent(&net, SP, SC).iter().all(|digest| digest.everything));
+    assert!(!digests_sent(&net, SP, SC).is_empty());
     assert!(digests_sent(&net, SP, SG).iter().all(|digest| !digest.everything && digest.groups.is_empty()));
     assert!(queries_first(&mut net, "cpu>=100"));
 }
@@ -276,7 +283,8 @@ fn domain_with_too_many_offers_claims_that_any_may_exist() {
     assert!(queries_first(&mut net, "cpu>=100"));
     net.handle(SP, Input::Manager(ToDiscovery::OwnGone(offer(&net.nodes[SP], 0, 1, 1).id)));
     net.pass(SHRINK);
-    assert!(!queries_first(&mut net, "cpu>=100") && queries_first(&mut net, "cpu>=1"));
+    assert!(!queries_first(&mut net, "cpu>=100"));
+    assert!(queries_first(&mut net, "cpu>=1"));
 }
 
 #[test]
@@ -295,8 +303,10 @@ fn digest_contains_only_visible_offers_and_prices() {
     for span in [Span::secs(2), SHRINK] {
         net.pass(span);
         let digest = last(&net, SC);
-        assert!(may_have(&digest, "cpu>=4, price<=0.55EUR/h") && !may_have(&digest, "cpu>=4, price<=0.54EUR/h"));
-        assert!(!may_have(&digest, "cpu>=5") && !may_have(&digest, "arch=arm64"));
+        assert!(may_have(&digest, "cpu>=4, price<=0.55EUR/h"));
+        assert!(!may_have(&digest, "cpu>=4, price<=0.54EUR/h"));
+        assert!(!may_have(&digest, "cpu>=5"));
+        assert!(!may_have(&digest, "arch=arm64"));
         assert!(!may_have(&last(&net, SG), ""));
     }
 }
@@ -377,7 +387,8 @@ fn disabled_digests_are_neither_sent_nor_used() {
     net.partners();
     net.link(SC, SP);
     net.pass(HEARTBEAT.times(3));
-    assert!(digests_sent(&net, SP, SC).is_empty() && !digests_sent(&net, SC, SP).is_empty());
+    assert!(digests_sent(&net, SP, SC).is_empty());
+    assert!(!digests_sent(&net, SC, SP).is_empty());
     assert!(queries_first(&mut net, "cpu>=1"));
     net.log.clear();
     net.discover(SP, "cpu>=1");

@@ -322,7 +322,8 @@ fn supernode_defers_queries_after_a_start() {
     let mut world = supernode(Config::default());
     world.start();
     let out = world.list_from(1, 5, MEMBER, wide(1, "cpu>=1", 4));
-    assert!(requests(&out).is_empty() && !out.iter().any(|effect| matches!(effect, Effect::Reply { .. })), "{out:?}");
+    assert!(requests(&out).is_empty(), "{out:?}");
+    assert!(!out.iter().any(|effect| matches!(effect, Effect::Reply { .. })), "{out:?}");
     // A connection to its own nodes does not end the wait.
     world.up(5);
     assert!(requests(&world.pass(Span::millis(200))).is_empty());

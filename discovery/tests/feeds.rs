@@ -319,7 +319,8 @@ fn large_snapshot_is_sent_in_parts() {
     net.pass(Span::ZERO);
     assert_eq!(net.view(0).len(), 700);
     let sent = net.sent(1, 0);
-    assert!(sent.len() >= 3 && sent.iter().all(|name| *name == "ADVERTISE"), "{sent:?}");
+    assert!(sent.len() >= 3, "{sent:?}");
+    assert!(sent.iter().all(|name| *name == "ADVERTISE"), "{sent:?}");
     // Offers that are missing in a later snapshot are dropped once it is complete.
     for id in 100..700 {
         gone(&mut net, id);

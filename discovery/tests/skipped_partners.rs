@@ -39,7 +39,8 @@ fn partner_without_a_match_is_not_queried() {
     slice.architecture = "arm64".to_owned();
     net.own(SG, other);
     settle(&mut net);
-    assert!(queries_first(&mut net, "cpu>=4") && !queries_first(&mut net, "arch=arm64"));
+    assert!(queries_first(&mut net, "cpu>=4"));
+    assert!(!queries_first(&mut net, "arch=arm64"));
     assert_eq!((net.sent(SC, SP), net.sent(SC, SG)), (vec![], vec!["LIST_FLAVOURS"]));
     assert_eq!(query_counts(&net), PartnerQueryCounts { sent: 2, saved: 2, after_all: 0 });
 }

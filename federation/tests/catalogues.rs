@@ -29,20 +29,25 @@ fn supernode_uses_configured_catalogues() {
     net.connect(1, 41);
     net.connect(2, 41);
     assert_eq!(net.take_events(1), ["up 41 catalogue somewhere"], "a catalogue must not tell visitors its address");
-    assert!(net.take_events(2).is_empty() && net.take_events(41).is_empty());
-    assert!(is_visitor(&net, 1, 41) && is_visitor(&net, 41, 1) && is_visitor(&net, 41, 2));
+    assert!(net.take_events(2).is_empty());
+    assert!(net.take_events(41).is_empty());
+    assert!(is_visitor(&net, 1, 41));
+    assert!(is_visitor(&net, 41, 1));
+    assert!(is_visitor(&net, 41, 2));
     net.disconnect(1, 41);
     assert_eq!(net.take_events(1), ["down 41"]);
     assert!(!is_visitor(&net, 41, 1), "visitors are forgotten when they disconnect");
     // A catalogue that is not in the configuration is not used.
     net.found_as(42, "kappa2", Role::Catalogue, Config::default());
     net.connect(1, 42);
-    assert!(net.take_events(1).is_empty() && !is_visitor(&net, 1, 42));
+    assert!(net.take_events(1).is_empty());
+    assert!(!is_visitor(&net, 1, 42));
     // Certificates expire and are renewed; both sides still know each other after that.
     net.connect(1, 41);
     net.events.clear();
     net.advance(DAY.times(100));
-    assert!(is_visitor(&net, 1, 41) && is_visitor(&net, 41, 1));
+    assert!(is_visitor(&net, 1, 41));
+    assert!(is_visitor(&net, 41, 1));
 }
 
 #[test]
@@ -52,7 +57,8 @@ fn configured_node_without_catalogue_role_is_ignored() {
     net.found_as(1, "alpha", Role::Supernode, Config { catalogues: vec![catalogue(41)], ..Config::default() });
     net.events.clear();
     net.connect(1, 41);
-    assert!(net.take_events(1).is_empty() && !is_visitor(&net, 1, 41));
+    assert!(net.take_events(1).is_empty());
+    assert!(!is_visitor(&net, 1, 41));
 }
 
 #[test]
@@ -106,7 +112,8 @@ fn visitors_need_valid_credentials_and_description() {
     assert!(is_visitor(&net, 41, 52));
     let news = Hello { descriptor: Some(Signed::new(revoked, &signer(51))), ..net.hello_of(51) };
     send_hello(&mut net, 51, 41, &news);
-    assert!(!is_visitor(&net, 41, 52) && is_visitor(&net, 41, 51));
+    assert!(!is_visitor(&net, 41, 52));
+    assert!(is_visitor(&net, 41, 51));
     send_hello(&mut net, 52, 41, &good);
     assert!(!is_visitor(&net, 41, 52), "an older description does not restore the visitor");
     // Visitors also expire with their domain's description.

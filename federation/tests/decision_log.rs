@@ -131,7 +131,8 @@ fn creation_needs_all_future_members() {
     let log = DecisionLog::begin(&created).unwrap();
     let membership = log.membership();
     assert_eq!((members(&log), membership.standing), (keys(&[1, 2, 3]), FederationStatus::Activated));
-    assert!(membership.members[&key(1)].initiator && !membership.members[&key(2)].initiator);
+    assert!(membership.members[&key(1)].initiator);
+    assert!(!membership.members[&key(2)].initiator);
     assert_eq!(membership.members[&key(2)].joined_at, at_once());
     // Every future member must agree, under any policy of the federation.
     let without = decide(1, &proposal, &yes(&[1, 2]), Outcome::Passed, START + DAY);

@@ -14,7 +14,8 @@ fn duplicates_show_a_warning_with_remedy() {
     for refused in [true, false] {
         net.input(2, doubled(1, refused));
         let warning = net.warning(2).unwrap();
-        assert!(warning.contains("/ip4/10.0.0.7/tcp/9") && warning.contains("init --join"), "{warning}");
+        assert!(warning.contains("/ip4/10.0.0.7/tcp/9"), "{warning}");
+        assert!(warning.contains("init --join"), "{warning}");
         assert_eq!(warning.contains("refuses this one"), refused, "{warning}");
         let duplicate = net.nodes[&2].manager.peers().duplicate(net.now).unwrap();
         assert_eq!((duplicate.refused, duplicate.by), (refused, id(1)));

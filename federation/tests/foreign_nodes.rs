@@ -202,7 +202,8 @@ fn only_certified_partner_supernodes_are_admitted() {
         assert!(!is_partner(&net, 1, from), "{what}");
         // Node 12 is in the partner's description. The others learn no more than any stranger.
         if from != 12 {
-            assert!(answer.addresses.is_empty() && answer.extensions.is_empty(), "{what}");
+            assert!(answer.addresses.is_empty(), "{what}");
+            assert!(answer.extensions.is_empty(), "{what}");
         }
     }
     assert!(net.events.iter().all(|(n, event)| *n != 1 || !event.starts_with("up")), "{:?}", net.events);
@@ -210,10 +211,8 @@ fn only_certified_partner_supernodes_are_admitted() {
     let answer = send_hello(&mut net, 12, 1, &twelve);
     assert!(is_partner(&net, 1, 12));
     assert_eq!((answer.addresses, answer.extensions.get(&4)), (addresses(1), Some(&vec![1])));
-    assert!(
-        answer.extensions.contains_key(&2) && !answer.extensions.contains_key(&1),
-        "the response names no plain nodes"
-    );
+    assert!(answer.extensions.contains_key(&2), "the response names no plain nodes");
+    assert!(!answer.extensions.contains_key(&1), "the response names no plain nodes");
 }
 
 #[test]
@@ -229,7 +228,8 @@ fn partner_supernode_returns_with_new_certificate() {
     // While they are connected, each receives the other's renewed certificates.
     net.events.clear();
     net.advance(DAY.times(365));
-    assert!(is_partner(&net, 1, 11) && is_partner(&net, 11, 1));
+    assert!(is_partner(&net, 1, 11));
+    assert!(is_partner(&net, 11, 1));
     assert!(!net.events.iter().any(|(_, event)| event.starts_with("gone")), "{:?}", net.events);
 }
 
@@ -244,7 +244,8 @@ fn demoted_partner_supernode_loses_access() {
     let list = hello.credentials.clone().unwrap().list;
     hello.credentials = Some(Credentials { list, certificate: Signed::new(certificate, &signer(11)) });
     send_hello(&mut net, 12, 1, &hello);
-    assert!(!is_partner(&net, 1, 12) && net.take_events(1).contains(&"gone 12".to_owned()));
+    assert!(!is_partner(&net, 1, 12));
+    assert!(net.take_events(1).contains(&"gone 12".to_owned()));
 }
 
 #[test]
@@ -333,7 +334,8 @@ fn partner_news_is_rate_limited() {
     for n in 1..=50 {
         send_hello(&mut net, 11, 1, &news(n));
     }
-    assert!(last_heard(&net, 20) && !last_heard(&net, 50), "news above the rate limit is ignored");
+    assert!(last_heard(&net, 20), "news above the rate limit is ignored");
+    assert!(!last_heard(&net, 50), "news above the rate limit is ignored");
     assert!(is_partner(&net, 1, 11), "the sender remains a partner");
     net.hellos = 0;
     net.advance(Span::secs(11));

@@ -428,7 +428,8 @@ fn foreign_federations_do_not_displace_own() {
     assert!(world.domains[0].governance.federations().count() <= 64);
     let made = world.propose(0, None, founders(&world, &[0, 1])).unwrap();
     let known: Vec<_> = world.domains[0].governance.federations().map(|(id, _)| id).collect();
-    assert!(known.contains(&own) && known.contains(&FederationId(made.0)));
+    assert!(known.contains(&own));
+    assert!(known.contains(&FederationId(made.0)));
     world.restart(0);
     assert_eq!(world.state(0, own), Some(State::Activated));
     assert_eq!(world.state(0, FederationId(made.0)), Some(State::Pending));

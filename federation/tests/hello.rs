@@ -63,7 +63,9 @@ fn strangers_get_credentials_but_no_addresses() {
         let Response::Hello(answer) = net.send(9, 1, FederationRequest::Hello(Box::new(hello))) else {
             panic!("refused")
         };
-        assert!(answer.credentials.is_some() && answer.descriptor.is_some() && answer.addresses.is_empty());
+        assert!(answer.credentials.is_some());
+        assert!(answer.descriptor.is_some());
+        assert!(answer.addresses.is_empty());
     }
     let hello = net.hello_of(2);
     let Response::Hello(answer) = net.send(2, 1, FederationRequest::Hello(Box::new(hello))) else { panic!("refused") };

@@ -156,7 +156,8 @@ fn requests_are_bounded_and_replace_only_rejected_ones() {
         report(net, GatewayReport::Requested(Box::new(request)));
         net.nodes[&1].manager.partner_requests().applications().any(|it| it.domain.key == DomainKey([number; 32]))
     };
-    assert!((0..64).all(|number| ask(&mut net, number)) && !ask(&mut net, 64));
+    assert!((0..64).all(|number| ask(&mut net, number)));
+    assert!(!ask(&mut net, 64));
     net.done(1, OperatorCommand::Reject("p9".to_owned()));
     assert!(ask(&mut net, 64));
     assert_eq!((100..200).filter(|number| ask(&mut net, *number)).count(), 32, "another address must get its half");

@@ -124,7 +124,8 @@ impl Two {
                 }
             }
         }
-        assert!(self.pending(0).is_none() && self.pending(1).is_none());
+        assert!(self.pending(0).is_none());
+        assert!(self.pending(1).is_none());
     }
 
     fn federation(&self, n: usize, role: Role) -> Phase {
@@ -266,10 +267,12 @@ fn redundant_commands_are_refused_with_a_reason() {
         assert!(refusal.starts_with(text), "{refusal}");
     }
     // Repeating a command is no error if nothing changes.
-    assert!(beta.share(&zone_id(1), &KEYS[0]).is_ok() && beta.create_zone(zone(1)).is_ok());
+    assert!(beta.share(&zone_id(1), &KEYS[0]).is_ok());
+    assert!(beta.create_zone(zone(1)).is_ok());
     let other = Zone { nodes: Nodes::Listed(BTreeSet::new()), ..zone(1) };
     assert!(text_of(beta.create_zone(other)).contains("a different zone"));
-    assert!(two.pending(0).is_none() && two.pending(1).is_none());
+    assert!(two.pending(0).is_none());
+    assert!(two.pending(1).is_none());
 }
 
 #[test]

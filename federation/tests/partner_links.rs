@@ -226,7 +226,8 @@ fn refusal_lists_all_obstacles_in_order() {
     let text = refusal.text();
     let parts =
         [contract.to_string(), "zone-0001 is registered by alpha".to_owned()].map(|part| text.find(&part).unwrap());
-    assert!(refusal.code() == Code::Closed && parts.is_sorted(), "{text}");
+    assert!(refusal.code() == Code::Closed, "{text}");
+    assert!(parts.is_sorted(), "{text}");
     assert_eq!(net.partner_remove(BETA, "alpha").unwrap_err().code(), Code::Closed);
     assert_eq!(net.partner_remove(ALPHA, "beta").unwrap_err().code(), Code::Closed);
     let Ok(CommandResult::Plan(plan)) = net.operate(BETA, OperatorCommand::ListBlockers("alpha".to_owned())) else {
@@ -250,7 +251,8 @@ fn forced_removal_reaches_partner_on_reconnect() {
     net.disconnect(ALPHA, BETA);
     assert_eq!(net.partner_remove(BETA, "alpha").unwrap_err().code(), Code::Closed);
     assert!(net.partner_leave(BETA, "alpha").is_ok());
-    assert!(net.nodes[&BETA].zones.is_empty() && net.views(BETA).is_empty());
+    assert!(net.nodes[&BETA].zones.is_empty());
+    assert!(net.views(BETA).is_empty());
     assert_eq!(net.link(ALPHA, "beta").registration(Role::Consumer, &zone_id(1)), Phase::Registered);
     net.connect(ALPHA, BETA);
     net.advance(Span::secs(1));

@@ -31,7 +31,8 @@ fn requesting_domain_becomes_partner_after_approval() {
     assert_eq!(net.operate(ALPHA, request(BETA, "beta")), Ok(CommandResult::Pending));
     let requests: Vec<_> = net.nodes[&BETA].manager.partner_requests().applications().collect();
     assert_eq!((requests.len(), requests[0].domain.key, requests[0].message.as_str()), (1, key("alpha"), "may we?"));
-    assert!(net.views(BETA).is_empty() && net.views(ALPHA).is_empty());
+    assert!(net.views(BETA).is_empty());
+    assert!(net.views(ALPHA).is_empty());
     // The other domain may forget the request, which is repeated.
     net.restart(BETA);
     net.connect(ALPHA, BETA);

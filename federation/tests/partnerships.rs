@@ -273,8 +273,10 @@ fn a_failed_acceptance_names_a_remedy_or_the_inviters_reason() {
         kernel::Manager::handle(manager, now, response, &mut out);
         let [federation::Effect::Respond { result: Err(refusal), .. }] = out.as_slice() else { panic!("{out:?}") };
         let text = refusal.text();
-        assert!(refusal.code() == code && text.contains(expected), "{text}");
-        assert!(!text.contains("/p2p/") && !text.contains("has refused"), "{text}");
+        assert!(refusal.code() == code, "{text}");
+        assert!(text.contains(expected), "{text}");
+        assert!(!text.contains("/p2p/"), "{text}");
+        assert!(!text.contains("has refused"), "{text}");
     }
 }
 
@@ -289,7 +291,8 @@ fn inviter_must_prove_its_domain() {
     let forged = PartnerToken { domain, ..real };
     let refusal = net.partner_accept(11, &forged, "alpha").unwrap_err();
     assert!(refusal.text().contains("not proved"), "{refusal}");
-    assert!(net.views(11).is_empty() && !net.nodes[&11].rows.keys().any(|(table, _)| *table == Table::Partners));
+    assert!(net.views(11).is_empty());
+    assert!(!net.nodes[&11].rows.keys().any(|(table, _)| *table == Table::Partners));
 }
 
 #[test]
@@ -300,7 +303,8 @@ fn suspension_is_one_sided_and_ends_no_contract() {
     net.advance(Span::secs(1));
     assert_eq!(net.views(1), ["beta Suspended theirs on: 11*"]);
     assert_eq!(net.views(11), ["alpha On theirs off: 1*"], "the partner learns of it, and stays active itself");
-    assert!(!net.nodes[&1].partners[0].on && net.nodes[&11].partners[0].on);
+    assert!(!net.nodes[&1].partners[0].on);
+    assert!(net.nodes[&11].partners[0].on);
     assert_eq!((net.take_events(1), net.take_events(11)), (vec![], vec![]), "no supernode is reported as gone");
     net.restart(1);
     net.connect(1, 11);
@@ -354,7 +358,8 @@ fn removed_partner_needs_a_new_invitation() {
     let mut net = Net::partners();
     assert_eq!(net.partner_remove(1, "beta").unwrap().state, PartnerState::Removed);
     assert_eq!(net.take_events(1), ["gone 11"], "the partner's supernode is not blocked");
-    assert!(net.views(1).is_empty() && net.nodes[&1].partners.is_empty());
+    assert!(net.views(1).is_empty());
+    assert!(net.nodes[&1].partners.is_empty());
     assert!(net.partner_switch(1, "beta", true).is_err());
     net.advance(Span::secs(1));
     // Further HELLOs do not bring it back.

@@ -107,7 +107,8 @@ fn members_that_join_at_once_become_partners_and_lend_nothing_unasked() {
     campus.lend(BETA);
     for (node, _) in LABS {
         for (other, _) in LABS.into_iter().filter(|lab| lab.0 != node) {
-            assert!(is_partner(&campus.net, node, other) && campus.relays_for(node, other), "{node} {other}");
+            assert!(is_partner(&campus.net, node, other), "{node} {other}");
+            assert!(campus.relays_for(node, other), "{node} {other}");
             assert_eq!(campus.borrows(node, other), other == BETA, "{node} {other}");
         }
         assert_eq!(campus.net.nodes[&node].manager.partner_requests().applications().count(), 0);
@@ -124,7 +125,8 @@ fn a_newcomer_trades_with_the_founder_until_enough_members_have_voted() {
     campus.admit(DELTA);
     campus.lend(DELTA);
     campus.lend(GAMMA);
-    assert!(campus.borrows(DELTA, GAMMA) && campus.borrows(GAMMA, DELTA));
+    assert!(campus.borrows(DELTA, GAMMA));
+    assert!(campus.borrows(GAMMA, DELTA));
     // The first proposal expires, and both restart.
     campus.net.advance(DAY.times(31));
     campus.net.restart(GAMMA);
@@ -142,7 +144,8 @@ fn a_newcomer_trades_with_the_founder_until_enough_members_have_voted() {
         campus.net.connect(one, other);
     }
     campus.net.advance(Span::secs(120));
-    assert!(campus.borrows(ALPHA, DELTA) && campus.borrows(BETA, DELTA));
+    assert!(campus.borrows(ALPHA, DELTA));
+    assert!(campus.borrows(BETA, DELTA));
 }
 
 #[test]
@@ -181,9 +184,11 @@ fn a_removed_member_loses_its_zones_and_contracts_but_stays_a_partner() {
     for contract in [11, 12] {
         assert!(campus.net.ended.contains(&(BETA, ContractId([contract; 16]))), "{contract}");
     }
-    assert!(!campus.borrows(ALPHA, BETA) && campus.net.order(3, 1, 1).is_err());
+    assert!(!campus.borrows(ALPHA, BETA));
+    assert!(campus.net.order(3, 1, 1).is_err());
     assert!(campus.net.nodes[&BETA].partners.iter().all(|partner| partner.on), "it can fetch its data");
-    assert!(campus.relays_for(GAMMA, ALPHA) && campus.relays_for(ALPHA, GAMMA));
+    assert!(campus.relays_for(GAMMA, ALPHA));
+    assert!(campus.relays_for(ALPHA, GAMMA));
 
     assert_eq!(campus.net.partner_accept(ALPHA, &token, "gamma").unwrap_err().code(), Code::NotAMember);
     campus.admit(DELTA);
@@ -200,7 +205,8 @@ fn a_removed_member_loses_its_zones_and_contracts_but_stays_a_partner() {
 
     campus.admit(ALPHA);
     campus.net.advance(Span::secs(120));
-    assert!(campus.borrows(ALPHA, BETA) && is_partner(&campus.net, DELTA, ALPHA), "a new invitation admits it again");
+    assert!(campus.borrows(ALPHA, BETA), "a new invitation admits it again");
+    assert!(is_partner(&campus.net, DELTA, ALPHA), "a new invitation admits it again");
 }
 
 #[test]
@@ -257,7 +263,8 @@ fn a_partner_that_the_operator_has_removed_stays_removed() {
     campus.net.restart(ALPHA);
     campus.online(ALPHA);
     campus.net.advance(Span::secs(120));
-    assert!(!is_partner(&campus.net, ALPHA, BETA) && !campus.relays_for(ALPHA, BETA));
+    assert!(!is_partner(&campus.net, ALPHA, BETA));
+    assert!(!campus.relays_for(ALPHA, BETA));
 }
 
 #[test]
@@ -277,7 +284,8 @@ fn open_invitations_count_towards_the_limit_of_members() {
         campus.invite(GAMMA, &format!("lab-{number}")).unwrap().unwrap();
     }
     assert_eq!(campus.invite(GAMMA, "beta").unwrap_err().code(), Code::TooLarge);
-    assert!(campus.invite(GAMMA, "lab-2").unwrap().is_some() && campus.invite(GAMMA, "alpha").unwrap().is_none());
+    assert!(campus.invite(GAMMA, "lab-2").unwrap().is_some());
+    assert!(campus.invite(GAMMA, "alpha").unwrap().is_none());
     campus.net.done(GAMMA, OperatorCommand::UninviteFromPool { pool: campus.pool, name: "lab-2".to_owned() });
     campus.admit(BETA);
 }
@@ -345,7 +353,8 @@ fn an_operator_is_warned_of_a_proposal_that_can_no_longer_pass_until_it_is_repea
         assert_eq!(campus.net.warning(GAMMA), None, "the others can still pass it");
         campus.leave(BETA);
         let warning = campus.net.warning(GAMMA).unwrap();
-        assert!(warning.contains(&first.to_string()[..12]) && warning.contains("campus"), "{warning}");
+        assert!(warning.contains(&first.to_string()[..12]), "{warning}");
+        assert!(warning.contains("campus"), "{warning}");
         assert_eq!(campus.net.warning(DELTA), None);
 
         let proposal = campus.propose(GAMMA, purpose);
@@ -393,7 +402,8 @@ fn a_proposal_that_can_no_longer_pass_blocks_no_network() {
 fn a_member_that_is_removed_at_once_cannot_reach_its_data() {
     let mut campus = Campus::with(&[ALPHA]);
     campus.propose(GAMMA, Change::RemoveMember { member: key("alpha"), at_once: true });
-    assert!(campus.net.nodes[&GAMMA].partners.iter().all(|partner| !partner.on) && !campus.relays_for(GAMMA, ALPHA));
+    assert!(campus.net.nodes[&GAMMA].partners.iter().all(|partner| !partner.on));
+    assert!(!campus.relays_for(GAMMA, ALPHA));
 }
 
 #[test]

@@ -48,7 +48,8 @@ fn a_lender_that_cannot_be_reached_joins_by_the_reply() {
     let mut net = Net::two();
     let token = lend(&mut net, None, Some(4)).unwrap().unwrap();
     let text = net.partner_accept(ALPHA, &token, "beta").unwrap_err().text();
-    assert!(text.starts_with("cannot reach beta at 10.0.0.11:4001: ") && text.ends_with("try again"), "{text}");
+    assert!(text.starts_with("cannot reach beta at 10.0.0.11:4001: "), "{text}");
+    assert!(text.ends_with("try again"), "{text}");
 
     let reply = reply(&mut net, &token);
     net.restart(ALPHA);
@@ -145,7 +146,8 @@ fn a_member_with_an_expired_certificate_returns_with_a_token() {
     net.restart(2);
     net.connect(1, 2);
     net.connect(2, 3);
-    assert!(net.warning(2).is_some_and(|it| it.contains("expired")) && net.live(1) == [3]);
+    assert!(net.warning(2).is_some_and(|it| it.contains("expired")));
+    assert!(net.live(1) == [3]);
 
     let rejoin = |net: &mut Net, role| {
         let token = net.invite(1, role, DAY).unwrap();
@@ -160,5 +162,6 @@ fn a_member_with_an_expired_certificate_returns_with_a_token() {
 
     net.connect(1, 2);
     net.remove(1, 2).unwrap();
-    assert!(rejoin(&mut net, Role::Node).is_err() && !net.nodes[&1].manager.own_domain().is_live(net.now, &id(2)));
+    assert!(rejoin(&mut net, Role::Node).is_err());
+    assert!(!net.nodes[&1].manager.own_domain().is_live(net.now, &id(2)));
 }

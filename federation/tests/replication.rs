@@ -115,7 +115,8 @@ fn operator_is_warned_of_partner_link_too_large_to_replicate() {
     share(&mut net, 0, Some(Quota::whole()));
     net.advance(Span::secs(5));
     let warning = net.warning(BETA).unwrap();
-    assert!(warning.contains("partner alpha") && warning.contains("fewer zones"), "{warning}");
+    assert!(warning.contains("partner alpha"), "{warning}");
+    assert!(warning.contains("fewer zones"), "{warning}");
     assert_eq!(replicated(&net), 200, "the zones themselves are replicated");
     assert_eq!((net.warning(OTHER), net.warning(ALPHA)), (None, None));
     for number in 130..200 {

@@ -68,7 +68,8 @@ fn all_nodes_of_a_domain_learn_of_its_partners() {
     assert!(net.views(11)[0].starts_with("alpha On theirs off"));
     net.partner_remove(1, "beta").unwrap();
     net.advance(Span::secs(1));
-    assert!(net.views(2).is_empty() && net.nodes[&4].partners.is_empty());
+    assert!(net.views(2).is_empty());
+    assert!(net.nodes[&4].partners.is_empty());
     assert!(net.take_events(2).contains(&"gone 11".to_owned()));
 }
 

@@ -309,7 +309,8 @@ mod tests {
         assert_eq!(names.len(), Mutation::all().count());
         for bug in Mutation::all() {
             assert!(bug.name().chars().all(|c| c.is_ascii_lowercase() || c == '-'), "{bug:?}");
-            assert!(bug.what().ends_with('.') && !bug.what().starts_with(' '), "{bug:?}");
+            assert!(bug.what().ends_with('.'), "{bug:?}");
+            assert!(!bug.what().starts_with(' '), "{bug:?}");
         }
     }
 
@@ -327,11 +328,13 @@ mod tests {
         assert!(!is(Bug::SkipHoldCheck));
         {
             let outer = plant(Bug::SkipHoldCheck);
-            assert!(is(Bug::SkipHoldCheck) && !is(Bug::StaleEpoch));
+            assert!(is(Bug::SkipHoldCheck));
+            assert!(!is(Bug::StaleEpoch));
             assert_eq!(outer.times(), 1);
             {
                 let _inner = plant(Bug::StaleEpoch);
-                assert!(!is(Bug::SkipHoldCheck) && is(Bug::StaleEpoch));
+                assert!(!is(Bug::SkipHoldCheck));
+                assert!(is(Bug::StaleEpoch));
             }
             assert!(is(Bug::SkipHoldCheck));
             assert!(std::thread::spawn(|| !is(Bug::SkipHoldCheck)).join().unwrap_or(false));

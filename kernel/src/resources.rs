@@ -257,7 +257,8 @@ mod tests {
         assert_eq!(resources.to_string(), "cpu 1, memory 2, pods 3, storage 4, gpu 5");
         assert_eq!(resources.min(&of("9", "1")).to_string(), "cpu 1, memory 1");
         assert_eq!(Resources::default().to_string(), "nothing");
-        assert!(Resources::default().is_zero() && !resources.is_zero());
+        assert!(Resources::default().is_zero());
+        assert!(!resources.is_zero());
     }
 
     #[test]

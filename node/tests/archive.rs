@@ -68,7 +68,8 @@ async fn archived_contracts_leave_the_ledger_and_stay_in_audits_and_backups() {
     let bytes = fs::read(&file).unwrap();
     fs::write(&file, &bytes[..bytes.len() - 1]).unwrap();
     let output = provider.command(&["audit"]).await.unwrap();
-    assert!(output.code == Some(1) && output.stdout.contains("changed or truncated"), "{output:?}");
+    assert!(output.code == Some(1), "{output:?}");
+    assert!(output.stdout.contains("changed or truncated"), "{output:?}");
     // No start needs an archive.
     provider.start().await.unwrap();
     consumer.start().await.unwrap();

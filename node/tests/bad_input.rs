@@ -263,7 +263,8 @@ async fn a_damaged_ledger_is_named_and_left_as_it_is() {
     node.start().await.unwrap();
     node.stop().await.unwrap();
     let longer = fs::read(&ledger).unwrap();
-    assert!(longer.starts_with(&sound) && longer.len() > sound.len() + 20);
+    assert!(longer.starts_with(&sound));
+    assert!(longer.len() > sound.len() + 20);
     fs::write(&ledger, &longer[..sound.len() + 20]).unwrap();
     node.command(&["repair"]).await.unwrap();
     node.start().await.unwrap();

@@ -60,7 +60,8 @@ async fn more_connections_than_the_contract_may_have_wait_and_are_answered() {
     let visits: Vec<_> = (0..200).map(|_| tokio::spawn(request_page(address.clone()))).collect();
     for visit in visits {
         let response = visit.await.unwrap();
-        assert!(response.starts_with("HTTP/1.1 200") && response.contains("hello from"), "{response}");
+        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+        assert!(response.contains("hello from"), "{response}");
     }
 }
 
@@ -76,7 +77,8 @@ async fn a_request_waits_for_a_provider_that_was_killed() {
     let waiting = tokio::spawn(request_page(address.clone()));
     pair.provider.start().await.unwrap();
     let response = waiting.await.unwrap();
-    assert!(response.starts_with("HTTP/1.1 200") && response.contains(pair.provider.id()), "{response}");
+    assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+    assert!(response.contains(pair.provider.id()), "{response}");
     let mut lost = String::new();
     soon(under_way.read_to_string(&mut lost)).await.unwrap();
     assert!(lost.starts_with("HTTP/1.1 502 Bad Gateway"), "{lost}");

@@ -312,7 +312,8 @@ spec:
     let id = submit(&pair.consumer, &file).await;
     let waited = pair.consumer.command(&["wait", &id]).await.unwrap();
     let log = pair.consumer.expect(&["logs", &id]).await.unwrap();
-    assert!(waited.code == Some(0) && log.starts_with("4711\n"), "{waited:?}\n{log}");
+    assert!(waited.code == Some(0), "{waited:?}\n{log}");
+    assert!(log.starts_with("4711\n"), "{waited:?}\n{log}");
     pair.audited().await;
 }
 

@@ -59,7 +59,8 @@ async fn the_archive_has_no_secrets() {
     for (name, bytes) in &anonymous {
         let text = String::from_utf8_lossy(bytes);
         for known in &known {
-            assert!(!name.contains(known) && !text.contains(&known[..12]), "{known} is in {name}");
+            assert!(!name.contains(known), "{known} is in {name}");
+            assert!(!text.contains(&known[..12]), "{known} is in {name}");
         }
     }
     toml::from_str::<toml::Table>(&String::from_utf8_lossy(&anonymous["config.toml"])).unwrap();

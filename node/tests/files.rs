@@ -87,11 +87,8 @@ async fn standard_input_is_read_up_to_the_limit_of_a_file() {
     let endless = vec![b'#'; 3 << 20];
     for args in [&["submit", "-"][..], &["flavours", "offer", "-"]] {
         let output = run_with_input(&node, args, &endless).await;
-        assert!(
-            !output.status.success() && stderr_text(&output).contains("standard input"),
-            "{args:?}: {}",
-            stderr_text(&output)
-        );
+        assert!(!output.status.success(), "{args:?}: {}", stderr_text(&output));
+        assert!(stderr_text(&output).contains("standard input"), "{args:?}: {}", stderr_text(&output));
         assert!(stderr_text(&output).contains("exceeds the limit"), "{args:?}: {}", stderr_text(&output));
     }
     for args in [&["submit", "/dev/zero"][..], &["flavours", "offer", "/dev/zero"]] {
@@ -175,7 +172,8 @@ async fn hints_name_a_command_for_this_node() {
     let node = sandbox.create_domain("node", "test", "").await.unwrap();
     for args in [["partner", "list"], ["zone", "list"], ["subscription", "list"], ["federation", "show"]] {
         let table = node.expect(&args).await.unwrap();
-        assert!(table.contains("supernode") && !table.contains("try `"), "{args:?}: {table}");
+        assert!(table.contains("supernode"), "{args:?}: {table}");
+        assert!(!table.contains("try `"), "{args:?}: {table}");
     }
     let dir = node.dir().to_str().unwrap();
     let hint = node.expect(&["candidates"]).await.unwrap();

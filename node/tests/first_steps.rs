@@ -14,7 +14,8 @@ async fn submit_names_the_provider_the_price_and_the_address_in_a_few_lines() {
     let printed = pair.consumer.expect(&["submit", file.to_str().unwrap(), "--wait"]).await.unwrap();
     let lines: Vec<_> = printed.lines().collect();
     let [_id, "found 1 offer", contract, running, _page, address] = lines[..] else { panic!("{printed}") };
-    assert!(contract.starts_with("web: contract with ") && contract.ends_with(" EUR/hour"), "{printed}");
+    assert!(contract.starts_with("web: contract with "), "{printed}");
+    assert!(contract.ends_with(" EUR/hour"), "{printed}");
     assert!(running.starts_with("running after "), "{printed}");
     let address = address.strip_prefix("web http ").unwrap();
     assert!(reqwest::get(address).await.unwrap().text().await.unwrap().starts_with("hello from"));
@@ -28,7 +29,8 @@ async fn submit_names_the_provider_the_price_and_the_address_in_a_few_lines() {
     let file = intent(&pair.sandbox, "large", spec);
     let output = pair.consumer.command(&["submit", file.to_str().unwrap(), "--wait"]).await.unwrap();
     refused(&output, 1, &["large failed", "64"]);
-    assert!(output.stderr.contains("tombolo explain large") && !output.stderr.contains("K8Slice"), "{output:?}");
+    assert!(output.stderr.contains("tombolo explain large"), "{output:?}");
+    assert!(!output.stderr.contains("K8Slice"), "{output:?}");
     pair.audited().await;
 }
 
@@ -66,10 +68,13 @@ async fn the_demonstration_ends_with_the_next_step_and_shows_all_steps_only_on_r
     let sandbox = support::sandbox();
     let node = sandbox.create_domain("idle", "test", "").await.unwrap();
     let brief = node.expect(&["demo", "--stories", "1"]).await.unwrap();
-    assert!(brief.contains("hello from") && brief.contains("tombolo lend"), "{brief}");
-    assert!(brief.lines().count() < 22 && !brief.contains("REAR"), "{brief}");
+    assert!(brief.contains("hello from"), "{brief}");
+    assert!(brief.contains("tombolo lend"), "{brief}");
+    assert!(brief.lines().count() < 22, "{brief}");
+    assert!(!brief.contains("REAR"), "{brief}");
     let verbose = node.expect(&["demo", "--stories", "1", "-v"]).await.unwrap();
-    assert!(verbose.contains("NO: Node Orchestrator") && verbose.contains("intent received"), "{verbose}");
+    assert!(verbose.contains("NO: Node Orchestrator"), "{verbose}");
+    assert!(verbose.contains("intent received"), "{verbose}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -172,7 +172,8 @@ async fn purchases_become_nodes_that_survive_a_restart_and_end_with_their_deleti
     released(&market.provider).await;
     restored(&market.provider, &whole).await;
     let book = stored_book(&market.seller).to_string();
-    assert!(book.contains("lisbon") && !format!("{book}{first}{}", market.seller.log()).contains(SECRET));
+    assert!(book.contains("lisbon"));
+    assert!(!format!("{book}{first}{}", market.seller.log()).contains(SECRET));
 }
 
 #[tokio::test]
@@ -262,7 +263,8 @@ async fn refused_calls_buy_nothing() {
     assert_eq!(market.purchase(&json!({"transactionID": "unknown"})).await.0, 404);
     assert_eq!(send(market.post("reservations").body("{")).await.0, 400);
     let log = market.seller.log();
-    assert!(log.contains("there is no filter") && log.contains("invalid order"), "{log}");
+    assert!(log.contains("there is no filter"), "{log}");
+    assert!(log.contains("invalid order"), "{log}");
     assert_eq!(send(market.post("reservations").body(" ".repeat((64 << 10) + 1))).await.0, 413);
 
     let reserved = ok(market.reserve("1").await);
@@ -270,7 +272,8 @@ async fn refused_calls_buy_nothing() {
     assert_eq!(send(market.post(&purchase).header("Origin", "http://pages.example")).await.0, 403);
     market.provider.expect(&["node", "drain"]).await.unwrap();
     let (status, reason) = market.purchase(&reserved).await;
-    assert!(status == 409 && reason.as_str().unwrap().starts_with("found no capacity"), "{status} {reason}");
+    assert!(status == 409, "{status} {reason}");
+    assert!(reason.as_str().unwrap().starts_with("found no capacity"), "{status} {reason}");
     assert_eq!(market.purchase(&reserved).await.0, 410);
     assert_eq!((live_contracts(&market.provider).await, market.cluster.list(NODES)), (Vec::new(), Vec::new()));
 }

@@ -115,12 +115,11 @@ async fn refusal_by_a_partner_is_shown_with_its_reason() {
     plan(&alpha, &gamma.address(&gamma.fingerprint)).await;
     gamma.refuses(Some((401, "wrong API key")));
     let response = alpha.json(&["partner", "register", "gamma"]).await.unwrap();
-    assert!(
-        response["done"] == false && text(&response, "reason").contains("401 Unauthorized: wrong API key"),
-        "{response}"
-    );
+    assert!(response["done"] == false, "{response}");
+    assert!(text(&response, "reason").contains("401 Unauthorized: wrong API key"), "{response}");
     let partner = alpha.get("/v1/partners").await.unwrap()[0].clone();
-    assert!(text(&partner, "trouble").contains("wrong API key") && partner["registered"] == "Registering", "{partner}");
+    assert!(text(&partner, "trouble").contains("wrong API key"), "{partner}");
+    assert!(partner["registered"] == "Registering", "{partner}");
 
     gamma.refuses(None);
     alpha.expect(&["partner", "secret", "gamma", "--secret", "another"]).await.unwrap();
@@ -145,7 +144,8 @@ async fn refusal_by_a_partner_is_shown_with_its_reason() {
         // Send the command only once: a repeated one would only report that the deregistration is under way.
         if status == 409 {
             let response = alpha.json(&["zone", "deregister", "cadiz-edge", "--partner", "gamma"]).await.unwrap();
-            assert!(response["done"] == false && text(&response, "reason").contains(reason), "{response}");
+            assert!(response["done"] == false, "{response}");
+            assert!(text(&response, "reason").contains(reason), "{response}");
         }
         let has_reason = |table: &Value| text(&rows(table)[0], "trouble").contains(reason);
         alpha.until("/v1/partners", has_reason).await.unwrap();

@@ -103,7 +103,8 @@ async fn a_watched_table_sends_an_event_when_it_changes() {
     let stream = open("members,tokens").await;
     node.expect(&["token", "create", "wall", "--scope", "read"]).await.unwrap();
     let received = received(stream, "event: table").await;
-    assert!(received.contains(r#"data: {"name":"tokens"}"#) && !received.contains("members"), "{received}");
+    assert!(received.contains(r#"data: {"name":"tokens"}"#), "{received}");
+    assert!(!received.contains("members"), "{received}");
     assert_eq!(open("cats").await.status().as_u16(), 422);
 }
 

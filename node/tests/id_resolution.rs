@@ -67,7 +67,8 @@ async fn every_command_takes_the_ids_that_tables_print() {
 
     let table = consumer.expect(&["intents"]).await.unwrap();
     let short = table.lines().nth(1).unwrap().split_whitespace().next().unwrap();
-    assert!(short.len() == 12 && id.starts_with(short), "{table}");
+    assert!(short.len() == 12, "{table}");
+    assert!(id.starts_with(short), "{table}");
     assert_eq!(consumer.json(&["intents", "show", short]).await.unwrap()["id"], id.as_str());
 
     // The table of allocations prints the start of a contract's id.

@@ -57,7 +57,8 @@ async fn commands_work(_: &Pair, node: &Node) {
     let sent = bytes.clone();
     tokio::spawn(async move { input.write_all(&sent).await.unwrap() });
     let output = cat.wait_with_output().await.unwrap();
-    assert!(output.status.success() && output.stdout == bytes, "{}: {} bytes", output.status, output.stdout.len());
+    assert!(output.status.success(), "{}: {} bytes", output.status, output.stdout.len());
+    assert!(output.stdout == bytes, "{}: {} bytes", output.status, output.stdout.len());
 
     let has_terminal = ["--", "sh", "-c", "test -t 1"];
     for (flag, code) in [("-tn", 0), ("-i", 1)] {

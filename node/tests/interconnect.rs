@@ -51,7 +51,8 @@ async fn created<'a>(node: &'a Node, name: &'static str, country: &str) -> Opera
     operator.refused("/auth/federator/self/create", bad, &["USA", "ISO 3166"]).await;
     let body = json!({ "operatorid": name, "countrycode": country, "mcc": "222", "mnc": ["01"] });
     let known = operator.done("/auth/federator/self/create", body).await;
-    assert!(!text(&known, "apikey").is_empty() && !text(&known, "federationid").is_empty(), "{known}");
+    assert!(!text(&known, "apikey").is_empty(), "{known}");
+    assert!(!text(&known, "federationid").is_empty(), "{known}");
     let response = operator.fetch("/auth/federator/self/show").await;
     assert_eq!(
         (&response[0]["operatorid"], &response[0]["apikey"]),
@@ -116,7 +117,8 @@ async fn a_script_of_the_interconnect_works_from_planning_to_tear_down() {
     op1.refused("/auth/federation/register", fed("fed2"), &["already"]).await;
     assert_eq!((op1.roles().await, op2.roles().await), ((true, false), (false, true)));
     let offered = op1.fetch("/auth/federation/partner/zone/show").await;
-    assert!(rows(&offered).len() == 2 && rows(&offered).iter().all(|zone| zone["Registered"] == false), "{offered}");
+    assert!(rows(&offered).len() == 2, "{offered}");
+    assert!(rows(&offered).iter().all(|zone| zone["Registered"] == false), "{offered}");
     op1.refused("/auth/federator/partner/zone/register", zones(&["edge-zone-9"]), &["edge-zone-9"]).await;
     op1.done("/auth/federator/partner/zone/register", zones(&["edge-zone-1", "edge-zone-2"])).await;
     let ours = op1.fetch("/auth/federation/partner/zone/show").await;
@@ -341,10 +343,12 @@ async fn each_operator_adds_the_other_in_one_call() {
     let op1 = created(&one, "op1", "IT").await;
     let op2 = created(&two, "op2", "FR").await;
     let waits = one.expect(&added(&op2, "beta")).await.unwrap();
-    assert!(waits.contains("not confirmed yet") && waits.contains("has not added your domain yet"), "{waits}");
+    assert!(waits.contains("not confirmed yet"), "{waits}");
+    assert!(waits.contains("has not added your domain yet"), "{waits}");
     two.expect(&["zone", "create", "turin-edge", "--node", two.id()]).await.unwrap();
     let done = two.expect(&added(&op1, "alpha")).await.unwrap();
-    assert!(done.contains("added partner alpha") && !done.contains("not confirmed"), "{done}");
+    assert!(done.contains("added partner alpha"), "{done}");
+    assert!(!done.contains("not confirmed"), "{done}");
     for node in [&one, &two] {
         let both = |table: &Value| table[0]["registered"] == "Registered" && table[0]["registeredBy"] == "Registered";
         node.until("/v1/partners", both).await.unwrap();

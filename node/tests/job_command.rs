@@ -27,12 +27,14 @@ async fn retry_with_a_repaired_script_keeps_the_columns_and_standard_input() {
     assert_eq!(output.stdout, "/bin/sh -c '/bin/sh bin/run a 0.1 {LR}'\n", "{output:?}");
     assert!(["2 tasks", "as text: {LR}", "--stdin"].iter().all(|it| output.stderr.contains(it)), "{output:?}");
     let output = run("--out {rate}.txt").await;
-    assert!(output.code == Some(125) && !output.stderr.contains("sending"), "{output:?}");
+    assert!(output.code == Some(125), "{output:?}");
+    assert!(!output.stderr.contains("sending"), "{output:?}");
 
     let output = run("--stdin").await;
     assert_eq!(output.code, Some(1), "{output:?}");
     let output = finish(lab.program(&["job", "retry", "batch", "--in", "new.sh:bin/run", "--memory", "300MB"])).await;
-    assert!(output.code == Some(0) && output.stderr.contains("new copy"), "{output:?}");
+    assert!(output.code == Some(0), "{output:?}");
+    assert!(output.stderr.contains("new copy"), "{output:?}");
     let results = [1, 2].map(|task| lab.read(&format!("results/{task}/OUT:[1]")));
     assert_eq!(results, ["old a 0.1 {LR} piped\n", "new b, c 0.2 {LR} piped\n"]);
 }
@@ -43,11 +45,13 @@ async fn job_with_a_checkpoint_survives_rm_and_can_start_over_with_all_its_sourc
     lab.write("code", "echo wrong >$TOMBOLO_CHECKPOINT/state; busybox sleep 600");
     lab.write("data", "right");
     let output = finish(lab.run("--rm --time 3s --in code --in data --out results", "/bin/sh code")).await;
-    assert!(output.code == Some(124) && output.stderr.contains("has a checkpoint"), "{output:?}");
+    assert!(output.code == Some(124), "{output:?}");
+    assert!(output.stderr.contains("has a checkpoint"), "{output:?}");
 
     lab.write("code", "cat $TOMBOLO_CHECKPOINT/state || cat data");
     let output = finish(lab.program(&["job", "retry", "batch", "--in", "code"])).await;
-    assert!(output.code == Some(125) && output.stderr.contains("--in code --in data"), "{output:?}");
+    assert!(output.code == Some(125), "{output:?}");
+    assert!(output.stderr.contains("--in code --in data"), "{output:?}");
     let output =
         finish(lab.program(&["job", "retry", "batch", "--in", "code", "--in", "data", "--from-start", "--time=1h"]))
             .await;
@@ -69,12 +73,15 @@ async fn input_that_changes_after_it_was_listed_is_named_unless_it_is_the_comman
     lab.write("index", "old, and a part that wasn't listed");
     drop(job.stdin.take());
     stderr.read_to_string(&mut said).await.unwrap();
-    assert!(job.wait().await.unwrap().success() && said.contains("/index changed"), "{said}");
+    assert!(job.wait().await.unwrap().success(), "{said}");
+    assert!(said.contains("/index changed"), "{said}");
 
     let log = File::create(lab.folder.join("log")).unwrap();
     let status = lab.run("--in .", "true").stderr(log).status().await.unwrap();
     let said = lab.read("log");
-    assert!(status.success() && said.contains("sending 2 files") && !said.contains("warning"), "{said}");
+    assert!(status.success(), "{said}");
+    assert!(said.contains("sending 2 files"), "{said}");
+    assert!(!said.contains("warning"), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

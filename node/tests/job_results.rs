@@ -35,7 +35,8 @@ async fn lost_result_is_an_error_until_a_retry_computes_it_again() {
     lab.pair.consumer.start().await.unwrap();
     for (command, code) in [("show", 1), ("wait", 125), ("logs", 1), ("attach", 125), ("fetch", 1)] {
         let output = finish(lab.program(&["job", command, "batch"])).await;
-        assert!(output.code == Some(code) && output.stderr.contains("(1, 2) are missing or damaged"), "{output:?}");
+        assert!(output.code == Some(code), "{output:?}");
+        assert!(output.stderr.contains("(1, 2) are missing or damaged"), "{output:?}");
     }
     assert_eq!(lab.read("results/3/stdout"), "c\n");
     let output = finish(lab.program(&["job", "retry", "batch"])).await;

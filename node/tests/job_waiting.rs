@@ -25,5 +25,6 @@ async fn concurrent_jobs_wait_for_an_offline_member_under_their_own_names() {
     assert!(status.contains("job echo-4 hasn't finished (state: waiting)"), "{status}");
 
     let again = node.command(&[&run[..], &["--name", "echo-4", "echo"]].concat()).await.unwrap();
-    assert!(again.stdout == "echo-4\n" && again.stderr.contains(text(&job, "id")), "{again:?}");
+    assert!(again.stdout == "echo-4\n", "{again:?}");
+    assert!(again.stderr.contains(text(&job, "id")), "{again:?}");
 }

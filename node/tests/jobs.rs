@@ -120,7 +120,8 @@ async fn scattered_files_only_reach_their_tasks_and_a_retry_replaces_them() {
 
     let fails = async |command, reason| {
         let output = finish(command).await;
-        assert!(output.code != Some(0) && output.stderr.contains(reason), "{output:?}");
+        assert!(output.code != Some(0), "{output:?}");
+        assert!(output.stderr.contains(reason), "{output:?}");
     };
     let retry = |source| lab.program(&["job", "retry", "batch", "--in", source]);
     fails(retry("data"), "nothing to scatter").await;

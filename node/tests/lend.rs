@@ -115,7 +115,8 @@ async fn two_labs_get_from_nothing_to_a_container_at_the_other_one() {
     mira.run(&large.split(' ').collect::<Vec<_>>()).await;
     while !mira.run(&["job", "show", "large"]).await.contains("is too large for") {}
     let explained = mira.run(&["explain", "large"]).await;
-    assert!(explained.contains("too large for the loan") && !explained.contains("released enough"), "{explained}");
+    assert!(explained.contains("too large for the loan"), "{explained}");
+    assert!(!explained.contains("released enough"), "{explained}");
 
     assert!(ben.run(&["lend", "--stop"]).await.contains("ended the loan to mira, and 1 contract"));
     assert!(ben.active_contracts().await.is_empty());
@@ -151,7 +152,8 @@ async fn a_running_plain_node_without_offers_becomes_a_lender_and_remembers_its_
     let output = mira.0.command(&[&["join", &lost][..], &LOOPBACK].concat()).await.unwrap();
     refused(&output, 1, &["does not accept this token"]);
     let joined = mira.run(&["join", &again.stdout]).await;
-    assert!(joined.contains("lab-of-ben") && joined.contains("2 EUR/day"), "{joined}");
+    assert!(joined.contains("lab-of-ben"), "{joined}");
+    assert!(joined.contains("2 EUR/day"), "{joined}");
     let file = page(&sandbox, "page");
     mira.serves(&["submit", "--wait", file.to_str().unwrap()], "page", "").await;
     assert_eq!(ben.active_contracts().await.len(), 1);
@@ -194,7 +196,8 @@ async fn the_terms_are_those_of_the_running_daemon_and_name_all_ways_to_the_mach
     let ben = Machine::new(&sandbox, "ben");
     let mira = Machine::new(&sandbox, "mira");
     let (token, terms) = ben.first(&["lend", "--to", "mira", "--reach", "*"]).await;
-    assert!(terms.contains("the whole web") && !terms.contains("and more"), "{terms}");
+    assert!(terms.contains("the whole web"), "{terms}");
+    assert!(!terms.contains("and more"), "{terms}");
     mira.first(&["join", &token]).await;
     let status = async || ben.0.json(&["status"]).await.unwrap()[0].clone();
     let before = status().await;
@@ -215,7 +218,8 @@ async fn the_terms_are_those_of_the_running_daemon_and_name_all_ways_to_the_mach
     fs::rename(&config, &elsewhere).unwrap();
     std::os::unix::fs::symlink(&elsewhere, &config).unwrap();
     ben.run(&["lend", "--reach", "a.test"]).await;
-    assert!(config.is_symlink() && fs::read_to_string(&elsewhere).unwrap().contains("a.test"));
+    assert!(config.is_symlink());
+    assert!(fs::read_to_string(&elsewhere).unwrap().contains("a.test"));
     assert!(ben.run(&["lend", "--stop"]).await.contains("can still use this machine through zone everything"));
 }
 
@@ -256,14 +260,16 @@ async fn a_pause_frees_the_machine_and_outlasts_a_restart() {
     ben.run(&["node", "start"]).await;
     assert_eq!(ben.status().await["lending"]["paused"], true);
     let (joined, _) = carla.first(&["join", &ben.run(&["lend", "--to", "carla"]).await]).await;
-    assert!(joined.contains("ben has paused lending") && joined.contains("of 1s"), "{joined}");
+    assert!(joined.contains("ben has paused lending"), "{joined}");
+    assert!(joined.contains("of 1s"), "{joined}");
     ben.run(&["submit", "--wait", page(&sandbox, "own").to_str().unwrap()]).await;
 
     ben.run(&["lend", "--notice", "none"]).await;
     ben.run(&["lend", "--resume"]).await;
     until(async || !ben.active_contracts().await.is_empty()).await;
     let paused = ben.0.command(&["lend", "--pause"]).await.unwrap();
-    assert!(paused.code == Some(1) && paused.stderr.contains("1 workload of mira will keep running"), "{paused:?}");
+    assert!(paused.code == Some(1), "{paused:?}");
+    assert!(paused.stderr.contains("1 workload of mira will keep running"), "{paused:?}");
     assert_eq!(ben.status().await["lending"]["paused"], true);
 }
 
@@ -329,7 +335,8 @@ async fn a_node_without_an_offer_refuses_pauses_and_hours() {
     mira.first(&["join", &token]).await;
     for option in ["--pause", "--hours=Sat (UTC)"] {
         let refused = mira.0.command(&["lend", option]).await.unwrap();
-        assert!(refused.code == Some(1) && refused.stderr.contains("doesn't offer its own"), "{}", refused.stderr);
+        assert!(refused.code == Some(1), "{}", refused.stderr);
+        assert!(refused.stderr.contains("doesn't offer its own"), "{}", refused.stderr);
     }
 }
 
@@ -342,7 +349,8 @@ async fn loans_are_listed_in_both_directions_with_open_invitations() {
     ben.run(&["lend", "--to", "carla"]).await;
     refused(&ben.0.command(&["lend"]).await.unwrap(), 1, &["carla, mira", "tombolo loans"]);
     let for_all = ben.0.command(&["lend", "--reach", "a.test"]).await.unwrap();
-    assert!(for_all.code == Some(0) && for_all.stderr.contains("all borrowers"), "{for_all:?}");
+    assert!(for_all.code == Some(0), "{for_all:?}");
+    assert!(for_all.stderr.contains("all borrowers"), "{for_all:?}");
     mira.run(&["submit", "--wait", page(&sandbox, "page").to_str().unwrap()]).await;
     let guest = ben.0.json(&["ps"]).await.unwrap()[0].clone();
     assert_eq!(guest["owner"], "mira");
@@ -361,7 +369,8 @@ async fn loans_are_listed_in_both_directions_with_open_invitations() {
     ben.run(&["lend", "--stop", "--to", "carla"]).await;
     ben.run(&["lend", "--pause", "3h"]).await;
     let left = ben.run(&["loans"]).await;
-    assert!(left.contains("to mira is paused until") && !left.contains("carla"), "{left}");
+    assert!(left.contains("to mira is paused until"), "{left}");
+    assert!(!left.contains("carla"), "{left}");
     crate::support::ask_until(|| async { mira.run(&["loans"]).await.contains("from ben is paused").then_some(()) })
         .await;
 }
@@ -382,7 +391,8 @@ async fn evicted_workload_stays_away_and_holds_up_no_other() {
     ben.run(&["evict", "page", "--reason", "too loud"]).await;
     let problem = async || mira.0.json(&["intents", "show", "page"]).await.unwrap()["problem"].to_string();
     until(async || problem().await.contains("waiting for another machine")).await;
-    assert!(problem().await.contains("too loud") && ben.run(&["evict", "--list"]).await.contains("too loud"));
+    assert!(problem().await.contains("too loud"));
+    assert!(ben.run(&["evict", "--list"]).await.contains("too loud"));
     mira.run(&["submit", "--wait", page(&sandbox, "other").to_str().unwrap()]).await;
     assert_eq!(rows(&ben.0.json(&["contracts"]).await.unwrap()).len(), 2);
 
@@ -392,7 +402,8 @@ async fn evicted_workload_stays_away_and_holds_up_no_other() {
     let first = ben.active_contracts().await.remove(0);
     ben.run(&["release", text(&first, "id"), "--allow-return"]).await;
     let evicted = ben.run(&["evict", "--list"]).await;
-    assert!(evicted.contains("other") && !evicted.contains("page"), "{evicted}");
+    assert!(evicted.contains("other"), "{evicted}");
+    assert!(!evicted.contains("page"), "{evicted}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -409,10 +420,12 @@ async fn borrower_learns_that_its_loan_has_ended_and_that_its_lender_is_removed(
     until(async || !warns("ended").await && !ben.active_contracts().await.is_empty()).await;
 
     let unconfirmed = ben.0.command(&["node", "remove"]).await.unwrap();
-    assert!(unconfirmed.code == Some(1) && unconfirmed.stderr.contains("workloads of mira"), "{unconfirmed:?}");
+    assert!(unconfirmed.code == Some(1), "{unconfirmed:?}");
+    assert!(unconfirmed.stderr.contains("workloads of mira"), "{unconfirmed:?}");
     let notes = ben.0.dir().join("notes.txt");
     fs::write(&notes, "mine").unwrap();
     assert_eq!(ben.0.json(&["node", "remove", "--yes"]).await.unwrap()["kept"], serde_json::json!([notes]));
     until(async || warns("ben has ended the partnership").await).await;
-    assert!(ben.run(&["node", "remove", "--yes"]).await.contains("no node") && notes.exists());
+    assert!(ben.run(&["node", "remove", "--yes"]).await.contains("no node"));
+    assert!(notes.exists());
 }

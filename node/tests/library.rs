@@ -87,7 +87,8 @@ async fn publish_refuses_names_before_it_copies_a_file() {
     ];
     for (arguments, reason) in cases {
         let output = alpha.command(&[&["library", "publish"], arguments].concat()).await.unwrap();
-        assert!(output.code != Some(0) && output.stderr.contains(reason), "{output:?}");
+        assert!(output.code != Some(0), "{output:?}");
+        assert!(output.stderr.contains(reason), "{output:?}");
     }
     let blob = format!("/v1/library/blobs/{}", kernel::Digest::of(b"weights"));
     assert_eq!(alpha.get(&blob).await.unwrap()["reason"], "NotFound");
@@ -103,7 +104,8 @@ async fn publish_leaves_out_hidden_files_and_prints_the_size_of_the_list() {
         fs::write(model.join(name), name).unwrap();
     }
     let published = node.command(&["library", "publish", "heart:1", model.to_str().unwrap()]).await.unwrap();
-    assert!(published.stderr.contains("left out") && published.stderr.contains(".cache"), "{published:?}");
+    assert!(published.stderr.contains("left out"), "{published:?}");
+    assert!(published.stderr.contains(".cache"), "{published:?}");
     let (_, size) = published.stdout.trim().split_once("1 file, ").unwrap();
     let list = node.expect(&["library", "list"]).await.unwrap();
     assert!(list.contains(&format!(" {size} ")), "{size}: {list}");

@@ -83,7 +83,8 @@ async fn another_domain_runs_an_image_with_files_that_no_registry_has() {
     let id = submit(customer, &intent(&domains.sandbox, "again", &spec("heart:2"))).await;
     running(customer, &id).await;
     let log = customer.expect(&["logs", &id]).await.unwrap();
-    assert!(log.contains("copying") && !log.contains("unpacking"), "{log}");
+    assert!(log.contains("copying"), "{log}");
+    assert!(!log.contains("unpacking"), "{log}");
     customer.expect(&["delete", &id, "--wait"]).await.unwrap();
     restored(provider, &before).await;
 

@@ -37,13 +37,16 @@ async fn built_image_runs_in_another_domain_and_a_rebuild_keeps_the_volume() {
 
     assert!(user.expect(&[&submit[..], &["--dry-run"]].concat()).await.unwrap().contains("would build"));
     let failed = user.command(&submit).await.unwrap();
-    assert!(failed.code == Some(1) && failed.stderr.contains("nothing was submitted"), "{}", failed.stderr);
+    assert!(failed.code == Some(1), "{}", failed.stderr);
+    assert!(failed.stderr.contains("nothing was submitted"), "{}", failed.stderr);
     assert!(rows(&user.get("/v1/library").await.unwrap()).is_empty());
 
     for (version, outcome) in [("1", "built created"), ("1", "built unchanged"), ("2", "built changed")] {
         fs::write(folder.join("version"), version).unwrap();
         let done = user.command(&submit).await.unwrap();
-        assert!(done.code == Some(0) && done.stderr.contains(outcome) && done.stderr.contains(NOTE), "{}", done.stderr);
+        assert!(done.code == Some(0), "{}", done.stderr);
+        assert!(done.stderr.contains(outcome), "{}", done.stderr);
+        assert!(done.stderr.contains(NOTE), "{}", done.stderr);
     }
     assert_eq!(user.expect(&["exec", "tombolo-built", "--", "cat", "/data/seen"]).await.unwrap(), "12");
     user.expect(&["delete", "tombolo-built", "--wait", "--delete-data"]).await.unwrap();

@@ -181,7 +181,8 @@ async fn a_domain_gets_only_a_name_that_its_nodes_can_read() {
         let node = sandbox.node("refused");
         let output = node.command(&["init", "--domain", name]).await.unwrap();
         assert_eq!(output.code, Some(2), "{output:?}");
-        assert!(output.stderr.contains("--domain") && output.stderr.contains("domain name"), "{output:?}");
+        assert!(output.stderr.contains("--domain"), "{output:?}");
+        assert!(output.stderr.contains("domain name"), "{output:?}");
         assert!(!node.dir().exists());
     }
     let node = sandbox.create_domain("longest", &longest, "").await.unwrap();
@@ -203,7 +204,8 @@ async fn tilde_is_expanded_without_a_shell() {
         command.env("TOMBOLO_DATA_DIR", "~/node");
     });
     assert!(copied.status.success(), "{copied:?}");
-    assert!(home.join("node/node.key").exists() && home.join("copy/node.key").exists());
+    assert!(home.join("node/node.key").exists());
+    assert!(home.join("copy/node.key").exists());
     assert!(!sandbox.path().join("~").exists());
     // A node in a directory that is really named `~` is still found.
     fs::create_dir(sandbox.path().join("~")).unwrap();
@@ -228,7 +230,8 @@ async fn node_of_another_user_is_reported() {
         let output = if is_root { program_as_nobody(sandbox.path(), &args) } else { program(&args, |_| {}) };
         let stderr = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(1), "{args:?}: {stderr}");
-        assert!(stderr.contains("permission denied") && stderr.contains(path(&dir)), "{args:?}: {stderr}");
+        assert!(stderr.contains("permission denied"), "{args:?}: {stderr}");
+        assert!(stderr.contains(path(&dir)), "{args:?}: {stderr}");
     }
     fs::set_permissions(&dir, fs::Permissions::from_mode(0o700)).unwrap();
 }
@@ -255,7 +258,8 @@ fn files_that_another_user_left_in_a_node_are_named() {
     let output = as_nobody(&["run"]);
     let stderr = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(1), "{stderr}");
-    assert!(stderr.contains("permission denied") && stderr.contains(path(&tables)), "{stderr}");
+    assert!(stderr.contains("permission denied"), "{stderr}");
+    assert!(stderr.contains(path(&tables)), "{stderr}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -53,7 +53,8 @@ async fn discover_lists_matches_and_explains_mismatches() {
         assert!(out["has"].is_string(), "{selector}: {none:#}");
     }
     let explanation = consumer.expect(&["discover", "cpu>=5", "--explain"]).await.unwrap();
-    assert!(explanation.contains("no flavour matches") && explanation.contains("excluded by cpu>=5"), "{explanation}");
+    assert!(explanation.contains("no flavour matches"), "{explanation}");
+    assert!(explanation.contains("excluded by cpu>=5"), "{explanation}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

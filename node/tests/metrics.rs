@@ -39,7 +39,8 @@ async fn capacity_adds_up_while_an_intent_runs() {
     let id = submit(&pair.consumer, &pages(&pair.sandbox, "page", 1)).await;
     running(&pair.consumer, &id).await;
     let [free, held, allocated] = cores(&scrape(&pair.provider).await);
-    assert!(allocated > 0.0 && (free + held + allocated - 4.0).abs() < 1e-9, "{free} {held} {allocated}");
+    assert!(allocated > 0.0, "{free} {held} {allocated}");
+    assert!((free + held + allocated - 4.0).abs() < 1e-9, "{free} {held} {allocated}");
     let metrics = scrape(&pair.consumer).await;
     assert_eq!(value(&metrics, "tombolo_intents{phase=\"Running\"}"), 1.0);
     assert_eq!(value(&metrics, "tombolo_intent_phase_duration_seconds_count{phase=\"deploy\"}"), 1.0);
@@ -100,7 +101,8 @@ async fn alerts_the_dashboard_and_the_reference_use_metrics_that_exist() {
     for file in ["prometheus/alerts.yaml", "grafana/tombolo.json"] {
         let used = names(&deploy.join(file));
         let missing: Vec<_> = used.iter().filter(|name| !known.contains(name.as_str())).collect();
-        assert!(used.len() > 5 && missing.is_empty(), "{file}: {missing:?}");
+        assert!(used.len() > 5, "{file}: {missing:?}");
+        assert!(missing.is_empty(), "{file}: {missing:?}");
     }
 }
 

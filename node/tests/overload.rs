@@ -37,7 +37,8 @@ async fn twenty_intents_for_seven_places_do_not_oversell() {
             } else {
                 failed += 1;
                 let reason = text(&intent, "reason");
-                assert!(reason.contains("Unavailable: ") && reason.len() > 40, "{intent:#}");
+                assert!(reason.contains("Unavailable: "), "{intent:#}");
+                assert!(reason.len() > 40, "{intent:#}");
             }
         }
     };

@@ -162,7 +162,8 @@ async fn one_number_carries_tcp_and_udp_from_this_machine_and_between_workloads(
     for to in names {
         let senders = [sender(local(&dns, to, "echo")).await, sender(local(&dns, to, "echo")).await];
         let (small, large) = tokio::join!(echo(&senders[0], b"small"), echo(&senders[1], &[7; 60_000]));
-        assert!(small.starts_with(to) && large == small, "{small}, {large}");
+        assert!(small.starts_with(to), "{small}, {large}");
+        assert!(large == small, "{small}, {large}");
     }
     for (from, to) in names.into_iter().flat_map(|from| names.map(|to| (from, to))) {
         reaches(&dns, from, &format!("udp {to}:7000"), to).await;

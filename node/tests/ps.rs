@@ -17,7 +17,8 @@ async fn both_sides_list_a_workload_and_a_frozen_provider_does_not_block_the_lis
     provider.suspend().await.unwrap();
     let remote = consumer.json(&["ps"]).await.unwrap();
     provider.resume();
-    assert!(remote[0]["provider"].is_string() && remote[0]["memoryBytes"].is_null(), "{remote}");
+    assert!(remote[0]["provider"].is_string(), "{remote}");
+    assert!(remote[0]["memoryBytes"].is_null(), "{remote}");
 
     for (node, expected) in [(consumer, json!([["shop", true]])), (provider, json!([["shop", false], ["blog", true]]))]
     {
@@ -25,7 +26,8 @@ async fn both_sides_list_a_workload_and_a_frozen_provider_does_not_block_the_lis
         let all = ask_until(|| async { node.json(&["ps"]).await.ok().filter(is_measured) }).await;
         let listed: Vec<_> = rows(&all).iter().map(|it| json!([it["application"], it["own"]])).collect();
         assert_eq!(json!(listed), expected);
-        assert!(all[0]["since"].is_u64() && all[0]["owner"] == remote[0]["owner"], "{all}");
+        assert!(all[0]["since"].is_u64(), "{all}");
+        assert!(all[0]["owner"] == remote[0]["owner"], "{all}");
     }
     let field = format!("workload={:?}", text(&remote[0], "name"));
     ask_until(|| async { provider.log().contains(&field).then_some(()) }).await;

@@ -214,7 +214,8 @@ async fn signatures_are_found_by_the_digest_of_their_image_and_listed_nowhere() 
     let signature = signature.to_string().into_bytes();
     let path = format!("/v2/team/app/manifests/{}", digest(&signature));
     let pushed = registry.send(Method::PUT, &path, &[], signature.clone()).await;
-    assert!(pushed.status() == StatusCode::CREATED && !pushed.headers().contains_key("oci-subject"));
+    assert!(pushed.status() == StatusCode::CREATED);
+    assert!(!pushed.headers().contains_key("oci-subject"));
     let kind_of_index = "application/vnd.oci.image.index.v1+json";
     let index = json!({ "schemaVersion": 2, "mediaType": kind_of_index, "manifests": [described(kind, &signature)] });
     let path = format!("/v2/team/app/manifests/{}", subject.replace(':', "-"));
@@ -252,5 +253,6 @@ async fn an_index_inside_of_an_index_is_refused() {
     );
     let (status, _, message) =
         error(registry.send(Method::PUT, "/v2/team/app/manifests/outer", &[], outer).await).await;
-    assert!(status == 400 && message.contains("another index"), "{status} {message}");
+    assert!(status == 400, "{status} {message}");
+    assert!(message.contains("another index"), "{status} {message}");
 }

@@ -327,9 +327,11 @@ fn commands_of_the_manual_create_and_remove_users() {
     let [username, password, database] = lines[..] else { panic!("{account}") };
     assert_eq!((username, database), ("USERNAME=c07", "DATABASE=c07"));
     let password = password.strip_prefix("PASSWORD=").unwrap();
-    assert!(password.len() == 32 && sql.contains(&format!("CREATE ROLE \"c07\" LOGIN PASSWORD '{password}'")), "{sql}");
+    assert!(password.len() == 32, "{sql}");
+    assert!(sql.contains(&format!("CREATE ROLE \"c07\" LOGIN PASSWORD '{password}'")), "{sql}");
     let (output, sql) = run(remove);
-    assert!(output.is_empty() && sql.contains("DROP ROLE IF EXISTS \"c07\""), "{output}{sql}");
+    assert!(output.is_empty(), "{output}{sql}");
+    assert!(sql.contains("DROP ROLE IF EXISTS \"c07\""), "{output}{sql}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -214,14 +214,16 @@ async fn status_doctor_and_metrics_tell_the_repairs_and_losses() {
     fs::remove_file(dir.join("tokens.json")).unwrap();
     node.start().await.unwrap();
     assert_eq!(available(&node).await, base);
-    assert!(dir.join("tables.damaged-1").is_dir() && dir.join("config.toml.damaged").is_file());
+    assert!(dir.join("tables.damaged-1").is_dir());
+    assert!(dir.join("config.toml.damaged").is_file());
     // A restart doesn't end the warning.
     node.kill().await.unwrap();
     node.start().await.unwrap();
     let status = node.expect(&["status"]).await.unwrap();
     let doctor = node.command(&["doctor"]).await.unwrap().stdout;
     for told in ["tables was damaged (rebuilt", "config.toml was damaged", "tokens.json was missing (additional"] {
-        assert!(status.contains(told) && doctor.contains(told), "{told}: {status}\n{doctor}");
+        assert!(status.contains(told), "{told}: {status}\n{doctor}");
+        assert!(doctor.contains(told), "{told}: {status}\n{doctor}");
     }
     let token = fs::read_to_string(dir.join("api.token")).unwrap();
     let metrics = reqwest::Client::new().get(format!("{}/metrics", node.api().unwrap())).bearer_auth(token.trim());

@@ -89,7 +89,8 @@ async fn a_second_intent_uses_known_candidates_without_a_query() {
     let second = support::submit(&pair.consumer, &support::page(&pair.sandbox, "second")).await;
     let second = running(&pair.consumer, &second).await;
     let steps: Vec<_> = rows(&second["steps"]).iter().filter_map(|step| step["step"].as_u64()).collect();
-    assert!(steps.contains(&5) && !steps.contains(&7), "known candidates are used without a query: {steps:?}");
+    assert!(steps.contains(&5), "known candidates are used without a query: {steps:?}");
+    assert!(!steps.contains(&7), "known candidates are used without a query: {steps:?}");
     assert_eq!(live_contracts(&pair.consumer).await.len(), 2, "a pair of nodes can have several contracts");
     assert_eq!(live_contracts(&pair.consumer).await, live_contracts(&pair.provider).await);
     assert!(fetch(&second).await.unwrap().contains(pair.provider.id()));

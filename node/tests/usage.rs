@@ -25,7 +25,8 @@ async fn both_sides_report_usage_that_outlasts_a_restart() {
 
     let csv = ["usage", "--by", "day,partner", "--csv"];
     let before = all.sp.expect(&csv).await.unwrap();
-    assert!(before.starts_with("day,partner,direction,core_hours,") && before.contains(",alpha,lent,0"), "{before}");
+    assert!(before.starts_with("day,partner,direction,core_hours,"), "{before}");
+    assert!(before.contains(",alpha,lent,0"), "{before}");
     all.sp.stop().await.unwrap();
     all.sp.start().await.unwrap();
     assert_eq!(all.sp.expect(&csv).await.unwrap(), before);

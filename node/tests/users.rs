@@ -176,7 +176,9 @@ async fn a_member_learns_that_a_second_invitation_changes_nothing() {
     let token = lab.expect(&["domain", "invite", "--user", "ben"]).await.unwrap();
     let done = laptop.program().args(["join", token.trim()]).output().await.unwrap();
     let notes = String::from_utf8_lossy(&done.stderr);
-    assert!(done.status.success() && notes.contains("wasn't used") && notes.contains("belong to ana"), "{notes}");
+    assert!(done.status.success(), "{notes}");
+    assert!(notes.contains("wasn't used"), "{notes}");
+    assert!(notes.contains("belong to ana"), "{notes}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -188,7 +190,8 @@ async fn doctor_does_not_tell_a_user_of_a_shared_node_to_create_one() {
     doctor.env_clear().env("HOME", sandbox.path()).env("TOMBOLO_API", node.api().unwrap());
     let done = doctor.env("TOMBOLO_TOKEN", &ana.token).args(["doctor", "--all"]).output().await.unwrap();
     let report = String::from_utf8_lossy(&done.stdout);
-    assert!(report.contains("data-directory") && !report.contains("tombolo init"), "{report}");
+    assert!(report.contains("data-directory"), "{report}");
+    assert!(!report.contains("tombolo init"), "{report}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

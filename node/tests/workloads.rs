@@ -98,7 +98,8 @@ async fn a_failed_job_keeps_its_reason_and_its_log_over_restarts_and_does_not_ru
     support::released(&pair.consumer).await;
     for _ in 0..2 {
         let shown = pair.consumer.expect(&["intents", "show", "once"]).await.unwrap();
-        assert!(shown.contains("\nfailed: w ") && shown.contains("ended with an error"), "{shown}");
+        assert!(shown.contains("\nfailed: w "), "{shown}");
+        assert!(shown.contains("ended with an error"), "{shown}");
         assert_eq!(pair.consumer.expect(&["logs", "once"]).await.unwrap(), "no database\n");
         for node in [&mut pair.provider, &mut pair.consumer] {
             node.stop().await.unwrap();

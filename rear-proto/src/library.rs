@@ -384,6 +384,7 @@ mod tests {
         {
             assert!(text.parse::<Reference>().is_err(), "{text}");
         }
-        assert!(Reference::is_one("library.internal/heart") && !Reference::is_one("library.internal.org/heart"));
+        assert!(Reference::is_one("library.internal/heart"));
+        assert!(!Reference::is_one("library.internal.org/heart"));
     }
 }

@@ -415,9 +415,11 @@ mod tests {
             "a12345678901234567890123456789012",
         ] {
             let error = bad.parse::<ZoneId>().unwrap_err().to_string();
-            assert!(error.contains(bad) && error.contains("8 to 32"), "{error}");
+            assert!(error.contains(bad), "{error}");
+            assert!(error.contains("8 to 32"), "{error}");
         }
-        assert!("a".repeat(128).parse::<FederatorId>().is_ok() && "a".repeat(129).parse::<FederatorId>().is_err());
+        assert!("a".repeat(128).parse::<FederatorId>().is_ok());
+        assert!("a".repeat(129).parse::<FederatorId>().is_err());
         // Deserialised names are checked as well.
         let bytes = crate::wire::codec::encode(&"zone one".to_owned());
         assert!(crate::wire::codec::decode::<ZoneId>(&bytes).is_err());

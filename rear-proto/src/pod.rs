@@ -450,7 +450,8 @@ mod tests {
     fn bundle_is_decoded_from_its_own_bytes() {
         let bundle = Bundle::new([7; 32], [b"secret".to_vec()]);
         let bytes = bundle.encode();
-        assert!(Bundle::is_bundle(&bytes) && !Bundle::is_bundle(b"\0asm"));
+        assert!(Bundle::is_bundle(&bytes));
+        assert!(!Bundle::is_bundle(b"\0asm"));
         let read = Bundle::decode(&bytes).unwrap();
         assert_eq!((read.get(0), read.get(1)), (Some(&b"secret"[..]), None));
         assert!(!format!("{read:?}").contains("secret"));

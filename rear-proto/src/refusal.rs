@@ -184,6 +184,7 @@ mod tests {
     #[test]
     fn text_from_other_nodes_is_shortened_and_cleaned() {
         let nasty = Refusal::new(Code::Closed, format!("a\u{1b}[2J\n{}", "x".repeat(9999)));
-        assert!(nasty.text().len() <= MAX_TEXT && !nasty.text().contains(['\u{1b}', '\n']));
+        assert!(nasty.text().len() <= MAX_TEXT);
+        assert!(!nasty.text().contains(['\u{1b}', '\n']));
     }
 }

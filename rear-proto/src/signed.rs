@@ -293,10 +293,12 @@ mod tests {
         assert!(signed.open(&alice.id()).is_err());
         // Received bytes never change. Changing them here shows that they are not verified again.
         Arc::get_mut(&mut signed.0).unwrap().bytes[0] ^= 1;
-        assert!(signed.open(&alice.id()).is_err() && signed.clone().open(&alice.id()).is_err());
+        assert!(signed.open(&alice.id()).is_err());
+        assert!(signed.clone().open(&alice.id()).is_err());
         // A failure with a wrong key doesn't prevent opening with the right one.
         let signed: Signed<Promise> = travelled(&Signed::new(Promise(7), &alice));
-        assert!(signed.open(&bob.id()).is_err() && signed.open(&bob.id()).is_err());
+        assert!(signed.open(&bob.id()).is_err());
+        assert!(signed.open(&bob.id()).is_err());
         assert_eq!(signed.open(&alice.id()).unwrap(), &Promise(7));
     }
 

@@ -186,12 +186,16 @@ fn an_offer_is_published_by_the_party_to_reserve_with_alone() {
 #[test]
 fn a_partner_token_reads_back_and_hides_its_secret() {
     let text = partner_token().to_string();
-    assert!(text.starts_with("tombolo-partner-") && text.is_ascii() && !text.contains(char::is_whitespace), "{text}");
+    assert!(text.starts_with("tombolo-partner-"), "{text}");
+    assert!(text.is_ascii(), "{text}");
+    assert!(!text.contains(char::is_whitespace), "{text}");
     for kept in [format!("  {text}\n"), format!("\u{feff}{text}\r\n")] {
         assert_eq!(kept.parse::<PartnerToken>().unwrap(), partner_token(), "{kept:?}");
     }
     let shown = format!("{:?}", partner_token());
-    assert!(shown.contains("alpha") && !shown.contains("secret") && !shown.contains("6, 6"), "{shown}");
+    assert!(shown.contains("alpha"), "{shown}");
+    assert!(!shown.contains("secret"), "{shown}");
+    assert!(!shown.contains("6, 6"), "{shown}");
 }
 
 #[test]
@@ -202,7 +206,8 @@ fn invalid_partner_tokens_are_refused_with_one_sentence() {
     let texts = ["", "tombolo-partner-", "tombolo-partner-!!!", "tombolo-partner-AAAA", &whole[1..], &join];
     for text in texts.into_iter().chain([&whole[..whole.len() - 4], &longer]) {
         let error = text.parse::<PartnerToken>().unwrap_err().to_string();
-        assert!(error.contains("partner token") && error.lines().count() == 1, "{text}: {error}");
+        assert!(error.contains("partner token"), "{text}: {error}");
+        assert!(error.lines().count() == 1, "{text}: {error}");
     }
 }
 

@@ -35,7 +35,9 @@ fn long(bytes: usize) -> String {
 fn partner_secrets_are_never_printed() {
     let accept = named(request_messages(), "accept");
     let shown = format!("{accept:?}");
-    assert!(shown.contains("Accept") && !shown.contains("secret") && !shown.contains("23, 23"), "{shown}");
+    assert!(shown.contains("Accept"), "{shown}");
+    assert!(!shown.contains("secret"), "{shown}");
+    assert!(!shown.contains("23, 23"), "{shown}");
 }
 
 #[test]
@@ -43,7 +45,9 @@ fn token_secrets_are_never_printed() {
     let Token { secret, role, issuer, .. } = token();
     let join = Join { secret, node: issuer.node, role, extensions: Extensions::new() };
     for shown in [format!("{:?}", token()), format!("{join:?}"), format!("{:?}", Request::Join(join.clone()))] {
-        assert!(shown.contains("Supernode") && !shown.contains("secret") && !shown.contains("5, 5"), "{shown}");
+        assert!(shown.contains("Supernode"), "{shown}");
+        assert!(!shown.contains("secret"), "{shown}");
+        assert!(!shown.contains("5, 5"), "{shown}");
     }
 }
 

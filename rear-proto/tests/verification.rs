@@ -257,7 +257,9 @@ fn an_unreadable_certificate_names_no_issuer() {
 #[test]
 fn a_token_survives_its_text() {
     let text = token().to_string();
-    assert!(text.starts_with("tombolo-join-") && text.is_ascii() && !text.contains(char::is_whitespace), "{text}");
+    assert!(text.starts_with("tombolo-join-"), "{text}");
+    assert!(text.is_ascii(), "{text}");
+    assert!(!text.contains(char::is_whitespace), "{text}");
     for kept in [format!("  {text}\n"), format!("\u{feff}{text}\r\n")] {
         assert_eq!(kept.parse::<Token>().unwrap(), token(), "{kept:?}");
     }

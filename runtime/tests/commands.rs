@@ -33,7 +33,8 @@ async fn a_stopped_workload_is_gone_and_its_name_is_free() {
     assert_eq!(bench.driver.start(spec("spin", bench.put(BATCH))).await, Err(StartError::AlreadyExists("spin".into())));
     soon(bench.driver.stop("spin", Duration::from_secs(600))).await;
     assert_eq!(bench.event().await.1, Status::Stopped);
-    assert!(bench.driver.running().is_empty() && bench.driver.usage("spin").is_none());
+    assert!(bench.driver.running().is_empty());
+    assert!(bench.driver.usage("spin").is_none());
     soon(bench.driver.stop("spin", Duration::ZERO)).await;
     soon(bench.driver.stop("never heard of", Duration::ZERO)).await;
     bench.start("spin", BATCH, |_| {}).await;
@@ -153,7 +154,8 @@ async fn invalid_workloads_fail_with_reason() {
         (instance $i) (export "wasi:cli/run@0.2.3" (instance $i)))"#;
     bench.start("wants", &wat::parse_str(wants).unwrap(), |_| {}).await;
     let reason = bench.until_failed("wants").await;
-    assert!(reason.starts_with("cannot link the component") && reason.contains("acme:gpu/draw"), "{reason}");
+    assert!(reason.starts_with("cannot link the component"), "{reason}");
+    assert!(reason.contains("acme:gpu/draw"), "{reason}");
 }
 
 #[tokio::test]

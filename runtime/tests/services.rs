@@ -207,7 +207,8 @@ async fn a_log_is_followed_live() {
     }
     soon(bench.driver.stop("web", Duration::ZERO)).await;
     assert!(soon(next_line.changed()).await.is_err());
-    assert!(bench.driver.follow("web").is_none() && bench.driver.logs("web", 0).await.lines.is_empty());
+    assert!(bench.driver.follow("web").is_none());
+    assert!(bench.driver.logs("web", 0).await.lines.is_empty());
 }
 
 #[tokio::test]
@@ -238,7 +239,8 @@ async fn only_http_1_0_does_without_a_host() {
     bench.start("web", HELLO, |_| {}).await;
     bench.until_running("web").await;
     let answer = exchange(&bench, b"GET / HTTP/1.0\r\n\r\n").await;
-    assert!(answer.starts_with("HTTP/1.0 200 OK") && answer.contains("hello from"), "{answer}");
+    assert!(answer.starts_with("HTTP/1.0 200 OK"), "{answer}");
+    assert!(answer.contains("hello from"), "{answer}");
     for hosts in ["", "Host: a\r\nHost: b\r\n"] {
         let answer = exchange(&bench, format!("GET / HTTP/1.1\r\n{hosts}\r\n").as_bytes()).await;
         assert!(answer.starts_with("HTTP/1.1 400 Bad Request"), "{answer}");
@@ -292,7 +294,8 @@ async fn idle_connections_leave_room_for_others() {
             kept += 1;
         }
     }
-    assert!(closed >= 16 && kept > 0, "{closed} closed, {kept} kept");
+    assert!(closed >= 16, "{closed} closed, {kept} kept");
+    assert!(kept > 0, "{closed} closed, {kept} kept");
 }
 
 #[tokio::test]
@@ -306,6 +309,7 @@ async fn request_without_memory_gets_503() {
         tokio::task::yield_now().await;
     }
     let answer = exchange(&bench, b"GET / HTTP/1.1\r\nHost: web\r\n\r\n").await;
-    assert!(answer.starts_with("HTTP/1.1 503 Service Unavailable") && answer.contains("retry-after: 1"), "{answer}");
+    assert!(answer.starts_with("HTTP/1.1 503 Service Unavailable"), "{answer}");
+    assert!(answer.contains("retry-after: 1"), "{answer}");
     assert!(answer.contains("no memory left for another request; try again later"), "{answer}");
 }

@@ -49,9 +49,12 @@ fn preempted_job_repeats_its_work_unless_it_has_a_checkpoint() {
         let Replay { shared, alone, .. } =
             run("10m", &format!("checkpoints = {checkpoints}"), "0,guest-1,4,200 100,ben,4,60");
         let [guest, owner] = &shared.jobs[..] else { panic!("{shared:#?}") };
-        assert!(guest.succeeded && guest.restarts == 1 && !guest.met_guests, "{guest:?}");
+        assert!(guest.succeeded, "{guest:?}");
+        assert!(guest.restarts == 1, "{guest:?}");
+        assert!(!guest.met_guests, "{guest:?}");
         assert!((60 + lost..120 + lost).contains(&guest.delay.as_secs()), "{guest:?}");
-        assert!(owner.succeeded && (30..45).contains(&owner.wait.as_secs()), "{owner:?}");
+        assert!(owner.succeeded, "{owner:?}");
+        assert!((30..45).contains(&owner.wait.as_secs()), "{owner:?}");
         assert_eq!(shared.owner_wait.p99, Some(owner.wait));
         assert!((shared.useful * 600.0 - 260.0).abs() < 1.0, "{shared:#?}");
         assert!((shared.wasted * 600.0 - lost as f64).abs() < 10.0, "{shared:#?}");
@@ -62,7 +65,8 @@ fn preempted_job_repeats_its_work_unless_it_has_a_checkpoint() {
 #[test]
 fn owner_preempts_only_the_youngest_guest() {
     let jobs = run("3m", "", "0,guest-1,2,900 20,guest-2,2,900 60,ben,1,900").shared.jobs;
-    assert!(jobs[0].delay < Span::secs(5) && jobs[1].work == Span::ZERO, "{jobs:#?}");
+    assert!(jobs[0].delay < Span::secs(5), "{jobs:#?}");
+    assert!(jobs[1].work == Span::ZERO, "{jobs:#?}");
 }
 
 #[test]
@@ -75,7 +79,8 @@ fn jobs_that_an_owner_submits_together_wait_for_one_notice() {
 #[test]
 fn second_borrower_starts_within_one_task_and_30_seconds() {
     let jobs = run("3m", BATCH, "0,ben,1,1 90,guest-2,1,10").shared.jobs;
-    assert!(jobs[1].succeeded && jobs[1].wait < Span::secs(50), "{jobs:#?}");
+    assert!(jobs[1].succeeded, "{jobs:#?}");
+    assert!(jobs[1].wait < Span::secs(50), "{jobs:#?}");
 }
 
 #[test]
@@ -84,14 +89,17 @@ fn three_borrowers_with_long_queues_share_one_place() {
     let jobs = ["0,guest-1,4,40 ", "5,guest-2,4,40 ", "10,guest-3,4,40 "].map(|job| job.repeat(10)).concat();
     let jobs = run("7m", "", &jobs).shared.jobs;
     let done: Vec<_> = jobs.chunks(10).map(|own| own.iter().filter(|job| job.succeeded).count()).collect();
-    assert!(done.iter().all(|done| *done >= 2) && jobs.iter().all(|job| job.restarts == 0), "{done:?}");
+    assert!(done.iter().all(|done| *done >= 2), "{done:?}");
+    assert!(jobs.iter().all(|job| job.restarts == 0), "{done:?}");
 }
 
 #[test]
 fn borrower_that_abandons_its_turns_does_not_block_the_others() {
     let more = format!("{BATCH}[[misbehaviour]]\nwho = 'guest-3/1'\nkind = 'abandon'");
     let jobs = run("6m", &more, "0,ben,1,1 60,guest-3,1,10 90,guest-2,1,10").shared.jobs;
-    assert!(!jobs[1].succeeded && jobs[2].succeeded && jobs[2].wait < Span::secs(150), "{jobs:#?}");
+    assert!(!jobs[1].succeeded, "{jobs:#?}");
+    assert!(jobs[2].succeeded, "{jobs:#?}");
+    assert!(jobs[2].wait < Span::secs(150), "{jobs:#?}");
 }
 
 #[test]

@@ -65,7 +65,8 @@ fn a_member_that_never_delivers_is_rated_for_it_and_tried_last() {
         scenario.domains[0].cpu = Range { least: cpu, most: cpu };
         for costs in costs(scenario) {
             let node = &costs.nodes[0];
-            assert!(node.tried_last_by > 0 && node.rating.is_some_and(|rating| rating < 0.5), "{costs:?}");
+            assert!(node.tried_last_by > 0, "{costs:?}");
+            assert!(node.rating.is_some_and(|rating| rating < 0.5), "{costs:?}");
             assert!(costs.delayed_late * 4 <= costs.compared, "{costs:?}");
         }
     }
@@ -83,10 +84,9 @@ fn a_partner_cannot_hide_honest_offers_behind_its_own() {
 fn a_node_behind_an_honest_supernode_is_tried_last_and_its_neighbour_is_not() {
     // Its further offer and its usual one may each be tried once.
     for costs in costs(scenario("fair/1", "stall", "costs = '12s'")) {
-        assert!(
-            costs.nodes[0].tried_last_by > 0 && costs.delayed > 0 && costs.delayed_late * 4 <= costs.compared,
-            "{costs:?}"
-        );
+        assert!(costs.nodes[0].tried_last_by > 0, "{costs:?}");
+        assert!(costs.delayed > 0, "{costs:?}");
+        assert!(costs.delayed_late * 4 <= costs.compared, "{costs:?}");
     }
 }
 
@@ -96,7 +96,8 @@ fn a_hoarder_is_rated_for_it_and_others_still_get_capacity() {
     for who in ["home/2", "other/s1"] {
         for costs in costs(scenario(who, "hoard", "costs = '20s'")) {
             let node = &costs.nodes[0];
-            assert!(node.unused > 0 && node.rating.is_some_and(|rating| rating < 0.5), "{costs:?}");
+            assert!(node.unused > 0, "{costs:?}");
+            assert!(node.rating.is_some_and(|rating| rating < 0.5), "{costs:?}");
         }
     }
 }

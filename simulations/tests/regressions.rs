@@ -44,7 +44,8 @@ fn rows_are_unique_and_complete() {
     let mut runs = BTreeSet::new();
     for row in &rows {
         let repeat = command(&row.scenario, row.seed, &row.trim());
-        assert!(row.found.ends_with('.') && row.mended.ends_with('.'), "{repeat}");
+        assert!(row.found.ends_with('.'), "{repeat}");
+        assert!(row.mended.ends_with('.'), "{repeat}");
         assert!(runs.insert(repeat.clone()), "duplicate row: {repeat}");
     }
 }

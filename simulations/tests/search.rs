@@ -60,10 +60,13 @@ fn failing_run_shrinks_reproducibly() {
     let mut go_on = || ControlFlow::Continue(());
     let shrunk = shrink_failure(&scenario, &run_one, &failure, &Trim::default(), budget, &mut go_on);
     assert!(shrunk.done);
-    assert!(shrunk.to.acts == 0 && shrunk.to.arrivals <= 3, "few intents must be enough: {shrunk:?}");
-    assert!(shrunk.to.nodes < shrunk.from.nodes && shrunk.to.length < shrunk.from.length);
+    assert!(shrunk.to.acts == 0, "few intents must be enough: {shrunk:?}");
+    assert!(shrunk.to.arrivals <= 3, "few intents must be enough: {shrunk:?}");
+    assert!(shrunk.to.nodes < shrunk.from.nodes);
+    assert!(shrunk.to.length < shrunk.from.length);
     let repeat = || run(&scenario, 7, &shrunk.trim, &mut |_| ControlFlow::Continue(())).unwrap();
-    let (repeat, second) = (repeat(), repeat());
-    assert_eq!(repeat.violations, std::slice::from_ref(&shrunk.violation));
-    assert_eq!(repeat.trace_hash, second.trace_hash);
+    let first = repeat();
+    let second = repeat();
+    assert_eq!(first.violations, std::slice::from_ref(&shrunk.violation));
+    assert_eq!(first.trace_hash, second.trace_hash);
 }

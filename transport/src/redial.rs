@@ -182,7 +182,8 @@ mod tests {
         redials.reached(&target);
         assert!(redials.next_due().now_or_never().is_none(), "a connected target must not be due");
         redials.failed(&target);
-        assert!(redials.forget(&target) && !redials.forget(&target));
+        assert!(redials.forget(&target));
+        assert!(!redials.forget(&target));
         assert!(redials.next_due().now_or_never().is_none(), "a removed target must not be due");
     }
 }

@@ -235,7 +235,8 @@ async fn a_port_in_use_is_named_at_start() {
         ("nonsense", "is not an address"),
     ] {
         let error_text = start(config(2, &[address])).await.err().unwrap().to_string();
-        assert!(error_text.contains(address) && error_text.contains(reason), "{error_text}");
+        assert!(error_text.contains(address), "{error_text}");
+        assert!(error_text.contains(reason), "{error_text}");
     }
 }
 
@@ -246,10 +247,8 @@ async fn a_restarted_node_reuses_its_addresses_unless_they_are_taken() {
     let again = || Config { listened: listened.clone(), ..config(1, &[TCP, QUIC]) };
     let beside = Node::start(again()).await;
     let others = beside.handle.listening().await;
-    assert!(
-        others.len() == 2 && others.iter().all(|other| !listened.contains(other)),
-        "{others:?} beside {listened:?}"
-    );
+    assert!(others.len() == 2, "{others:?} beside {listened:?}");
+    assert!(others.iter().all(|other| !listened.contains(other)), "{others:?} beside {listened:?}");
     first.handle.stop().await;
     let second = Node::start(again()).await;
     assert_eq!(second.handle.listening().await, listened);

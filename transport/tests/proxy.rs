@@ -46,7 +46,8 @@ async fn a_proxy_resolves_the_name_and_gets_the_password() {
     let here = behind(&format!("http://user:p%40ss@{address}")).await;
     assert_eq!(soon(here.handle.dial(ADDRESS)).await, Ok(there.id()));
     let request = request.await.unwrap();
-    assert!(request.starts_with("CONNECT node.invalid:443 ") && request.contains("Basic dXNlcjpwQHNz"), "{request}");
+    assert!(request.starts_with("CONNECT node.invalid:443 "), "{request}");
+    assert!(request.contains("Basic dXNlcjpwQHNz"), "{request}");
 }
 
 #[tokio::test]
@@ -54,5 +55,6 @@ async fn the_refusal_of_a_proxy_is_the_reason_of_the_failure() {
     let there = Node::listening(1, TCP).await;
     let (address, _) = proxy("407 Proxy Authentication Required", port_of(&there).await).await;
     let failed = soon(behind(&address).await.handle.dial(ADDRESS)).await.unwrap_err().to_string();
-    assert!(failed.contains("through the proxy") && failed.contains("authorization required"), "{failed}");
+    assert!(failed.contains("through the proxy"), "{failed}");
+    assert!(failed.contains("authorization required"), "{failed}");
 }

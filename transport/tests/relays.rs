@@ -104,7 +104,8 @@ async fn a_relay_carries_long_transfers_in_both_directions() {
             assert!(read == data);
         };
         soon(async { tokio::join!(exchange(near), exchange(far)) }).await;
-        assert!(relay.relay_use().bytes > 2 * BYTES as u64 && relay.relay_use().connections > 0);
+        assert!(relay.relay_use().bytes > 2 * BYTES as u64);
+        assert!(relay.relay_use().connections > 0);
         one.handle.open_library(two.id()).await.unwrap().write_u8(1).await.unwrap();
         two.until(|event| matches!(event, Event::OpenedLibrary { .. }).then_some(())).await;
     }

@@ -123,7 +123,8 @@ proptest! {
                     Effect::Send { id, .. } | Effect::Network(ToNetwork::SendComponent { id, .. }) => last = id,
                     Effect::Contract(ToContract::LookUp { inquiry, .. }) | Effect::Runtime(RuntimeCommand::ReadLogs { inquiry, .. }) => last = inquiry,
                     Effect::Reply { ticket, .. } | Effect::Respond { ticket, .. } => {
-                        prop_assert!(requested.contains(&ticket) && answered.insert(ticket), "got two responses");
+                        prop_assert!(requested.contains(&ticket), "got two responses");
+                        prop_assert!(answered.insert(ticket), "got two responses");
                     }
                     Effect::Rear(ToRear::Cleared { allocation, .. }) => {
                         prop_assert!(!manager.provider().workloads().any(|it| it.instance.allocation == allocation));

@@ -439,7 +439,9 @@ fn run_with_faults(seed: u64, restarts: bool, relayed: bool) {
         world.input(node, Input::Manager(ToVfabric::Closed { contract: CONTRACT }));
     }
     world.run(Span::secs(60));
-    assert!(world.cleared && world.names().is_empty() && world.exposed.is_empty(), "seed {seed}");
+    assert!(world.cleared, "seed {seed}");
+    assert!(world.names().is_empty(), "seed {seed}");
+    assert!(world.exposed.is_empty(), "seed {seed}");
     for (node, manager) in world.nodes.iter().enumerate() {
         assert_eq!(manager.peerings().count() + manager.provider().workloads().count(), 0, "seed {seed}, node {node}");
         assert_eq!(manager.next_wake(), None, "seed {seed}, node {node}: no timer may be left");

@@ -271,8 +271,10 @@ mod tests {
         };
         let uses = |own, node: &Constraints| CapacityRequest { place: own, ..Default::default() }.may_use(node, None);
         let ordered = place(Some("amd64"), Some("IT"), &["beta"]);
-        assert!(uses(place(None, None, &["beta"]), &ordered) && uses(place(Some("amd64"), Some("IT"), &[]), &ordered));
-        assert!(!uses(place(None, None, &["gamma"]), &ordered) && !uses(place(Some("arm64"), None, &[]), &ordered));
+        assert!(uses(place(None, None, &["beta"]), &ordered));
+        assert!(uses(place(Some("amd64"), Some("IT"), &[]), &ordered));
+        assert!(!uses(place(None, None, &["gamma"]), &ordered));
+        assert!(!uses(place(Some("arm64"), None, &[]), &ordered));
         assert!(!uses(ordered, &place(None, Some("IT"), &[])), "a wider place may be elsewhere");
     }
 

@@ -107,13 +107,16 @@ mod tests {
                 json!({"metadata": {"name": "deny", "namespace": namespace}, "spec": {"podSelector": selector}});
             broken_policy(&serde_json::from_value(policy).unwrap(), &pod).is_some()
         };
-        assert!(policy("shop", json!({})) && policy("shop", json!({"matchLabels": {"app": "web"}})));
-        assert!(!policy("other", json!({})) && !policy("shop", json!({"matchLabels": {"app": "db"}})));
+        assert!(policy("shop", json!({})));
+        assert!(policy("shop", json!({"matchLabels": {"app": "web"}})));
+        assert!(!policy("other", json!({})));
+        assert!(!policy("shop", json!({"matchLabels": {"app": "db"}})));
         let service = |address: &str| {
             let service = json!({"metadata": {"name": "web", "namespace": "shop"},
                 "spec": {"clusterIP": address, "selector": {"app": "web"}}});
             headless_service(&serde_json::from_value(service).unwrap(), &pod).is_some()
         };
-        assert!(service("None") && !service("10.0.0.1"));
+        assert!(service("None"));
+        assert!(!service("10.0.0.1"));
     }
 }

@@ -348,7 +348,8 @@ mod tests {
         };
         assert!(selects(&service("shop", json!({"app": "web"})), &pod));
         assert!(!selects(&service("other", json!({"app": "web"})), &pod));
-        assert!(!selects(&service("shop", json!({"app": "db"})), &pod) && !selects(&service("shop", json!({})), &pod));
+        assert!(!selects(&service("shop", json!({"app": "db"})), &pod));
+        assert!(!selects(&service("shop", json!({})), &pod));
         let port = |target: serde_json::Value| target_of(&json!({"port": 80, "targetPort": target}), &pod);
         assert_eq!([port(json!("http")), port(json!(9000)), port(json!("x"))], [Some(8080), Some(9000), None]);
     }

@@ -82,7 +82,8 @@ fn the_term_always_outlasts_the_time_without_contact() {
     for _ in 0..100 {
         world.run(HOUR.divided(2));
         let [left_here, left_there] = [C, P].map(|node| world.now.until(world.live(node)[0].end));
-        assert!(left_here >= away && left_here == left_there, "{left_here}");
+        assert!(left_here >= away, "{left_here}");
+        assert!(left_here == left_there, "{left_here}");
         assert!(left_here <= away.plus(HOUR.times(2)), "{left_here}");
     }
 }
@@ -138,7 +139,8 @@ fn a_relay_grants_less_than_the_next_hop() {
         world.nodes[hop].manager.contracts.get(&bought.id).unwrap().away
     };
     let granted = [C, SC, SP].map(|hop| away(&world, hop).unwrap());
-    assert!(granted[0] < granted[1] && granted[1] < granted[2], "{granted:?}");
+    assert!(granted[0] < granted[1], "{granted:?}");
+    assert!(granted[1] < granted[2], "{granted:?}");
     assert!(granted[0].plus(Span::secs(5)) > HOUR.times(12), "{granted:?}");
     // If one hop grants nothing, the whole chain ends after a lease.
     let mut world = chain();

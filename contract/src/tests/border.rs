@@ -122,7 +122,8 @@ fn supernodes_trade_directly_across_border() {
     world.input(SC, buy);
     world.deliver_all();
     let [view] = &world.live(SP)[..] else { panic!("{:?}", world.nodes[SC].effects) };
-    assert!(world.nodes[SP].manager.is_abroad(&view.id) && world.nodes[SC].manager.is_abroad(&view.id));
+    assert!(world.nodes[SP].manager.is_abroad(&view.id));
+    assert!(world.nodes[SC].manager.is_abroad(&view.id));
     assert_eq!(world.routers(SP).0, 1);
 }
 

@@ -98,9 +98,9 @@ impl Run {
             assert!(world.live(node).is_empty(), "{node}: {:?}", world.live(node));
             assert!(world.nodes[node].grants.is_empty(), "no capacity may stay reserved at {node}");
             let manager = &world.nodes[node].manager;
-            assert!(
-                manager.seller.sales().is_empty() && manager.buyer.orders().is_empty() && manager.renewals.count() == 0
-            );
+            assert!(manager.seller.sales().is_empty());
+            assert!(manager.buyer.orders().is_empty());
+            assert!(manager.renewals.count() == 0);
         }
         if !self.crashed[C] {
             for key in 1..=self.keys {

@@ -110,7 +110,8 @@ impl World {
             );
             let Some(digest) = view.backed_by.filter(|_| view.role == Side::Provider) else { continue };
             let back = live.iter().find(|back| back.digest == digest).expect("the backing contract must be live");
-            assert!(back.price.amount <= view.price.amount && back.partition == view.partition);
+            assert!(back.price.amount <= view.price.amount);
+            assert!(back.partition == view.partition);
             let own = |view: &ContractView| self.nodes[node].manager.contracts.get(&view.id).unwrap().ends();
             assert!(own(view) < own(back), "the front contract must end first: {view:?} {back:?}");
             assert_eq!(view.state, back.state);

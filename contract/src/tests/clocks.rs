@@ -58,7 +58,8 @@ fn lease_expires_without_keepalives() {
     assert!(!misses(&world));
     // From here on, no message gets through.
     world.advance(Span::secs(35), false);
-    assert!(misses(&world) && world.view(C, contract).state == ContractState::Active);
+    assert!(misses(&world));
+    assert!(world.view(C, contract).state == ContractState::Active);
     world.advance(Span::secs(26), false);
     assert_eq!(reasons(&world, contract), (Some(EndReason::Lost), Some(EndReason::Lost)));
     assert_eq!(world.ends(1), [EndReason::Lost]);

@@ -82,9 +82,9 @@ fn run_with_fault(mode: Mode, fault: Fault, at: usize) -> bool {
             "{mode:?} {fault:?} {at}: no capacity may stay reserved at {node}"
         );
         let manager = &world.nodes[node].manager;
-        assert!(
-            manager.seller.sales().is_empty() && manager.buyer.orders().is_empty() && manager.renewals.count() == 0
-        );
+        assert!(manager.seller.sales().is_empty());
+        assert!(manager.buyer.orders().is_empty());
+        assert!(manager.renewals.count() == 0);
     }
     assert!(
         !world.refusals(1).is_empty() || !world.ends(1).is_empty(),

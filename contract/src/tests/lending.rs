@@ -100,7 +100,9 @@ fn buyers_with_the_same_id_have_separate_standby_orders() {
     }
     let (ids, domains): (Vec<_>, Vec<_>) = world.standbys.iter().copied().unzip();
     assert_eq!(domains, [ALPHA, ALPHA, BETA].map(domain));
-    assert!(ids[0] != ids[1] && ids[1] != ids[2] && ids[0] != ids[2]);
+    assert!(ids[0] != ids[1]);
+    assert!(ids[1] != ids[2]);
+    assert!(ids[0] != ids[2]);
     for buyer in [SP, SC, C] {
         assert_eq!(withdraw(&mut world, buyer), [ids[buyer]]);
     }

@@ -251,7 +251,8 @@ fn any_change_of_an_archive_is_noticed() {
     for at in (0..bytes.len()).step_by(7) {
         let mut changed = bytes.clone();
         changed[at] ^= 1;
-        assert!(record.open(&changed, &id(P)).is_err() && record.open(&bytes[..at], &id(P)).is_err(), "{at}");
+        assert!(record.open(&changed, &id(P)).is_err(), "{at}");
+        assert!(record.open(&bytes[..at], &id(P)).is_err(), "{at}");
     }
     assert_eq!(record.open(&bytes, &id(C)), Err(ArchiveError::Signature));
     trade(&mut world, 2, true);

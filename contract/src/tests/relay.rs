@@ -50,7 +50,9 @@ fn each_hop_changes_only_flavour_key_and_parties() {
     buy_through_chain(&mut world, 1, Mode::Direct);
     let at = |hop: usize| world.live(hop).into_iter().find(|view| view.buyer == id(hop)).unwrap();
     let keys: Vec<Key> = [0, 1, 2].map(|hop| at(hop).key).into();
-    assert!(keys[0] != keys[1] && keys[1] != keys[2] && keys[0] == Key([1; 16]));
+    assert!(keys[0] != keys[1]);
+    assert!(keys[1] != keys[2]);
+    assert!(keys[0] == Key([1; 16]));
     assert_eq!(at(0).flavour, FlavourId([6; 16]));
     assert_ne!(at(1).flavour, at(0).flavour);
     assert!([0, 1, 2].map(|hop| at(hop).partition).iter().all(|partition| *partition == cores(1)));
@@ -410,7 +412,8 @@ fn short_renewal_limits_front_contracts() {
         world.check_backing(relay);
     }
     let view = &world.live(C)[0];
-    assert!(view.renewals == 1 && view.start.until(view.end) < Span::secs(3660));
+    assert!(view.renewals == 1);
+    assert!(view.start.until(view.end) < Span::secs(3660));
 }
 
 #[test]

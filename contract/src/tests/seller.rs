@@ -397,7 +397,8 @@ fn eviction_notifies_buyer() {
     world.input(P, Input::Manager(ToContract::Evict { allocation }));
     world.deliver_all();
     assert_eq!(world.ends(1), [EndReason::Released]);
-    assert!(world.live(C).is_empty() && world.live(P).is_empty());
+    assert!(world.live(C).is_empty());
+    assert!(world.live(P).is_empty());
     world.free();
     world.deliver_all();
     assert_eq!(world.used(P), 0);

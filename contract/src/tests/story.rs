@@ -50,7 +50,8 @@ fn a_hold_is_purchased_in_a_second_exchange() {
     let mut world = World::new(Config::default());
     world.buy(order_plan(id(P), 1, Mode::Hold));
     world.deliver_all();
-    assert!(world.live(C).is_empty() && world.live(P).is_empty());
+    assert!(world.live(C).is_empty());
+    assert!(world.live(P).is_empty());
     assert_eq!(world.used(P), 1);
     for node in [C, P] {
         let held: Vec<_> = world.nodes[node].manager.reservations(world.now).collect();

@@ -247,6 +247,7 @@ mod tests {
         let bytes = Bundle::new([1; 32], []).encode();
         assert!(bundles.receive(Digest([0; 32]), bytes.clone()).is_err());
         bundles.receive(Digest::of(&bytes), bytes.clone()).unwrap();
-        assert!(bundles.load(&Digest::of(&bytes)).is_some() && !root.path().join("bundles").exists());
+        assert!(bundles.load(&Digest::of(&bytes)).is_some());
+        assert!(!root.path().join("bundles").exists());
     }
 }

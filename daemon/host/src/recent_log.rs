@@ -71,7 +71,8 @@ mod tests {
         }
         log.write_all("é".repeat(MAX_LINE).as_bytes()).unwrap();
         let lines = lines();
-        assert!(lines.starts_with("line 6\n") && lines.ends_with("…\n"), "{}", &lines[..20]);
+        assert!(lines.starts_with("line 6\n"), "{}", &lines[..20]);
+        assert!(lines.ends_with("…\n"), "{}", &lines[..20]);
         assert_eq!(lines.lines().count(), LINES);
     }
 }

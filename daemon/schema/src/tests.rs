@@ -108,7 +108,8 @@ fn responses_of_an_older_daemon_are_read_without_later_fields() {
     }));
     assert_eq!((partner.partner.dealings, partner.trouble), (Registrations::default(), None));
     let logs: Logs = read(json!({ "lines": [], "next": 4 }));
-    assert!(!logs.ended && logs.workload.is_none());
+    assert!(!logs.ended);
+    assert!(logs.workload.is_none());
 }
 
 #[test]

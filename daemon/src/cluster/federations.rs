@@ -124,7 +124,8 @@ mod tests {
     fn an_object_lists_members_and_networks() {
         let federation = islands("Activated", &[]);
         let (name, row) = object(&KEY, federation.clone());
-        assert!(name.starts_with("islands-") && name.len() == 16, "{name}");
+        assert!(name.starts_with("islands-"), "{name}");
+        assert!(name.len() == 16, "{name}");
         assert_eq!(row["spec"]["members"], json!([{"name": "alpha", "key": KEY, "initiator": true}]));
         assert_eq!(row["status"]["networks"], json!([{"name": "lab", "members": ["alpha"]}]));
         assert_ne!(

@@ -251,6 +251,7 @@ pub(super) mod tests {
     fn names_for_a_machine_with_a_long_one_fit_and_differ() {
         let machine = Machine { name: "x".repeat(56), ..mixed() };
         let names: Vec<_> = machine.gpus.iter().map(|pool| NAMES.further(&machine, pool)).collect();
-        assert!(names.iter().all(|name| name.len() <= MAX_NAME) && names[0] != names[1], "{names:?}");
+        assert!(names.iter().all(|name| name.len() <= MAX_NAME), "{names:?}");
+        assert!(names[0] != names[1], "{names:?}");
     }
 }

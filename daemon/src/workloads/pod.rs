@@ -193,7 +193,8 @@ mod tests {
         let all = hosts(orchestrator::intent::PERMITTED_HOSTS, &["a.test", "*.b.test:443", "192.0.2.1", "*"]);
         assert_eq!(all, ["a.test", "*.b.test:443", "*:80", "*:443"]);
         assert!(all.iter().all(|entry| is_host_name(entry)));
-        assert!(hosts("mail.test:25", &["*"]).is_empty() && hosts("192.0.2.1", &["*:*"]).is_empty());
+        assert!(hosts("mail.test:25", &["*"]).is_empty());
+        assert!(hosts("192.0.2.1", &["*:*"]).is_empty());
         assert_eq!(hosts("git.test:22", &["*:*"]), ["git.test:22"]);
     }
 

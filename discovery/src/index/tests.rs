@@ -203,11 +203,9 @@ fn selective_query_checks_few_offers() {
         true
     };
     let (found, more) = index.matching(OfferScope::Others, &Selector::default(), 8, usable, |_| None);
-    assert!(
-        found.len() == 8 && more && wide.get() <= EXACT_LIMIT,
-        "an unselective query must stop early: {}",
-        wide.get()
-    );
+    assert!(found.len() == 8, "an unselective query must stop early: {}", wide.get());
+    assert!(more, "an unselective query must stop early: {}", wide.get());
+    assert!(wide.get() <= EXACT_LIMIT, "an unselective query must stop early: {}", wide.get());
 }
 
 #[test]
@@ -236,7 +234,8 @@ fn query_with_many_words_checks_few_offers() {
     };
     assert_eq!(looked_at(0), (3000, false));
     let (few, more) = looked_at(4096);
-    assert!((1..=8).contains(&few) && more, "{few}: the result must be marked as incomplete");
+    assert!((1..=8).contains(&few), "{few}: the result must be marked as incomplete");
+    assert!(more, "{few}: the result must be marked as incomplete");
 }
 
 #[test]

@@ -47,7 +47,8 @@ fn tags_remove_and_replace_values() {
     let app = sample(BASE).file("compose.override.yaml", changes).runs();
     assert_eq!(app.local_ports("web"), [(Some(81), 80)]);
     assert_eq!(app.env("web"), ["D=4"]);
-    assert!(app.container("web").mounts.is_empty() && app.container("web").args.is_empty());
+    assert!(app.container("web").mounts.is_empty());
+    assert!(app.container("web").args.is_empty());
     assert_eq!(app.names(), ["web"]);
 }
 
@@ -126,6 +127,8 @@ fn services_of_other_profiles_are_ignored_with_their_errors() {
 #[test]
 fn compose_files_are_told_from_other_documents() {
     assert!(is_compose("services: {}\nconfigs:\n  a:\n    content: |\n      apiVersion: 1"));
-    assert!(is_compose("include: [b.yaml]") && is_compose("services: ["));
-    assert!(!is_compose("{ apiVersion: v1, services: [] }") && !is_compose("kind: ["));
+    assert!(is_compose("include: [b.yaml]"));
+    assert!(is_compose("services: ["));
+    assert!(!is_compose("{ apiVersion: v1, services: [] }"));
+    assert!(!is_compose("kind: ["));
 }

@@ -65,7 +65,8 @@ fn users_restarts_and_health_checks_become_fields_of_the_pod() {
     let probe = app.container("web").readiness_probe.clone().unwrap();
     assert_eq!(probe.check, Check::Command(["/bin/sh", "-c", "echo $(id)"].map(str::to_owned).to_vec()));
     assert_eq!((probe.period, probe.timeout, probe.failures), (90, 1, 3));
-    assert!(app.pod("web").open_unready && app.container("web").liveness_probe.is_none());
+    assert!(app.pod("web").open_unready);
+    assert!(app.container("web").liveness_probe.is_none());
 }
 
 #[test]
@@ -101,7 +102,8 @@ fn all_names_of_a_service_lead_to_all_its_ports() {
     let app = sample(text).runs();
     assert_eq!(app.names(), ["web", "my-db"]);
     assert_eq!(app.component("my-db").aliases, ["my_db", "shop-db", "db.example.org", "sql", "database"]);
-    assert!(app.component("my-db").workload.all_ports && app.component("web").aliases.is_empty());
+    assert!(app.component("my-db").workload.all_ports);
+    assert!(app.component("web").aliases.is_empty());
     app.has_note("the name 'web' already refers to another service");
 }
 
@@ -135,7 +137,8 @@ fn workloads_wait_for_health_and_success() {
     let app = sample(ORDERED).runs();
     assert_eq!(app.component("web").after, [("migrate".to_owned(), Condition::Succeeded)].into());
     assert_eq!(app.component("migrate").after, [("db".to_owned(), Condition::Ready)].into());
-    assert!(app.container("db").image_check && !app.container("cache").image_check);
+    assert!(app.container("db").image_check);
+    assert!(!app.container("cache").image_check);
     sample(&ORDERED.replace("db: { image: a", "db: { depends_on: [web], image: a")).is_refused(&["in a cycle"]);
 }
 

@@ -27,7 +27,8 @@ fn values_get_their_type_after_interpolation() {
     let project = web("ports: ['${PORT}:80'], read_only: '${RO}', scale: '${N}', environment: { V: 1.10, M: 0644 }");
     let app = project.file(".env", "PORT=8080\nRO=true\nN=0").runs();
     assert_eq!(app.local_ports("web"), [(Some(8080), 80)]);
-    assert!(app.container("web").read_only && app.component("web").replicas == 0);
+    assert!(app.container("web").read_only);
+    assert!(app.component("web").replicas == 0);
     assert_eq!(app.env("web"), ["M=0644", "V=1.10"]);
 }
 

@@ -70,8 +70,10 @@ fn resource_accepts_its_vendor_and_released_providers_that_state_none() {
     {
         Vendor::ALL.into_iter().for_each(|vendor| assert_eq!(accepts(resource, Some(vendor), None), vendor == own));
     }
-    assert!(accepts("nvidia.com/gpu", None, Some("Tesla-T4")) && accepts("amd.com/gpu", None, None));
-    assert!(!accepts("amd.com/gpu", None, Some("Tesla-T4")) && accepts("example.org/gpu", Some(Vendor::Amd), None));
+    assert!(accepts("nvidia.com/gpu", None, Some("Tesla-T4")));
+    assert!(accepts("amd.com/gpu", None, None));
+    assert!(!accepts("amd.com/gpu", None, Some("Tesla-T4")));
+    assert!(accepts("example.org/gpu", Some(Vendor::Amd), None));
 }
 
 #[test]
@@ -114,7 +116,8 @@ fn invalid_labels_are_refused_by_name() {
 #[test]
 fn labels_of_a_pod_without_a_gpu_are_left_out() {
     let application = converted(&deployment("nodeSelector: { nvidia.com/gpu.product: NVIDIA-L4 }", ""));
-    assert!(application.intent.place.gpu.is_empty() && notes(&application).contains("the pod doesn't request a GPU"));
+    assert!(application.intent.place.gpu.is_empty());
+    assert!(notes(&application).contains("the pod doesn't request a GPU"));
     assert!(
         refused(&annotated(&deployment("", ""), "tombolo.io/selector: gpu-model=L4")).contains("nvidia.com/gpu: 1")
     );

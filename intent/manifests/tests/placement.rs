@@ -32,10 +32,8 @@ fn well_known_labels_are_conditions_on_the_place() {
     assert_eq!(converted(&text).intent.place, expected);
     assert!(refused(&text.replace("linux", "windows")).contains("only Linux is supported"));
     let other = refused(&deployment("nodeSelector: { disktype: ssd }", ""));
-    assert!(
-        other.contains("machines have no label 'disktype'") && other.contains("tombolo.io/selector: tags=NAME"),
-        "{other}"
-    );
+    assert!(other.contains("machines have no label 'disktype'"), "{other}");
+    assert!(other.contains("tombolo.io/selector: tags=NAME"), "{other}");
     let spot = converted(&deployment("nodeSelector: { cloud.google.com/gke-spot: 'true' }", ""));
     assert!(notes(&spot).contains("left out: this label only controls how a cluster provisions its nodes"));
 }

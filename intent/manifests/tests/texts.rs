@@ -101,7 +101,8 @@ fn typing_errors_are_named_with_the_nearest_field_and_the_line() {
     let error = refused(&deployment("hostNetwrk: true", "portz: []"));
     assert!(error.contains("Deployment web: spec.template.spec.hostNetwrk: "), "{error}");
     assert!(error.contains("did you mean 'hostNetwork'? (shop.yaml, line 9)"), "{error}");
-    assert!(error.contains("containers[0].portz") && error.contains("did you mean 'ports'?"), "{error}");
+    assert!(error.contains("containers[0].portz"), "{error}");
+    assert!(error.contains("did you mean 'ports'?"), "{error}");
 }
 
 #[test]

@@ -50,7 +50,9 @@ fn values_are_in_the_bundle_and_never_in_the_intent() {
     let env = &web(&application).env;
     assert_eq!((&env[0].value, &env[1].value), (&Value::Bundled(0), &Value::Bundled(0)));
     let shown = format!("{application:?}");
-    assert!(!shown.contains("hunter") && !shown.contains("fast") && shown.contains("bundles: 1"));
+    assert!(!shown.contains("hunter"));
+    assert!(!shown.contains("fast"));
+    assert!(shown.contains("bundles: 1"));
 }
 
 #[test]

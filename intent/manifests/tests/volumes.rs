@@ -29,7 +29,8 @@ fn mounts_of_the_time_zone_are_left_out() {
         "volumes: [{ name: v, hostPath: { path: /etc/localtime } }]",
         "volumeMounts: [{ name: v, mountPath: /etc/localtime, readOnly: true }]",
     ));
-    assert!(pod(&application, "web").volumes.is_empty() && web(&application).mounts.is_empty());
+    assert!(pod(&application, "web").volumes.is_empty());
+    assert!(web(&application).mounts.is_empty());
     assert!(notes(&application).contains("the variable TZ"));
 }
 
@@ -102,7 +103,8 @@ fn tokens_of_accounts_are_left_out_with_their_mounts() {
         "volumes: [{ name: kube-api-access-x2, projected: { sources: [{ serviceAccountToken: { path: token } }] } }]",
         &format!("volumeMounts: [{{ name: kube-api-access-x2, mountPath: {path}, readOnly: true }}]"),
     ));
-    assert!(pod(&application, "web").volumes.is_empty() && web(&application).mounts.is_empty());
+    assert!(pod(&application, "web").volumes.is_empty());
+    assert!(web(&application).mounts.is_empty());
     assert!(notes(&application).contains("left out: pods have no access to a cluster's API, so they get no token"));
 }
 

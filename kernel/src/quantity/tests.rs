@@ -150,7 +150,8 @@ fn amounts_are_made_and_read_in_units_of_their_own() {
     assert_eq!(Quantity::units(u64::MAX).to_units(), i64::MAX as u64);
     assert_eq!(Quantity::from_nanos(MAX + 1), None);
     assert_eq!(Quantity::bytes(u64::MAX), Quantity::from_nanos(MAX).unwrap());
-    assert!(Quantity::default().is_zero() && !Quantity::from_nanos(1).unwrap().is_zero());
+    assert!(Quantity::default().is_zero());
+    assert!(!Quantity::from_nanos(1).unwrap().is_zero());
 }
 
 #[test]
@@ -218,7 +219,8 @@ proptest! {
         let b = Quantity::from_nanos(b).unwrap();
         if let Some(sum) = a.checked_add(b) {
             prop_assert_eq!(sum.checked_sub(b), Some(a));
-            prop_assert!(sum >= a && sum >= b);
+            prop_assert!(sum >= a);
+            prop_assert!(sum >= b);
         } else {
             prop_assert!(a.nanos() + b.nanos() > MAX);
         }

@@ -70,5 +70,6 @@ async fn lend_and_join_ask_a_person_once() {
 
     let token = ben.shell("tombolo lend --to mira 2>/dev/null", 0).await;
     let said = mira.on_terminal(&format!("tombolo join --name ben {token}"), "y").await;
-    assert!(said.contains(QUESTION) && said.contains("starts at boot"), "{said}");
+    assert!(said.contains(QUESTION), "{said}");
+    assert!(said.contains("starts at boot"), "{said}");
 }

@@ -92,10 +92,8 @@ async fn replaced_and_foreign_certificates_are_refused_and_the_operator_sees_why
         refused(&alpha.command(&["partner", "ping", "beta"]).await.unwrap(), 1, &[why, &command]);
     }
     let table = alpha.expect(&["partner", "list"]).await.unwrap();
-    assert!(
-        table.contains("Active (trouble)") && table.contains("beta: its certificate is not the expected"),
-        "{table}"
-    );
+    assert!(table.contains("Active (trouble)"), "{table}");
+    assert!(table.contains("beta: its certificate is not the expected"), "{table}");
     let no_engine = format!("unix://{}", sandbox.path().join("engine").display());
     let advice = alpha.program().arg("doctor").env("DOCKER_HOST", no_engine).output().await.unwrap().stdout;
     let advice = String::from_utf8(advice).unwrap();
@@ -113,7 +111,8 @@ async fn without_a_chain_the_operator_names_the_authority_once() {
     let (alpha, _beta) = partners(&sandbox, [&ca.issue("alpha"), &ca.issue("beta")], "").await;
     let renewed = ca.issue("beta");
     let (status, problem) = renewed.call(&alpha, &ca, "GET /library", "").await;
-    assert!(status == 401 && text(&problem, "detail").contains("includes the issuer's certificate"), "{problem}");
+    assert!(status == 401, "{problem}");
+    assert!(text(&problem, "detail").contains("includes the issuer's certificate"), "{problem}");
     let table = alpha.expect(&["partner", "list"]).await.unwrap();
     assert!(table.contains("add the authority's certificate to authorities.pem"), "{table}");
     assert!(!table.contains(&renewed.fingerprint), "the caller may be anybody: {table}");

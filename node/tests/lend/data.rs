@@ -34,7 +34,8 @@ async fn lender_deletes_the_data_of_one_workload_or_of_one_borrower() {
         Vec::from_iter(rows(&all).iter().map(|it| ["owner", "name", "state"].map(|field| text(it, field)).join(" ")))
     };
     let ended = ben.run(&["lend", "--stop", "--to", "mira"]).await;
-    assert!(ended.contains("--to mira --delete-data") && !ended.contains("allocation"), "{ended}");
+    assert!(ended.contains("--to mira --delete-data"), "{ended}");
+    assert!(!ended.contains("allocation"), "{ended}");
     assert_eq!(stored().await, ["carla three active", "mira two kept"]);
     for incomplete in ["--stop", "--to=mira"] {
         assert_eq!(ben.0.command(&["lend", incomplete, "--delete-data"]).await.unwrap().code, Some(2));
@@ -56,6 +57,7 @@ async fn eviction_of_one_replica_is_named_after_its_service() {
     until(async || rows(&ben.0.json(&["ps"]).await.unwrap()).len() == 2).await;
     let running = ben.0.json(&["ps"]).await.unwrap();
     let evicted = ben.0.json(&["evict", text(&running[1], "name")]).await.unwrap();
-    assert!(text(&running[1], "name").ends_with("-2") && !text(&evicted[0], "name").ends_with("-2"), "{evicted}");
+    assert!(text(&running[1], "name").ends_with("-2"), "{evicted}");
+    assert!(!text(&evicted[0], "name").ends_with("-2"), "{evicted}");
     ben.run(&["evict", "--undo", text(&evicted[0], "name")]).await;
 }

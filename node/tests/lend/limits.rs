@@ -43,7 +43,8 @@ async fn every_command_refuses_amounts_that_cannot_have_been_meant() {
         ("volume resize a 20", "20Gi"),
     ] {
         let output = node.command(&command.split(' ').collect::<Vec<_>>()).await.unwrap();
-        assert!(output.code != Some(0) && output.stderr.contains(suggestion), "{command}: {output:?}");
+        assert!(output.code != Some(0), "{command}: {output:?}");
+        assert!(output.stderr.contains(suggestion), "{command}: {output:?}");
     }
 }
 
@@ -99,7 +100,8 @@ async fn limit_below_the_current_use_gets_a_warning() {
     let sandbox = support::sandbox();
     let [ben, _mira] = super::loan_with_a_page(&sandbox).await;
     let terms = ben.0.command(&["lend", "--cpu", "1m", "--memory", "4Gi"]).await.unwrap().stderr;
-    assert!(terms.contains("over the limit on cpu") && !terms.contains("over the limit on memory"), "{terms}");
+    assert!(terms.contains("over the limit on cpu"), "{terms}");
+    assert!(!terms.contains("over the limit on memory"), "{terms}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -123,7 +125,8 @@ async fn lend_says_when_it_replaces_an_invitation() {
     let ben = Machine::new(&sandbox, "ben");
     let (_, first) = ben.first(&["lend", "--cpu", "1"]).await;
     let second = ben.0.command(&["lend", "--cpu", "700m"]).await.unwrap().stderr;
-    assert!(!first.contains("no longer works") && second.contains("no longer works"), "{first} {second}");
+    assert!(!first.contains("no longer works"), "{first} {second}");
+    assert!(second.contains("no longer works"), "{first} {second}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -135,7 +138,8 @@ async fn loans_tell_stored_data_from_reserved_storage() {
         "  workloads: [{ name: web, wasm: ./hello.wasm, resources: { cpu: 100m, memory: 64Mi, storage: 500Mi } }]\n";
     mira.run(&["submit", "--wait", support::intent(&sandbox, "large", spec).to_str().unwrap()]).await;
     let listed = ben.run(&["loans"]).await;
-    assert!(listed.contains("/1Gi") && listed.contains("mira is only using 0"), "{listed}");
+    assert!(listed.contains("/1Gi"), "{listed}");
+    assert!(listed.contains("mira is only using 0"), "{listed}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

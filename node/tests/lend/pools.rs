@@ -12,9 +12,11 @@ use crate::support::{self, page, refused, rows, text};
 async fn campus(sandbox: &Sandbox) -> [Machine; 3] {
     let [ben, carla, mira] = ["ben", "carla", "mira"].map(|name| Machine::new(sandbox, name));
     let (token, said) = ben.first(&["lend", "--pool", "campus", "--to", "carla", "--no-offer"]).await;
-    assert!(said.contains("campus, newly created") && said.contains("lends    nothing"), "{said}");
+    assert!(said.contains("campus, newly created"), "{said}");
+    assert!(said.contains("lends    nothing"), "{said}");
     let (_, said) = carla.first(&["join", &token, "--lend"]).await;
-    assert!(said.contains("all members of pool campus") && said.contains("--stop --pool campus"), "{said}");
+    assert!(said.contains("all members of pool campus"), "{said}");
+    assert!(said.contains("--stop --pool campus"), "{said}");
     let (_, said) = mira.first(&["join", &ben.run(&["lend", "--pool", "campus", "--to", "mira"]).await]).await;
     assert!(said.contains("lends    nothing"), "{said}");
     [ben, carla, mira]
@@ -41,11 +43,14 @@ async fn members_trade_directly_until_the_loan_to_the_pool_ends() {
 
     // Without a name, these commands mean the pool, and invite nobody.
     let lent = carla.0.json(&["lend", "--cpu", "1"]).await.unwrap();
-    assert!(lent["isPool"] == true && lent["token"].is_null() && lent["limit"]["cpu"] == "1", "{lent}");
+    assert!(lent["isPool"] == true, "{lent}");
+    assert!(lent["token"].is_null(), "{lent}");
+    assert!(lent["limit"]["cpu"] == "1", "{lent}");
     refused(&carla.0.command(&["lend", "--stop", "--to", "mira"]).await.unwrap(), 1, &["--pool campus", "suspend"]);
     let ended = carla.run(&["lend", "--stop"]).await;
     assert!(ended.contains("ended the loan to pool campus, and 1 contract"), "{ended}");
-    assert!(carla.active_contracts().await.is_empty() && loans(&carla).await.is_empty());
+    assert!(carla.active_contracts().await.is_empty());
+    assert!(loans(&carla).await.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -67,7 +72,8 @@ async fn a_receipt_verifies_offline_unless_a_figure_was_changed() {
         anybody.command(&["usage", "--verify", file.to_str().unwrap()]).await.unwrap()
     };
     let output = verify(&receipts).await;
-    assert!(output.code == Some(0) && output.stdout.contains(") lent mira ("), "{output:?}");
+    assert!(output.code == Some(0), "{output:?}");
+    assert!(output.stdout.contains(") lent mira ("), "{output:?}");
     for (field, value) in [
         ("/0/agreed/lent/coreHours", Value::from(7)),
         ("/0/sides/1/counted/borrowed/gibHours", Value::from(7)),

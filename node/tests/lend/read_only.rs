@@ -34,7 +34,8 @@ async fn settings_take_effect_in_the_same_process_until_the_file_changes_them() 
     let mut daemon = start("1").await;
     let text = fs::read_to_string(&file).unwrap();
     let said = terms(&["--price", "2EUR/h", "--reach", "a.test"]).await;
-    assert!(said.contains("file.test, a.test") && said.contains("price and reach"), "{said}");
+    assert!(said.contains("file.test, a.test"), "{said}");
+    assert!(said.contains("price and reach"), "{said}");
     assert_eq!((price().await, fs::read_to_string(&file).unwrap()), ("2".into(), text));
     assert!(daemon.try_wait().unwrap().is_none(), "a pod would end with its first process");
 

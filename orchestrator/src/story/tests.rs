@@ -298,7 +298,8 @@ fn check_skips_other_nodes_that_were_asked() {
     let other = || StepNode::Node(OTHER);
     let behind = |letter: &str| StepNode::Behind(letter.to_owned());
     let node = [(Action::OffersLookedUp, other()), (Action::ListAnswered, other())];
-    assert!(with(OrderPath::Direct, 9, &node) && with(OrderPath::Direct, 13, &node));
+    assert!(with(OrderPath::Direct, 9, &node));
+    assert!(with(OrderPath::Direct, 13, &node));
     // A second supernode that finds the same offers independently.
     let supernode = [
         (Action::OffersLookedUp, other()),
@@ -311,7 +312,8 @@ fn check_skips_other_nodes_that_were_asked() {
         (Action::ListAnswered, other()),
     ];
     for path in [OrderPath::BySupernode, OrderPath::OfSupernode, OrderPath::ThroughSupernode, OrderPath::Abroad] {
-        assert!(with(path, 7, &supernode) && with(path, 10, &supernode), "{path:?}");
+        assert!(with(path, 7, &supernode), "{path:?}");
+        assert!(with(path, 10, &supernode), "{path:?}");
     }
     // Other actions are not skipped.
     assert!(!with(OrderPath::Direct, 13, &[(Action::ReserveSent, other())]));
@@ -338,7 +340,8 @@ fn step_of_another_story_keeps_its_number() {
     // Partners and catalogues were asked, but the agreement is within the domain.
     assert!(with(OrderPath::BySupernode, 9, &[&partner[..4], &catalogue[..], &partner[4..]].concat()));
     // A catalogue was asked besides a partner.
-    assert!(with(OrderPath::Abroad, 13, &catalogue) && with(OrderPath::Abroad, 10, &catalogue));
+    assert!(with(OrderPath::Abroad, 13, &catalogue));
+    assert!(with(OrderPath::Abroad, 10, &catalogue));
     let mut recorded = OrderPath::BySupernode.steps();
     recorded.splice(9..9, partner.iter().chain(&catalogue).map(|(action, place)| (0, *action, place.clone())));
     let (story, steps) = views(&recorded, true);
@@ -377,7 +380,8 @@ fn each_reply_of_the_longest_story_carries_all_of_its_steps() {
     for path in [OrderPath::Abroad, OrderPath::Catalogue, OrderPath::ThroughSupernode] {
         let recorded = path.steps();
         let elsewhere = recorded.split(|(_, _, node)| *node == StepNode::Node(ME)).map(<[_]>::len).max().unwrap();
-        assert!(elsewhere > 7 && elsewhere < rear_proto::story::MAX_STEPS / 4, "{elsewhere}");
+        assert!(elsewhere > 7, "{elsewhere}");
+        assert!(elsewhere < rear_proto::story::MAX_STEPS / 4, "{elsewhere}");
         assert!(recorded.len() * 5 <= MAX_STEPS, "five attempts of {} steps", recorded.len());
     }
 }

@@ -151,7 +151,8 @@ mod tests {
             }
             // There is an outcome at the deadline, and it equals any earlier one.
             let last = tally(&ballot, &so_far, true);
-            prop_assert!(last.is_some() && (decided.is_none() || decided == last));
+            prop_assert!(last.is_some());
+            prop_assert!(decided.is_none() || decided == last);
         }
     }
 }

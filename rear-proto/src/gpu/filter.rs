@@ -127,7 +127,12 @@ mod tests {
         let has = |mebibytes: u64, nominal: &str| {
             has_memory(&Bounds::AtLeast(nominal.parse().unwrap()), Quantity::bytes(mebibytes << 20))
         };
-        assert!(has(23_034, "24Gi") && has(15_360, "16Gi") && has(81_559, "80Gi") && has(4864, "5Gi"));
-        assert!(!has(22_528, "24Gi") && !has(20_480, "24Gi") && !has(11_264, "12Gi"));
+        assert!(has(23_034, "24Gi"));
+        assert!(has(15_360, "16Gi"));
+        assert!(has(81_559, "80Gi"));
+        assert!(has(4864, "5Gi"));
+        assert!(!has(22_528, "24Gi"));
+        assert!(!has(20_480, "24Gi"));
+        assert!(!has(11_264, "12Gi"));
     }
 }

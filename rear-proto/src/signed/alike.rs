@@ -180,7 +180,8 @@ mod tests {
         let at = forged.len() - signature.len();
         forged[at..].copy_from_slice(&signature);
         let forged: Signed<Promise> = codec::decode(&forged).unwrap();
-        assert!(kept.open(&signer.id()).is_ok() && forged.open(&signer.id()).is_err());
+        assert!(kept.open(&signer.id()).is_ok());
+        assert!(forged.open(&signer.id()).is_err());
     }
 
     #[test]
@@ -198,6 +199,7 @@ mod tests {
         let one = || list(vec!["a".to_owned(), "b".to_owned()]);
         assert!(!Arc::ptr_eq(&one(), &one()));
         let _scope = cheap::SimulationScope::enter();
-        assert!(Arc::ptr_eq(&one(), &one()) && *one() != *list(vec!["a".to_owned()]));
+        assert!(Arc::ptr_eq(&one(), &one()));
+        assert!(*one() != *list(vec!["a".to_owned()]));
     }
 }

@@ -148,7 +148,8 @@ mod tests {
         #[test]
         fn no_signature_of_ed25519_claims_to_be_cheap(secret: [u8; 32], message: Vec<u8>) {
             let signature = Signer::from_secret(&secret).sign(&message);
-            prop_assert!(!is_simulated(&signature) && signature[63] < 32);
+            prop_assert!(!is_simulated(&signature));
+            prop_assert!(signature[63] < 32);
         }
     }
 
@@ -188,7 +189,8 @@ mod tests {
         let real = Signer::from_secret(&[1; 32]);
         let forged = sign(&real.id(), b"hello");
         let _scope = SimulationScope::enter();
-        assert!(is_simulated(&forged) && !verifies(&real.id(), b"hello", &forged));
+        assert!(is_simulated(&forged));
+        assert!(!verifies(&real.id(), b"hello", &forged));
         // The result is the same when the check is repeated, and a real signature is still valid.
         assert!(!verifies(&real.id(), b"hello", &forged));
         assert!(verifies(&real.id(), b"hello", &real.sign(b"hello")));

@@ -68,7 +68,8 @@ fn steps_of_an_acquisition_are_reported_in_order() {
     assert_eq!(plan.seller.node, node(2));
     assert_eq!(plan.partition, resources("1", "1Gi"));
     assert_eq!(plan.ceiling, rate("0.202EUR/h"));
-    assert!(plan.renew && plan.activate_within.is_none());
+    assert!(plan.renew);
+    assert!(plan.activate_within.is_none());
     check(&n.handle(signed(plan.key, 1)), "VirtualNodeAllocated PeeringStarted Peer");
     assert_eq!((n.statuses(), n.row_count(Table::Allocations)), (vec!["VirtualNode Inactive".to_owned()], 1));
     let out = n.handle(peered(1));
@@ -156,7 +157,8 @@ fn refusals_lead_to_the_next_candidate_and_then_to_a_discovery() {
     check(&out, "Failed(Storage)");
     let text = refusal_text(&out);
     assert!(text.starts_with("all 3 reservation requests were refused: "), "{text}");
-    assert!(text.contains("its disk is full") && text.contains(&node(4).short()), "{text}");
+    assert!(text.contains("its disk is full"), "{text}");
+    assert!(text.contains(&node(4).short()), "{text}");
     assert_eq!(n.manager.pending(), 0);
 }
 
@@ -247,7 +249,9 @@ fn order_keys_never_repeat() {
     n.restart();
     n.handle(acquire(SELECTOR, Mode::Direct));
     let third = placed_order(&n.handle(found(vec![candidate(2)]))).key;
-    assert!(first != second && second != third && first != third);
+    assert!(first != second);
+    assert!(second != third);
+    assert!(first != third);
 }
 
 #[test]
@@ -407,7 +411,8 @@ fn last_removed_nodes_are_remembered() {
     }
     let is_remembered =
         |number: u16| n.manager.buyer().sellers().removed().iter().any(|node| node.0[..2] == number.to_be_bytes());
-    assert!((0..1024).all(is_remembered) && !is_remembered(1024));
+    assert!((0..1024).all(is_remembered));
+    assert!(!is_remembered(1024));
 }
 
 #[test]

@@ -53,7 +53,8 @@ fn containers_are_only_offered_while_the_engine_is_ready() {
         assert!(describe(&n.handle(reserve(1, resources("1", "1Gi"), "9EUR/h"))).contains("Granted"));
 
         let out = n.handle(unusable());
-        assert!(out.len() == 1 && format!("{out:?}").contains(announcement), "{out:?}");
+        assert!(out.len() == 1, "{out:?}");
+        assert!(format!("{out:?}").contains(announcement), "{out:?}");
         assert!(n.handle(unusable()).is_empty());
         assert_eq!(kinds(&n), rest);
         assert!(describe(&n.handle(reserve(2, resources("1", "1Gi"), "9EUR/h"))).contains(answer));

@@ -119,7 +119,8 @@ fn next_seller_is_tried_with_another_key() {
     let refusal = || Refusal::new(Code::Timeout, "no response");
     let second =
         placed_order(&n.handle(Input::Manager(ToRear::Refused { request, key: first.key, refusal: refusal() })));
-    assert!(second.seller.node == node(3) && second.key != first.key);
+    assert!(second.seller.node == node(3));
+    assert!(second.key != first.key);
     check(&n.handle(Input::Manager(ToRear::Refused { request, key: second.key, refusal: refusal() })), "Err(Timeout)");
 }
 

@@ -202,7 +202,9 @@ proptest! {
         }
         world.released.sort_unstable();
         prop_assert_eq!(world.released, (1..4).map(request).collect::<Vec<_>>());
-        prop_assert!(world.ordered.is_empty() && world.held.is_empty() && world.live.is_empty());
+        prop_assert!(world.ordered.is_empty());
+        prop_assert!(world.held.is_empty());
+        prop_assert!(world.live.is_empty());
         prop_assert_eq!((n.manager.pending(), n.row_count(Table::Allocations)), (0, 0));
         prop_assert!(n.manager.buyer().has_empty_indexes());
     }

@@ -74,7 +74,8 @@ fn repeats_change_nothing() {
     check(&n.handle(close(1)), "Freed");
     // Messages for a relay's allocation have no effect on a provider's.
     n.handle(reserve(3, resources("1", "1Gi"), "1EUR/h"));
-    assert!(n.handle(forwarding(3)).is_empty() && n.handle(forward(3)).is_empty());
+    assert!(n.handle(forwarding(3)).is_empty());
+    assert!(n.handle(forward(3)).is_empty());
     assert_eq!(
         n.manager.living().map(|a| (a.role.name(), a.status)).collect::<Vec<_>>(),
         [("Node", crate::Status::Inactive)]

@@ -68,7 +68,8 @@ mod tests {
         let first = turns.take("ada").await;
         let mut second = pin!(turns.take("ada"));
         let mut other = pin!(turns.take("ben"));
-        assert!(poll!(&mut second).is_pending() && poll!(&mut other).is_pending());
+        assert!(poll!(&mut second).is_pending());
+        assert!(poll!(&mut other).is_pending());
         drop(first);
         assert!(poll!(&mut second).is_pending());
         assert!(poll!(&mut other).is_ready());

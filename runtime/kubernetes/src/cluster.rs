@@ -360,7 +360,8 @@ mod tests {
         assert_eq!(object_name("web-1"), "web-1");
         let changed = ["Web_1", "web_1", "-", "3scale", &"x".repeat(80)].map(object_name);
         for name in &changed {
-            assert!(name.len() <= MAX_NAME && name.starts_with(|it: char| it.is_ascii_lowercase()), "{name}");
+            assert!(name.len() <= MAX_NAME, "{name}");
+            assert!(name.starts_with(|it: char| it.is_ascii_lowercase()), "{name}");
             assert!(name.chars().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '-'), "{name}");
         }
         assert_ne!(changed[0], changed[1]);

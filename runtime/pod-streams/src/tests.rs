@@ -170,7 +170,8 @@ async fn browser_speaks_with_a_terminal() {
         text.push(String::from_utf8(message.to_vec()).unwrap());
     }
     assert_eq!(text[..2], ["\u{1}hello ", "\u{1}80x24"]);
-    assert!(text[2].starts_with('\u{3}') && text[2].contains("NonZeroExitCode"), "{text:?}");
+    assert!(text[2].starts_with('\u{3}'), "{text:?}");
+    assert!(text[2].contains("NonZeroExitCode"), "{text:?}");
     drop(client);
     serving.await.unwrap();
 }
@@ -298,7 +299,8 @@ async fn web_socket_closes_once_the_programs_have_closed_their_connections() {
     let client = WebSocketStream::from_raw_socket(near, Role::Client, None).await;
     // A channel has no end of its own, so the client would wait for more.
     let messages = tokio::time::timeout(Duration::from_secs(60), client.collect::<Vec<_>>()).await.unwrap();
-    assert!(messages.len() == 5 && messages[4].as_ref().unwrap().is_close(), "{messages:?}");
+    assert!(messages.len() == 5, "{messages:?}");
+    assert!(messages[4].as_ref().unwrap().is_close(), "{messages:?}");
 }
 
 #[tokio::test(start_paused = true)]

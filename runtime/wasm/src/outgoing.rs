@@ -187,10 +187,16 @@ mod tests {
     #[test]
     fn a_request_without_a_port_goes_to_that_of_its_scheme() {
         let allows = |entry: &str, uri: &str| outgoing(&[entry], 1).allows(&uri.parse().unwrap());
-        assert!(allows("h:80", "http://h/") && allows("h:80", "http://H?a=b") && allows("h:80", "http://h:80/"));
-        assert!(allows("h:443", "https://h/") && !allows("h:443", "http://h/") && !allows("h:80", "http://h:8080/"));
-        assert!(allows("[::1]:80", "http://[::1]/") && allows("::1", "http://[::1]:8080/"));
-        assert!(!allows("example.org", "http://example.org@evil.net/") && !allows("", "http://example.org/"));
+        assert!(allows("h:80", "http://h/"));
+        assert!(allows("h:80", "http://H?a=b"));
+        assert!(allows("h:80", "http://h:80/"));
+        assert!(allows("h:443", "https://h/"));
+        assert!(!allows("h:443", "http://h/"));
+        assert!(!allows("h:80", "http://h:8080/"));
+        assert!(allows("[::1]:80", "http://[::1]/"));
+        assert!(allows("::1", "http://[::1]:8080/"));
+        assert!(!allows("example.org", "http://example.org@evil.net/"));
+        assert!(!allows("", "http://example.org/"));
     }
 
     fn outgoing(allowed: &[&str], connections: usize) -> Outgoing {

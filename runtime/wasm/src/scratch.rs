@@ -194,6 +194,7 @@ mod tests {
         std::os::unix::fs::symlink(outside.path(), mine.join("link")).unwrap();
         assert!(size(&mine).unwrap() < 9000);
         sweep(root.path().to_owned(), &BTreeSet::new()).await;
-        assert!(!mine.exists() && outside.path().join("precious").exists());
+        assert!(!mine.exists());
+        assert!(outside.path().join("precious").exists());
     }
 }

@@ -103,7 +103,8 @@ fn measures_match_the_orchestrators() {
     let (world, tally, measures) = run(3, "");
     assert_eq!(tally.total, world.plan().arrivals.len() as u64);
     assert_eq!(tally.total, tally.running + tally.refused + tally.failed);
-    assert!(tally.running > 0 && tally.refused > 0, "{tally:?}");
+    assert!(tally.running > 0, "{tally:?}");
+    assert!(tally.refused > 0, "{tally:?}");
     // The orchestrators still list deleted intents, so they give an independent count.
     let managers = (0..world.count()).filter_map(|node| world.managers(node));
     let views = managers.flat_map(|it| it.orchestrator.intents().collect::<Vec<_>>());
@@ -125,12 +126,15 @@ fn measures_match_the_orchestrators() {
 fn sold_and_bought_capacity_match() {
     let (_, tally, measures) = run(5, "");
     let [rich, poor] = measures.domains.as_slice() else { panic!("the scenario has two domains") };
-    assert!(rich.sold > 100.0 && rich.bought == 0.0 && poor.sold == 0.0, "{rich:?} {poor:?}");
+    assert!(rich.sold > 100.0, "{rich:?} {poor:?}");
+    assert!(rich.bought == 0.0, "{rich:?} {poor:?}");
+    assert!(poor.sold == 0.0, "{rich:?} {poor:?}");
     // The two parties begin and end a contract some milliseconds apart.
     assert!((rich.sold - poor.bought).abs() < rich.sold * 0.03, "{rich:?} {poor:?}");
     let utilisation = &measures.series["utilisation"];
     assert!(utilisation.iter().all(|it| (0.0..=1.0).contains(it)));
-    assert!(utilisation.iter().any(|it| *it > 0.5) && utilisation.last() == Some(&0.0), "{utilisation:?}");
+    assert!(utilisation.iter().any(|it| *it > 0.5), "{utilisation:?}");
+    assert!(utilisation.last() == Some(&0.0), "{utilisation:?}");
     // Every contract has a price, and each intent that ran had at least one contract.
     assert!(measures.prices.concat().len() as u64 >= tally.running);
 }
@@ -171,6 +175,7 @@ fn only_lost_providers_interrupt_intents() {
     let (count, mean) = measures.interruptions().expect("the provider had workloads");
     assert!(count <= to_f64(tally.running), "{count} {tally:?}");
     // No intent lives longer than 30 seconds.
-    assert!(mean > 0.0 && mean < 30.0, "{mean}");
+    assert!(mean > 0.0, "{mean}");
+    assert!(mean < 30.0, "{mean}");
     assert_eq!(measures.series["interrupted"].last(), Some(&0.0));
 }

@@ -225,9 +225,11 @@ mod tests {
         assert_eq!(numbers(reorder.due(BEGIN + REORDER_WINDOW)), [3, 2, 1]);
 
         let mut delay = byzantine("delay");
-        assert!(delay.pass(BEGIN, keepalive(1)).is_none() && delay.due(BEGIN + Span::millis(999)).is_empty());
+        assert!(delay.pass(BEGIN, keepalive(1)).is_none());
+        assert!(delay.due(BEGIN + Span::millis(999)).is_empty());
         assert_eq!(numbers(delay.due(BEGIN + Span::secs(2))), [1]);
-        assert!(delay.pass(END, keepalive(2)).is_some() && delay.is_over(END));
+        assert!(delay.pass(END, keepalive(2)).is_some());
+        assert!(delay.is_over(END));
 
         let mut repeat = byzantine("repeat");
         assert!(repeat.pass(BEGIN, keepalive(1)).is_some());

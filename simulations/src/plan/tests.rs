@@ -68,7 +68,8 @@ fn arrivals_are_a_poisson_process() {
     let count = gaps.len() as f64;
     let mean = gaps.iter().sum::<f64>() / count;
     let variance = gaps.iter().map(|gap| (gap - mean).powi(2)).sum::<f64>() / count;
-    assert!((mean - 0.5).abs() < 0.01 && (variance - 0.25).abs() < 0.01, "{mean} {variance}");
+    assert!((mean - 0.5).abs() < 0.01, "{mean} {variance}");
+    assert!((variance - 0.25).abs() < 0.01, "{mean} {variance}");
     // The process has no memory: the share of gaps over one second that are also over two equals the share of all gaps
     // that are over one.
     let count_above = |least: f64| gaps.iter().filter(|gap| **gap > least).count() as f64;
@@ -86,7 +87,8 @@ fn drawn_values_are_valid() {
     assert_eq!(of(|it| it.ceiling.unwrap()), (5, 9));
     assert_eq!(of(|it| it.need.memory.to_units() % (1 << 20)), (0, 0));
     let (least, most) = of(|it| it.need.cpu.to_millis());
-    assert!((200..205).contains(&least) && (996..=1000).contains(&most), "{least} {most}");
+    assert!((200..205).contains(&least), "{least} {most}");
+    assert!((996..=1000).contains(&most), "{least} {most}");
     for arrival in &plan.arrivals {
         arrival.intent(&format!("intent-{}", arrival.number), plan.domain_of(arrival.node)).check().unwrap();
     }
@@ -108,8 +110,10 @@ fn offers_are_valid_and_match_the_shares() {
         offer.check().unwrap();
         let cpu = offer.base.cpu.to_millis();
         let memory = offer.base.memory.to_units();
-        assert!((1000..=7000).contains(&cpu) && cpu.is_multiple_of(100), "{cpu}");
-        assert!((992 << 20..=3 << 30).contains(&memory) && memory.is_multiple_of(16 << 20), "{memory}");
+        assert!((1000..=7000).contains(&cpu), "{cpu}");
+        assert!(cpu.is_multiple_of(100), "{cpu}");
+        assert!((992 << 20..=3 << 30).contains(&memory), "{memory}");
+        assert!(memory.is_multiple_of(16 << 20), "{memory}");
     }
 }
 
@@ -179,7 +183,8 @@ fn rolling_faults_strike_each_target_once() {
     let (plan, priced) = acts("[[faults]]\nkind = \"reprice\"\nevery = \"1s\"\npercent = 20\n");
     for (_, act) in priced {
         let FaultAct::Reprice { node, percent } = act else { unreachable!() };
-        assert!((80..=120).contains(&percent) && !plan.nodes[node as usize].offers.is_empty());
+        assert!((80..=120).contains(&percent));
+        assert!(!plan.nodes[node as usize].offers.is_empty());
     }
 }
 
@@ -212,14 +217,16 @@ proptest! {
         let plan = plan(scenario, seed);
         prop_assert_eq!(describe(&plan), describe(&self::plan(scenario, seed)));
         prop_assert!(describe(&plan) != describe(&self::plan(scenario, seed.wrapping_add(1))));
-        prop_assert!(plan.arrivals.is_sorted_by_key(|it| it.at) && plan.acts.is_sorted_by_key(|it| it.at));
+        prop_assert!(plan.arrivals.is_sorted_by_key(|it| it.at));
+        prop_assert!(plan.acts.is_sorted_by_key(|it| it.at));
         prop_assert!(plan.arrivals.iter().zip(0..).all(|(it, number)| it.number == number && it.at < plan.length));
         prop_assert!(plan.acts.iter().zip(0..).all(|(it, number)| it.number == number && it.at < plan.length));
         let count = plan.nodes.len() as u32;
         prop_assert_eq!(u64::from(count), scenario.nodes());
         prop_assert!(plan.arrivals.iter().all(|it| plan.nodes[it.node as usize].role == Role::Node));
         for planned in &plan.acts {
-            prop_assert!(!planned.act.struck().is_empty() && planned.act.struck().iter().all(|node| *node < count));
+            prop_assert!(!planned.act.struck().is_empty());
+            prop_assert!(planned.act.struck().iter().all(|node| *node < count));
         }
         let names: BTreeSet<_> = plan.nodes.iter().map(|node| &node.name).collect();
         prop_assert_eq!(names.len(), plan.nodes.len());
@@ -262,7 +269,8 @@ proptest! {
         for planned in &trimmed.acts {
             let before = &whole.acts[planned.number as usize];
             prop_assert_eq!((before.at, before.fault, before.act.name()), (planned.at, planned.fault, planned.act.name()));
-            prop_assert!(planned.at < trimmed.length && trim.acts.as_ref().is_none_or(|it| it.contains(&planned.number)));
+            prop_assert!(planned.at < trimmed.length);
+            prop_assert!(trim.acts.as_ref().is_none_or(|it| it.contains(&planned.number)));
             if !matches!(scenario.faults[planned.fault].when, crate::scenario::Schedule::At(_)) {
                 let before: BTreeSet<_> = names(&whole, before).into_iter().collect();
                 prop_assert!(names(&trimmed, planned).iter().all(|name| before.contains(name)));

@@ -136,7 +136,8 @@ fn report_has_all_plots_and_is_self_contained() {
     ] {
         assert!(page.contains(&format!("<figcaption><b>{title}</b>")), "{title}");
     }
-    assert!(page.contains("<pre>tombolo sim city --seed 7</pre>") && page.contains("Passed"));
+    assert!(page.contains("<pre>tombolo sim city --seed 7</pre>"));
+    assert!(page.contains("Passed"));
     // With digests there are a quarter of the LIST requests, and the table shows it.
     assert!(
         page.contains(">10</td><td class=\"n\">40</td><td class=\"n\">−75 %</td>"),
@@ -162,7 +163,8 @@ fn page_names_faults_as_scenarios_do() {
     assert!(page.contains("skewed-clock"));
     // Programs that read the data rely on its own words.
     let fault = &data["runs"][0]["measures"]["faults"][2];
-    assert!(fault["kind"] == "skew" && fault.get("name").is_none(), "{fault}");
+    assert!(fault["kind"] == "skew", "{fault}");
+    assert!(fault.get("name").is_none(), "{fault}");
 }
 
 #[test]
@@ -179,8 +181,11 @@ fn names_and_violations_are_escaped_in_reports() {
     run.measures.refusals.insert(nasty.to_owned(), 500);
     run.trace_hash = nasty.to_owned();
     let (page, _) = written(&[run], None, nasty);
-    assert!(!page.contains("<script") && !page.contains("</script") && !page.contains("alert(\"1\")"));
-    assert!(page.contains("1 violation") && page.contains("12.3 s"));
+    assert!(!page.contains("<script"));
+    assert!(!page.contains("</script"));
+    assert!(!page.contains("alert(\"1\")"));
+    assert!(page.contains("1 violation"));
+    assert!(page.contains("12.3 s"));
     assert_eq!(page.matches("<svg").count(), page.matches("</svg>").count());
 }
 
@@ -197,7 +202,9 @@ fn report_details_the_first_failed_run() {
         detail: "cpu 5 taken of 4".to_owned(),
     });
     let (page, data) = written(&runs, None, "");
-    assert!(page.contains("seed 101") && page.contains("2 of 3 passed") && page.contains("cpu 5 taken of 4"));
+    assert!(page.contains("seed 101"));
+    assert!(page.contains("2 of 3 passed"));
+    assert!(page.contains("cpu 5 taken of 4"));
     assert_eq!(data["runs"].as_array().unwrap().len(), 3);
     assert!(!page.contains("<pre>"));
 }
@@ -224,6 +231,7 @@ fn report_of_hundreds_of_domains_is_small() {
     };
     run.measures.faults = (0..500).map(fault).collect();
     let (page, _) = written(&[run], None, "tombolo sim many");
-    assert!(page.contains("24 of the 300 domains") && page.contains("too many to mark"));
+    assert!(page.contains("24 of the 300 domains"));
+    assert!(page.contains("too many to mark"));
     assert!(page.len() < 10 << 20, "{} bytes", page.len());
 }

@@ -44,7 +44,8 @@ fn panic_is_reported_as_a_violation() {
         Ok(outcome(seed, &[]))
     };
     let failed = search_with(&run, 0..9, 2, &mut going).unwrap().failed.unwrap();
-    assert!(failed.violation.what.starts_with("panic at ") && failed.violation.what.contains("search/tests.rs:"));
+    assert!(failed.violation.what.starts_with("panic at "));
+    assert!(failed.violation.what.contains("search/tests.rs:"));
     assert!(failed.violation.detail.contains("the fourth"), "{}", failed.violation.detail);
     assert_eq!((failed.violation.at_ms, failed.outcome.seed, failed.outcome.events), (3000, 4, 77));
 }

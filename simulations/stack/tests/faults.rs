@@ -23,7 +23,8 @@ fn consumer(plan: &PlanBuilder) -> &'static str {
 }
 
 fn ran(intent: &IntentOutcome, seed: u64) {
-    assert!(intent.ran_at_ms.is_some() && intent.page.is_some(), "seed {seed}: {intent:?}");
+    assert!(intent.ran_at_ms.is_some(), "seed {seed}: {intent:?}");
+    assert!(intent.page.is_some(), "seed {seed}: {intent:?}");
 }
 
 #[test]

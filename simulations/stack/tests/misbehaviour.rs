@@ -23,7 +23,8 @@ fn costs(world: &str) -> Costs {
     let scenario = Scenario::read("test", &format!("{world}{SETTINGS}")).unwrap();
     let outcome = stack::run(&SimulationInput::of(&scenario, 1, &Trim::default()).unwrap(), 1, None).unwrap().outcome;
     let costs = outcome.measures.misbehaviour.unwrap();
-    assert!(outcome.violations.is_empty() && costs.compared >= 4, "{:#?}\n{costs:#?}", outcome.violations);
+    assert!(outcome.violations.is_empty(), "{:#?}\n{costs:#?}", outcome.violations);
+    assert!(costs.compared >= 4, "{:#?}\n{costs:#?}", outcome.violations);
     costs
 }
 
@@ -52,7 +53,8 @@ fn a_hoarder_is_rated_for_it_and_others_still_get_capacity() {
 domains = [{ name = "home", nodes = 3, offering = 0.3, cpu = "16" }]
 misbehaviour = [{ who = "home/2", kind = "hoard", costs = "20s" }]"#,
     );
-    assert!(costs.nodes[0].unused > 0 && is_doubted(&costs.nodes[0]), "{costs:#?}");
+    assert!(costs.nodes[0].unused > 0, "{costs:#?}");
+    assert!(is_doubted(&costs.nodes[0]), "{costs:#?}");
 }
 
 #[test]
@@ -67,5 +69,6 @@ misbehaviour = [
     { who = "other/s1", kind = "delay", late = "0s..500ms", costs = "7s" },
 ]"#,
     );
-    assert!(costs.nodes[0].offers > 0 && costs.nodes[0].rows > 0, "{costs:#?}");
+    assert!(costs.nodes[0].offers > 0, "{costs:#?}");
+    assert!(costs.nodes[0].rows > 0, "{costs:#?}");
 }

@@ -114,7 +114,8 @@ fn check_lengths(world: &mut World) {
 fn timers_keep_their_length_after_a_correction() {
     let mut world = world(1);
     live_ahead(&mut world);
-    assert!(is_held(&world) && ALL.iter().all(|node| left_behind(&world, *node).len() > 10));
+    assert!(is_held(&world));
+    assert!(ALL.iter().all(|node| left_behind(&world, *node).len() > 10));
     ALL.into_iter().for_each(|node| world.jump(node, OFF, true));
     check_lengths(&mut world);
 }
@@ -168,7 +169,8 @@ fn failed_intent_names_the_wrong_clock() {
     let reason = world.managers_of(1).orchestrator.intent(&id(1)).unwrap().reason.unwrap_or_default();
     let status = warnings(&world, 1);
     let trouble = "this node's clock is 2h ahead of the clocks of 2 of 2 connected nodes";
-    assert!(reason.contains(trouble) && reason.contains("NTP"), "{reason}");
+    assert!(reason.contains(trouble), "{reason}");
+    assert!(reason.contains("NTP"), "{reason}");
     assert!(status.contains(trouble), "{status}");
     let other = warnings(&world, 0);
     assert!(other.contains("is 2h ahead of this node's clock, so the two nodes can't reserve"), "{other}");

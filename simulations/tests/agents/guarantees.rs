@@ -89,7 +89,8 @@ fn capacity_is_guaranteed_once_across_zones() {
     assert_eq!(share(&mut world, "wide-zone", ONE, 2), Ok(CommandResult::Done));
     let refusal = share(&mut world, "wide-zone", OTHER, 2).unwrap_err();
     let text = refusal.text();
-    assert!(refusal.code() == Code::Closed && text.contains("cpu 2 wanted, 0 left"), "{text}");
+    assert!(refusal.code() == Code::Closed, "{text}");
+    assert!(text.contains("cpu 2 wanted, 0 left"), "{text}");
     assert!(text.contains("cpu 2 to domain-0 in zone wide-zone"), "{text}");
     // The other zone has one more core.
     let refusal = share(&mut world, "both-nodes", OTHER, 2).unwrap_err();

@@ -130,7 +130,8 @@ fn restart_at_each_step(victim: NodeNo, restart: Restart) {
         }
         check_ended(&mut world);
     }
-    assert!(moments > 8 && succeeded > 2, "the job succeeded too seldom: {moments} moments, {succeeded} successes");
+    assert!(moments > 8, "the job succeeded too seldom: {moments} moments, {succeeded} successes");
+    assert!(succeeded > 2, "the job succeeded too seldom: {moments} moments, {succeeded} successes");
     assert!(lost <= 3, "too many logs were lost: {lost}");
 }
 

@@ -286,7 +286,8 @@ fn malicious_requests_harm_no_other_node() {
         for seen in [Code::NotAStep, Code::KeyReused, Code::Expired, Code::ClockSkew, Code::Closed, Code::NotFound] {
             assert!(codes.contains_key(seen.name()), "refusal {} must occur: {codes:?}", seen.name());
         }
-        assert!(codes["contracts"] > 100 && codes["holds"] > 100, "{codes:?}");
+        assert!(codes["contracts"] > 100, "{codes:?}");
+        assert!(codes["holds"] > 100, "{codes:?}");
     }
 }
 

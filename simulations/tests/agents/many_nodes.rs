@@ -143,6 +143,7 @@ fn third_domain_sells_with_resale() {
         world.managers_of(1).orchestrator.intents().filter(|view| view.phase == Phase::Running).collect();
     let providers: Vec<_> =
         running.iter().map(|view| Some(world.provider_of(1, view.workloads[0].contract?)?.0)).collect();
-    assert!(providers.contains(&Some(3)) && providers.contains(&Some(5)), "{providers:?}");
+    assert!(providers.contains(&Some(3)), "{providers:?}");
+    assert!(providers.contains(&Some(5)), "{providers:?}");
     world.check_quiet();
 }

@@ -140,7 +140,8 @@ fn a_database_that_loses_its_room_in_a_resize_can_wait_or_move() {
         db.world.submit(1, id(2), intent("rival", 8, Span::secs(300)));
         db.run(Span::secs(60));
         let problem = db.view().standing.problem.unwrap();
-        assert!(problem.contains("full") && problem.contains("`tombolo move db --to DOMAIN`"), "{problem}");
+        assert!(problem.contains("full"), "{problem}");
+        assert!(problem.contains("`tombolo move db --to DOMAIN`"), "{problem}");
         if moves {
             db.move_to(2);
         } else {

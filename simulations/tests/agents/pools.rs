@@ -70,7 +70,8 @@ fn form_pool(count: usize) {
         };
         while (0..world.count()).filter(|node| knows_all(&world, *node)).count() < labs {
             world.run(world.now() + Span::millis(50), u64::MAX);
-            assert!(world.age() < scenario.length && world.violations().is_empty(), "{:?}", world.violations());
+            assert!(world.age() < scenario.length, "{:?}", world.violations());
+            assert!(world.violations().is_empty(), "{:?}", world.violations());
         }
         let Traffic { last_join, messages } = traffic.take();
         let took = world.now().since(last_join);

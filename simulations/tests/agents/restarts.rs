@@ -52,10 +52,8 @@ fn restart_at_each_step(victim: NodeNo, limit: Span) {
             world.run(Span::millis(1));
         }
         if world.managers(victim).is_some() {
-            assert!(
-                after > 7 && failed <= 2,
-                "too few moments or too many failures: {after} moments, {failed} failures"
-            );
+            assert!(after > 7, "too few moments or too many failures: {after} moments, {failed} failures");
+            assert!(failed <= 2, "too few moments or too many failures: {after} moments, {failed} failures");
             return;
         }
         world.run(AWAY);

@@ -135,10 +135,9 @@ fn tasks_that_must_not_repeat_run_at_most_once_despite_crashes() {
         let _repeat = PrintsRepeat { seed };
         for worker in [true, false] {
             let (mut world, tasks) = with_crashes(seed, &TaskLoad { once: true, ..load(60, worker) });
-            assert!(
-                tasks.succeeded + tasks.failed == 60 && tasks.succeeded >= 40 && world.task_runs() <= 60,
-                "{tasks:?}"
-            );
+            assert!(tasks.succeeded + tasks.failed == 60, "{tasks:?}");
+            assert!(tasks.succeeded >= 40, "{tasks:?}");
+            assert!(world.task_runs() <= 60, "{tasks:?}");
             check_quiet(&mut world);
         }
     }

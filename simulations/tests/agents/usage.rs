@@ -96,6 +96,7 @@ fn sums_are_exact_after_a_hundred_thousand_contracts() {
         let sums: Vec<_> = world.managers(node).unwrap().contract.usage().sums(world.now(), Day::ALL).collect();
         let contracts: usize = sums.iter().map(|(.., sum)| sum.ended).sum();
         println!("{}: {contracts} contracts in {} rows, {} starts", world.name(node), sums.len(), world.starts(node));
-        assert!(contracts >= 100_000 && sums.len() == 2);
+        assert!(contracts >= 100_000);
+        assert!(sums.len() == 2);
     }
 }

@@ -177,7 +177,8 @@ fn second_supernode_shows_the_zone_under_the_first_ones_name() {
     }
     let providers: Vec<_> =
         world.managers_of(SC).discovery.candidates(world.now()).map(|it| it.flavour.provider.node).collect();
-    assert!(!providers.is_empty() && providers.iter().all(|node| *node == supernode), "{providers:?}");
+    assert!(!providers.is_empty(), "{providers:?}");
+    assert!(providers.iter().all(|node| *node == supernode), "{providers:?}");
     let refusal = world.operate(OTHER, OperatorCommand::TakeOver(supernode)).unwrap_err();
     assert!(refusal.text().contains("remove it first"), "{refusal:?}");
     // The issuer can't be removed, and it is the first node of its domain; so the next test uses another supernode.

@@ -108,7 +108,8 @@ fn a_scenario_is_read_in_the_encoding_of_its_file_and_up_to_a_limit() {
     let _ = child.stdin.take().unwrap().write_all(&vec![b'#'; 3 << 20]);
     let output = child.wait_with_output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(stderr.contains("standard input") && stderr.contains("exceeds the limit"), "{stderr}");
+    assert!(stderr.contains("standard input"), "{stderr}");
+    assert!(stderr.contains("exceeds the limit"), "{stderr}");
     assert_eq!(output.status.code(), Some(2));
 }
 
@@ -148,7 +149,8 @@ fn the_shipped_scenarios_are_listed_with_their_stories_and_their_texts_can_be_ha
     let dir = tempfile::tempdir().unwrap();
     let (code, list) = json(dir.path(), "");
     let list = list.as_array().unwrap();
-    assert!(code == Some(0) && list.len() >= 14);
+    assert!(code == Some(0));
+    assert!(list.len() >= 14);
     assert!(list.iter().all(|it| it["story"].as_str().is_some_and(|story| story.ends_with('.'))));
     let text = sim(dir.path(), "quiet-city --text");
     fs::write(dir.path().join("mine.toml"), text.stdout).unwrap();
@@ -164,10 +166,8 @@ fn a_job_trace_is_read_from_the_folder_of_its_scenario() {
     write("town.toml", "length = '1m'\ndomains = [{ name = 'town', nodes = 1 }]\nreplay = { file = 'jobs.csv' }");
     let assert_refused = |flags: &str, error: &str| {
         let output = sim(dir.path(), &format!("site/town.toml {flags}"));
-        assert!(
-            output.status.code() == Some(2) && String::from_utf8_lossy(&output.stderr).contains(error),
-            "{output:?}"
-        );
+        assert!(output.status.code() == Some(2), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains(error), "{output:?}");
     };
     assert_refused("", "cannot replay site/jobs.csv");
     write("jobs.csv", "submitted,group,gpus,seconds\n0,city,1,5");

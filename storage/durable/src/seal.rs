@@ -62,9 +62,11 @@ mod tests {
         let sealed = |digest| is_sealed(&fs::metadata(&path).unwrap(), digest);
         fs::write(&path, "heart").unwrap();
         assert!(!sealed(digest));
-        assert!(has_digest(&path, digest).unwrap() && sealed(digest));
+        assert!(has_digest(&path, digest).unwrap());
+        assert!(sealed(digest));
         assert!(!has_digest(&path, Digest::of(b"lungs")).unwrap());
         fs::write(&path, "hearT").unwrap();
-        assert!(!sealed(digest) && !has_digest(&path, digest).unwrap());
+        assert!(!sealed(digest));
+        assert!(!has_digest(&path, digest).unwrap());
     }
 }

@@ -62,7 +62,8 @@ async fn a_local_program_waits_until_a_connection_is_idle() {
     third.write_u8(1).await.unwrap();
     assert!(places.enter(local).await.is_some());
     assert_eq!(clock::now() - start, PATIENCE.later);
-    assert!(used.write_u8(1).await.is_err() && third.write_u8(1).await.is_ok());
+    assert!(used.write_u8(1).await.is_err());
+    assert!(third.write_u8(1).await.is_ok());
 }
 
 #[tokio::test(start_paused = true)]

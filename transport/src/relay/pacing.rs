@@ -292,7 +292,8 @@ mod tests {
             // In virtual time.
             sleep(Duration::from_millis(10)).await;
             let queued = sent.load(Ordering::Relaxed) - read * UNIT;
-            assert!(queued < PER_SECOND / 2 && (read < 100 || queued > PER_SECOND / 8), "{queued} after {read}");
+            assert!(queued < PER_SECOND / 2, "{queued} after {read}");
+            assert!(read < 100 || queued > PER_SECOND / 8, "{queued} after {read}");
         }
     }
 

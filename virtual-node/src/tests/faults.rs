@@ -20,7 +20,8 @@ async fn run_pod_with(fault: Fault, methods: &'static [&'static str]) {
     let id = cluster.id("web");
     cluster.delete(&format!("{PODS}/web"));
     cluster.until_released().await;
-    assert!(cluster.pod("web").is_none() && !cluster.runs(id));
+    assert!(cluster.pod("web").is_none());
+    assert!(!cluster.runs(id));
     let state = cluster.agent.state();
     assert_eq!((state.starts.len(), &state.evicted[..]), (1, &[][..]), "it starts once, and ends before its node");
 }

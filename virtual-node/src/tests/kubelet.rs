@@ -137,14 +137,16 @@ async fn metrics_server_reads_the_usage_of_remote_pods() {
     let (status, text) = get(&cluster, ADMIN, "/metrics/resource").await;
     let labels = r#"{container="main",namespace="shop",pod="web"}"#;
     for expected in ["container_cpu_usage_seconds_total{} 1.500000000 ", "container_memory_working_set_bytes{} 4096 "] {
-        assert!(status == 200 && text.contains(&expected.replace("{}", labels)), "{text}");
+        assert!(status == 200, "{text}");
+        assert!(text.contains(&expected.replace("{}", labels)), "{text}");
     }
     // Each virtual node has a path with its own pods, or metrics servers would get each pod several times.
     let node = cluster.api.find(&cluster.node()).unwrap();
     let path = node["metadata"]["annotations"]["metrics.k8s.io/resource-metrics-path"].as_str().unwrap();
     assert!(get(&cluster, ADMIN, path).await.1.contains(labels));
     let (status, other) = get(&cluster, ADMIN, "/metrics/resource/another-node").await;
-    assert!(status == 200 && !other.contains(labels), "{other}");
+    assert!(status == 200, "{other}");
+    assert!(!other.contains(labels), "{other}");
     // Prometheus' operator reads these of each node, and reports one that lacks them.
     for path in ["/metrics", "/metrics/cadvisor", "/metrics/probes"] {
         assert_eq!(get(&cluster, GUEST, path).await.0, 403);

@@ -200,7 +200,8 @@ async fn denied_slice_is_given_up_with_its_reason_and_the_next_contract_does_wit
     cluster.until_gone(&slice).await;
     assert!(cluster.has_event("web", "denied the contract's ResourceSlice: other amounts"));
     cluster.until_running("web").await;
-    assert!(cluster.has_event("web", "did not create a node for the last contract") && purchases(&cluster) == 1);
+    assert!(cluster.has_event("web", "did not create a node for the last contract"));
+    assert!(purchases(&cluster) == 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -233,7 +234,8 @@ async fn pod_gets_a_node_of_this_program_and_the_reason_if_liqo_cannot_run_it() 
         cluster.restart().await;
         offload(&cluster, "web");
         cluster.until_running("web").await;
-        assert!(cluster.has_event("web", reason) && purchases(&cluster) == 0, "{reason}");
+        assert!(cluster.has_event("web", reason), "{reason}");
+        assert!(purchases(&cluster) == 0, "{reason}");
     }
     let cluster = peered().await;
     cluster.create("web");
@@ -266,7 +268,8 @@ async fn pod_that_liqo_never_starts_does_not_keep_its_contract() {
     make_node(&cluster, &slice).await;
     let _kubelet = Kubelet::start(cluster.api.clone());
     until_ended(&cluster, &slice).await;
-    assert!(cluster.has_event("web", "Liqo has not started the pod") && cluster.pod("web").is_none());
+    assert!(cluster.has_event("web", "Liqo has not started the pod"));
+    assert!(cluster.pod("web").is_none());
     offload(&cluster, "next");
     cluster.until("Liqo gets no second try", || cluster.has_event("next", "did not start one of its pods")).await;
 }

@@ -65,7 +65,8 @@ async fn deletion_of_a_nodes_intent_ends_its_pods_first() {
     assert!(cluster.api.find(&claim).is_some(), "its capacity is still in use");
     cluster.agent.find_provider();
     cluster.until_gone(&claim).await;
-    assert!(!cluster.runs(id) && cluster.pod("web").is_none());
+    assert!(!cluster.runs(id));
+    assert!(cluster.pod("web").is_none());
     assert_eq!(cluster.agent.state().evicted, [""; 0]);
 }
 
@@ -93,5 +94,6 @@ async fn removal_of_the_kind_releases_no_intent() {
     });
     cluster.api.paths(INTENTS).iter().for_each(|path| cluster.delete(path));
     cluster.until("the program has seen both deletions", || count.load(Ordering::Relaxed) >= 2).await;
-    assert!(cluster.runs(cluster.id("web")) && cluster.api.find(&cluster.node()).is_some());
+    assert!(cluster.runs(cluster.id("web")));
+    assert!(cluster.api.find(&cluster.node()).is_some());
 }

@@ -18,7 +18,8 @@ async fn node_renews_its_lease() {
     let versions = cluster.api.versions(&lease);
     assert_eq!(versions[0]["metadata"]["ownerReferences"][0]["uid"], node["metadata"]["uid"]);
     let times: Vec<_> = versions.iter().map(|lease| lease["spec"]["renewTime"].as_str().unwrap()).collect();
-    assert!(times.is_sorted() && times[0] < times[3], "{times:?}");
+    assert!(times.is_sorted(), "{times:?}");
+    assert!(times[0] < times[3], "{times:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -35,7 +36,8 @@ async fn node_whose_contract_ends_is_drained_and_removed() {
     let id = cluster.id("web");
     cluster.agent.end_contracts();
     cluster.until_released().await;
-    assert!(cluster.pod("web").is_none() && !cluster.runs(id));
+    assert!(cluster.pod("web").is_none());
+    assert!(!cluster.runs(id));
     assert_eq!(cluster.agent.state().evicted, [""; 0], "its pods end before");
 }
 
@@ -46,7 +48,8 @@ async fn deleted_node_stays_until_its_pods_have_ended() {
     cluster.agent.lose_provider();
     cluster.delete(&node);
     cluster.until("its pod is being stopped", || cluster.agent.state().lost_stops >= 2).await;
-    assert!(cluster.api.find(&node).is_some() && cluster.pod("web").is_some());
+    assert!(cluster.api.find(&node).is_some());
+    assert!(cluster.pod("web").is_some());
     cluster.agent.find_provider();
     cluster.until_released().await;
     assert_eq!(cluster.agent.state().evicted, [""; 0]);
@@ -60,7 +63,8 @@ async fn finalizers_of_others_keep_the_node_after_its_release() {
     cluster.delete(&node);
     let finalizers = || cluster.api.find(&node).unwrap()["metadata"]["finalizers"].clone();
     cluster.until("only the other finalizer is left", || finalizers() == json!(["cloud/disk"])).await;
-    assert!(cluster.pod("web").is_none() && cluster.agent.state().claims.is_empty());
+    assert!(cluster.pod("web").is_none());
+    assert!(cluster.agent.state().claims.is_empty());
 }
 
 #[tokio::test(start_paused = true)]

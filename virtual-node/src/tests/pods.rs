@@ -82,7 +82,8 @@ async fn deleted_pod_stays_until_its_provider_has_stopped_it() {
     cluster.agent.lose_provider();
     cluster.delete(&format!("{PODS}/web"));
     cluster.until("the stop is repeated", || cluster.agent.state().lost_stops >= 3).await;
-    assert!(cluster.pod("web").is_some() && cluster.runs(id));
+    assert!(cluster.pod("web").is_some());
+    assert!(cluster.runs(id));
     cluster.agent.find_provider();
     cluster.until_gone(&format!("{PODS}/web")).await;
     assert!(!cluster.runs(id));

@@ -75,6 +75,8 @@ async fn random_events_leave_no_pod_behind() {
         let state = cluster.agent.state();
         let left =
             (cluster.api.paths(PODS), state.running.keys().collect::<Vec<_>>(), state.pods.keys().collect::<Vec<_>>());
-        assert!(left.0.is_empty() && left.1.is_empty() && left.2.is_empty(), "seed {seed}: {left:?}");
+        assert!(left.0.is_empty(), "seed {seed}: {left:?}");
+        assert!(left.1.is_empty(), "seed {seed}: {left:?}");
+        assert!(left.2.is_empty(), "seed {seed}: {left:?}");
     }
 }

@@ -78,7 +78,8 @@ async fn successor_of_the_same_name_keeps_its_entry() {
     cluster.until("the provider has stopped the first one", || !cluster.runs(before)).await;
     cluster.until("the node forgets the stop", || !remembers_stop(&cluster)).await;
     let known = pods.find("shop", "web").unwrap();
-    assert!(known.id == cluster.id("web") && known.id != before);
+    assert!(known.id == cluster.id("web"));
+    assert!(known.id != before);
 }
 
 /// Deletes the pod as `kubectl delete --force` does.

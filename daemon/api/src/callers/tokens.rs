@@ -299,7 +299,8 @@ mod tests {
         let body =
             |name: &str| TokenBody { name: name.to_owned(), user: None, scope: Scope::Read, ttl: Some(Span::secs(60)) };
         let NewToken { token, .. } = tokens.create(body("wall"), None).unwrap();
-        assert!(tokens.create(body("wall"), None).is_err() && tokens.create(body(" "), None).is_err());
+        assert!(tokens.create(body("wall"), None).is_err());
+        assert!(tokens.create(body(" "), None).is_err());
         assert!(!std::fs::read_to_string(folder.path().join("tokens.json")).unwrap().contains(&token));
         let scope = |tokens: &Tokens, sent: &str| tokens.caller(sent).map(|caller| caller.scope);
         assert_eq!(scope(&tokens, "admin"), Some(Scope::Admin));

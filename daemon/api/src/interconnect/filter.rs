@@ -98,6 +98,7 @@ mod tests {
             let shown = Filter::read(wanted.to_string().as_bytes()).unwrap().of(rows.clone());
             assert_eq!(shown.as_array().map(Vec::len), Some(count), "{wanted}");
         }
-        assert!(Filter::read(b" ").is_ok() && Filter::read(b"[]").is_err());
+        assert!(Filter::read(b" ").is_ok());
+        assert!(Filter::read(b"[]").is_err());
     }
 }

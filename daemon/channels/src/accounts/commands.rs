@@ -215,7 +215,8 @@ mod tests {
             (command("text.sh"), "chmod +x text.sh"),
         ] {
             let why = result.unwrap_err();
-            assert!(why.contains(part) && !why.contains("s3cret"), "{why}");
+            assert!(why.contains(part), "{why}");
+            assert!(!why.contains("s3cret"), "{why}");
         }
     }
 
@@ -228,7 +229,8 @@ mod tests {
         fs::set_permissions(&program, fs::Permissions::from_mode(0o700)).unwrap();
         let contract = ContractId([7; 16]);
         let failure = run(&program, contract).await.unwrap_err();
-        assert!(failure.contains('3') && !failure.contains("s3cret"), "{failure}");
+        assert!(failure.contains('3'), "{failure}");
+        assert!(!failure.contains("s3cret"), "{failure}");
         fs::write(folder.path().join("ready"), "").unwrap();
         assert_eq!(run(&program, contract).await.unwrap(), format!("ID={contract}\n"));
         assert!(run(&folder.path().join("none"), contract).await.is_err());

@@ -230,10 +230,8 @@ mod tests {
     #[tokio::test]
     async fn an_http_client_gets_an_error_page_with_the_reason() {
         let page = error_page(b"GET / HTTP/1.1\r\nHost: web\r\n\r\n", WorkloadError::Unavailable).await;
-        assert!(
-            page.starts_with("HTTP/1.1 503 Service Unavailable\r\n") && page.contains("retry-after: 1\r\n"),
-            "{page}"
-        );
+        assert!(page.starts_with("HTTP/1.1 503 Service Unavailable\r\n"), "{page}");
+        assert!(page.contains("retry-after: 1\r\n"), "{page}");
         assert!(page.ends_with("\r\n\r\nthe workload cannot be reached: nobody is there\n"), "{page}");
         let page = error_page(b"POST / HTTP/1.1\r\n", WorkloadError::Lost).await;
         assert!(page.starts_with("HTTP/1.1 502 Bad Gateway\r\n"), "{page}");

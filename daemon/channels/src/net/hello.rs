@@ -65,17 +65,15 @@ mod tests {
     async fn waiting_succeeds_only_with_a_timely_hello() {
         let hellos = HelloTracker::default();
         let peer = NodeId([1; 32]);
-        assert!(
-            !hellos.awaits_hello(&peer) && !hellos.wait(&peer).await,
-            "must not wait for a peer that is not connected"
-        );
+        assert!(!hellos.awaits_hello(&peer), "must not wait for a peer that is not connected");
+        assert!(!hellos.wait(&peer).await, "must not wait for a peer that is not connected");
         hellos.connected(peer);
-        assert!(
-            hellos.awaits_hello(&peer) && !hellos.wait_for(&peer, Duration::ZERO).await,
-            "must time out without a HELLO"
-        );
+        assert!(hellos.awaits_hello(&peer), "must time out without a HELLO");
+        assert!(!hellos.wait_for(&peer, Duration::ZERO).await, "must time out without a HELLO");
         let (arrived, ()) = tokio::join!(hellos.wait(&peer), async { hellos.hello_received(&peer) });
-        assert!(arrived && !hellos.awaits_hello(&peer) && hellos.wait(&peer).await);
+        assert!(arrived);
+        assert!(!hellos.awaits_hello(&peer));
+        assert!(hellos.wait(&peer).await);
         hellos.disconnected(&peer);
         hellos.connected(peer);
         let (arrived, ()) = tokio::join!(hellos.wait(&peer), async { hellos.disconnected(&peer) });

@@ -125,7 +125,8 @@ mod tests {
         let addresses = texts(&["/ip4/127.0.0.1/tcp/1", "/ip6/::1/tcp/2"]);
         assert!(last(&file).is_empty(), "must be empty before the first run");
         std::fs::write(&file, "").unwrap();
-        assert!(last(&file).is_empty() && file.exists(), "an empty file must not count as damaged");
+        assert!(last(&file).is_empty(), "an empty file must not count as damaged");
+        assert!(file.exists(), "an empty file must not count as damaged");
         remember(&file, &addresses);
         assert_eq!(last(&file), addresses);
         remember(&file, &texts(&["/ip6/::1/tcp/2", "/ip4/10.0.0.1/tcp/1"]));

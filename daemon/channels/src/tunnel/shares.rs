@@ -81,7 +81,8 @@ mod tests {
         assert_eq!(first.len(), 96, "a single contract must get three quarters of the streams");
         let second = fill(&shares, [HERE, THERE]);
         let third = fill(&shares, [NodeId([3; 32]), THERE]);
-        assert!(second.len() >= 16 && third.len() >= 4, "{} {}", second.len(), third.len());
+        assert!(second.len() >= 16, "{} {}", second.len(), third.len());
+        assert!(third.len() >= 4, "{} {}", second.len(), third.len());
         drop(first);
         assert!(fill(&shares, [HERE, THERE]).len() > 32, "released streams must be available again");
         assert_eq!(

@@ -254,7 +254,8 @@ mod tests {
         assert_eq!(table(&untouched), table(&Config::default()), "as written");
         let all = Config::parse(&uncommented(&text)).unwrap();
         assert_eq!(table(&all), table(&Config::default()), "with every line active");
-        assert!(untouched.rear.becomes_overdue() && !all.rear.becomes_overdue(), "an explicit time is final");
+        assert!(untouched.rear.becomes_overdue(), "an explicit time is final");
+        assert!(!all.rear.becomes_overdue(), "an explicit time is final");
     }
 
     #[test]

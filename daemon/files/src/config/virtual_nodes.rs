@@ -174,7 +174,8 @@ mod tests {
             VirtualNodes { max_price: "2EUR/h".to_owned(), max_gpu_price: each.to_owned(), ..VirtualNodes::default() }
                 .ceiling()
         };
-        assert!(ceiling("").is_ok() && ceiling("1EUR/h").is_ok());
+        assert!(ceiling("").is_ok());
+        assert!(ceiling("1EUR/h").is_ok());
         assert!(["1USD/h", "cheap"].iter().all(|each| ceiling(each).is_err_and(|why| why.contains("max-gpu-price"))));
     }
 }

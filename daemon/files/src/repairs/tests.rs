@@ -54,7 +54,8 @@ fn the_tokens_of_the_api_and_of_the_registry_never_change_places() {
     fs::write(data.api_token(), &reader).unwrap();
     fs::write(&registry, &admin).unwrap();
     start(&data, NOW);
-    assert!(!data.api_token().exists() && !registry.exists());
+    assert!(!data.api_token().exists());
+    assert!(!registry.exists());
 
     fs::write(data.api_token(), "/ip4/127.0.0.1/udp/54321/quic-v1\n").unwrap();
     start(&data, NOW);
@@ -69,7 +70,8 @@ fn the_id_of_a_cluster_never_becomes_the_token() {
     let cluster = "6f1d3c52-7a0e-4c1b-9d5e-0123456789ab";
     let (_dir, data) = started(&[("api.token", &"a".repeat(64)), ("isolates-pods", cluster)]);
     fs::rename(data.isolation(), data.api_token()).unwrap();
-    assert!(start(&data, NOW).contains("api.token was damaged") && !data.api_token().exists());
+    assert!(start(&data, NOW).contains("api.token was damaged"));
+    assert!(!data.api_token().exists());
 }
 
 #[test]

@@ -76,7 +76,8 @@ fn buyer_that_orders_all_that_is_listed_leaves_room_for_the_next() {
         let reserved = shop.reserve(order(&flavour, json!({"cpu": "2", "memory": has["memory"], "pods": has["pods"]})));
         shop.purchase(&reserved.unwrap()).unwrap();
     }
-    assert!(shop.offers[0].available.is_zero() && shop.list("").is_empty());
+    assert!(shop.offers[0].available.is_zero());
+    assert!(shop.list("").is_empty());
 }
 
 #[test]
@@ -100,7 +101,8 @@ fn order_beyond_the_offer_or_the_limits_is_refused() {
         (json!({"cpu": "4500m"}), 403, "virtual-nodes.max-price allows only 0.4EUR/h"),
     ] {
         let failure = shop.reserve(order(&flavour, data)).unwrap_err();
-        assert!(failure.status() == expected && failure.to_string().contains(reason), "{failure:?}");
+        assert!(failure.status() == expected, "{failure:?}");
+        assert!(failure.to_string().contains(reason), "{failure:?}");
     }
     let mut long = order(&flavour, core());
     long["buyerID"]["domain"] = json!("a".repeat(261));
@@ -186,7 +188,8 @@ fn another_offer_must_have_the_standards_of_the_reserved_one() {
 fn refusal_of_an_order_quotes_no_kubeconfig() {
     let body = json!({"flavorID": "a", "buyerID": {"ID": "n1", "additionalInformation": "c2VjcmV0"}});
     let failure = Order::parse(body.to_string().as_bytes()).unwrap_err();
-    assert!(failure.status() == 400 && !failure.to_string().contains("c2VjcmV0"), "{failure}");
+    assert!(failure.status() == 400, "{failure}");
+    assert!(!failure.to_string().contains("c2VjcmV0"), "{failure}");
 }
 
 #[test]

@@ -335,7 +335,8 @@ mod tests {
     fn empty_bodies_and_null_fields_are_accepted() {
         for body in ["", " \r\n", "{}", r#"{"MCC":null,"partnerZone":null,"more":{}}"#] {
             let answer: RegistrationResponse = read(&Bytes::from(body)).unwrap();
-            assert!(answer.mcc.is_empty() && answer.partner_zone.is_empty(), "{body}");
+            assert!(answer.mcc.is_empty(), "{body}");
+            assert!(answer.partner_zone.is_empty(), "{body}");
         }
         assert!(read::<RegistrationResponse>(&Bytes::from("ok")).is_err());
     }

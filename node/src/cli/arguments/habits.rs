@@ -145,7 +145,8 @@ mod tests {
             ("tombolo submit -f x.yaml", "without `-f`"),
         ] {
             let error = error(line);
-            assert!(error.contains(advice) && !error.contains("similar"), "{line}: {error}");
+            assert!(error.contains(advice), "{line}: {error}");
+            assert!(!error.contains("similar"), "{line}: {error}");
         }
     }
 

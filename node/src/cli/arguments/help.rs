@@ -112,7 +112,8 @@ mod tests {
     #[test]
     fn the_first_page_fits_a_screen() {
         let page = command().render_long_help().to_string();
-        assert!(page.lines().count() <= 25 && page.contains("help --all"), "{page}");
+        assert!(page.lines().count() <= 25, "{page}");
+        assert!(page.contains("help --all"), "{page}");
         assert!(EVERYDAY.iter().all(|name| page.contains(&format!("\n  {name}  "))), "{page}");
     }
 

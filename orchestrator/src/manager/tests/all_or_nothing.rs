@@ -148,10 +148,8 @@ impl World {
                 }
                 Effect::Rear(ToRear::Purchase { request }) => {
                     assert!(self.held.remove(request), "{request:?} must be held before its purchase");
-                    assert!(
-                        self.looking.is_empty() && self.acquiring.is_empty(),
-                        "all replicas must be held before the first purchase"
-                    );
+                    assert!(self.looking.is_empty(), "all replicas must be held before the first purchase");
+                    assert!(self.acquiring.is_empty(), "all replicas must be held before the first purchase");
                     self.purchasing.insert(*request);
                 }
                 Effect::Vfabric(ToVfabric::Deploy { request, .. }) => {
@@ -159,10 +157,12 @@ impl World {
                     let complete = missing.iter().all(|set| set.is_empty()) && self.ready.len() == self.replicas;
                     assert!(complete || self.established, "all replicas must have a place before the first deployment");
                     self.established = true;
-                    assert!(self.ready.contains(request) && self.deployed.insert(*request));
+                    assert!(self.ready.contains(request));
+                    assert!(self.deployed.insert(*request));
                 }
                 Effect::Vfabric(ToVfabric::Undeploy { request, .. }) => {
-                    assert!(self.deployed.remove(request) && self.undeploying.insert(*request));
+                    assert!(self.deployed.remove(request));
+                    assert!(self.undeploying.insert(*request));
                 }
                 Effect::Rear(ToRear::Release { request }) => {
                     assert!(!self.deployed.contains(request), "a workload must stop before its release");

@@ -70,7 +70,8 @@ fn pods_continue_after_a_restart_once_their_capacity_is_confirmed() {
     let mut harness = with_pod();
     harness.handle(Input::Manager(ToOrchestrator::Status { request: RequestId(2), status: Status::Running }));
     let out = requests_in(&harness.restart());
-    assert!(out.iter().all(|request| request.starts_with("adopt")) && out.len() == 1, "{out:?}");
+    assert!(out.iter().all(|request| request.starts_with("adopt")), "{out:?}");
+    assert!(out.len() == 1, "{out:?}");
     let adopted = out[0].split(' ').nth(1).and_then(|number| number.parse().ok()).unwrap();
     let out = requests_in(&harness.handle(ready(RequestId(adopted), 4)));
     assert!(matches!(&*out, [deploy] if deploy.starts_with("deploy") && deploy.ends_with("web contract 4")), "{out:?}");

@@ -286,7 +286,8 @@ fn an_application_is_not_moved_away_from_its_account() {
     let (mut harness, mut application) = jobs_with_an_account();
     application.place.domains = vec!["elsewhere".into()];
     let out = requests_in(&harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent: application }));
-    assert!(out.len() == 1 && out[0].contains("cannot change 'db': its data can't be moved"), "{out:?}");
+    assert!(out.len() == 1, "{out:?}");
+    assert!(out[0].contains("cannot change 'db': its data can't be moved"), "{out:?}");
 }
 
 #[test]
@@ -323,7 +324,8 @@ fn a_replica_that_has_found_its_data_again_is_no_longer_silent() {
     status(&mut harness, 2, Status::Running);
     assert_eq!(harness.view().workloads[0].silence, None);
     let out = requests_in(&harness.handle(Input::DeleteData { ticket: Ticket(2), id: ID }));
-    assert!(out.len() == 1 && out[0].contains("NotFound"), "{out:?}");
+    assert!(out.len() == 1, "{out:?}");
+    assert!(out[0].contains("NotFound"), "{out:?}");
 }
 
 #[test]

@@ -64,7 +64,8 @@ fn overdue_data_is_remembered_until_its_provider_knows_of_the_deletion() {
             assert_eq!(harness.view().kept[0].until, harness.now + WEEK);
             harness.wake();
         }
-        assert!(harness.rows.is_empty() && harness.manager.next_wake().is_none());
+        assert!(harness.rows.is_empty());
+        assert!(harness.manager.next_wake().is_none());
     }
 }
 

@@ -143,12 +143,14 @@ fn other_resources_get_a_new_contract_at_the_same_place() {
     // Somebody has taken the room meanwhile, so its owner goes back.
     send(&mut harness, ToOrchestrator::Failed { request: RequestId(3), refusal: no_capacity() });
     let problem = harness.view().standing.problem.unwrap();
-    assert!(problem.contains("with fewer resources") && problem.contains("which deletes"), "{problem}");
+    assert!(problem.contains("with fewer resources"), "{problem}");
+    assert!(problem.contains("which deletes"), "{problem}");
     assert_eq!(asked(&update(&mut harness, service())), Some((RequestId(4), 5)));
     // Fewer resources don't help while the lender has paused.
     super::preemption::refuse(&mut harness, 4, Some(manager_messages::Outlook::Closed { left: None }));
     let reason = harness.view().reason.unwrap();
-    assert!(!reason.contains("with fewer resources") && reason.contains("tombolo move"), "{reason}");
+    assert!(!reason.contains("with fewer resources"), "{reason}");
+    assert!(reason.contains("tombolo move"), "{reason}");
 }
 
 #[test]
@@ -202,7 +204,8 @@ fn a_container_that_finds_no_other_provider_gets_its_files_back() {
         assert_eq!(asked(&place(&mut harness, 3, 5)), Some((RequestId(4), 5)));
         assert_eq!(requests_in(&sell(&mut harness, 4, 5)), ["deploy 4 db contract 5"]);
         status(&mut harness, 4, Status::Running);
-        assert!(harness.view().kept.is_empty() && !has_told(&harness, "without"));
+        assert!(harness.view().kept.is_empty());
+        assert!(!has_told(&harness, "without"));
     }
 }
 

@@ -69,7 +69,8 @@ fn pinned_workload_never_asks_other_nodes() {
     let out = harness.handle(Input::Manager(ToOrchestrator::LookedUp { request: RequestId(1), local: None }));
     assert!(!out.iter().any(|it| matches!(it, Effect::Rear(ToRear::Acquire { .. }))), "{out:?}");
     let problem = harness.view().standing.problem.unwrap();
-    assert!(problem.starts_with("this node") && problem.ends_with("docker-daemon:app"), "{problem}");
+    assert!(problem.starts_with("this node"), "{problem}");
+    assert!(problem.ends_with("docker-daemon:app"), "{problem}");
 }
 
 #[test]

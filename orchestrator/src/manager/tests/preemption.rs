@@ -146,7 +146,8 @@ fn only_the_first_intent_of_a_queue_is_next_in_line() {
         intent: Intent { name: "second".into(), ..server(1) },
         contract: None,
     });
-    assert!(harness.manager.stands_by(&ID) && !harness.manager.stands_by(&id));
+    assert!(harness.manager.stands_by(&ID));
+    assert!(!harness.manager.stands_by(&id));
     assert!(harness.manager.intent(&id).unwrap().reason.unwrap().ends_with("ahead of it in the queue"));
 }
 

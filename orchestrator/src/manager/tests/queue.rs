@@ -271,6 +271,7 @@ fn reason_before_the_first_survey_has_no_byte_counts_or_cut_text() {
         let refusal = rear_proto::Refusal::new(code, "storage 2147495993 is in use; ".repeat(9));
         harness.handle(Input::Manager(ToOrchestrator::Failed { request, refusal }));
         let problem = harness.view().standing.problem.unwrap();
-        assert!(problem.contains("2048.1Mi of") && !problem.contains('…'), "{problem}");
+        assert!(problem.contains("2048.1Mi of"), "{problem}");
+        assert!(!problem.contains('…'), "{problem}");
     }
 }

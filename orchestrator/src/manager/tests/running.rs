@@ -44,7 +44,9 @@ fn intent_that_ran_retries_forever() {
         waits.push(harness.now.since(last));
         last = harness.now;
     }
-    assert!(waits.is_sorted() && waits[9] <= Config::default().longest_retry && waits[9] > Span::secs(20), "{waits:?}");
+    assert!(waits.is_sorted(), "{waits:?}");
+    assert!(waits[9] <= Config::default().longest_retry, "{waits:?}");
+    assert!(waits[9] > Span::secs(20), "{waits:?}");
     assert!(harness.view().steps.len() <= 12, "the steps of older attempts must be dropped");
 }
 

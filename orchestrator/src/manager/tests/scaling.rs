@@ -169,7 +169,8 @@ fn refused_scaling_changes_nothing() {
         ("web", 65, "it must be from 0 to 64"),
     ] {
         let out = harness.scale(workload, replicas);
-        assert!(out.len() == 1 && out[0].contains(why), "{out:?}");
+        assert!(out.len() == 1, "{out:?}");
+        assert!(out[0].contains(why), "{out:?}");
     }
     assert_eq!(harness.scale("db", 2), ["respond 2"]);
     assert_eq!(harness.scale("web", 2), ["look up 4", "respond 2"]);

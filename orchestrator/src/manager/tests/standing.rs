@@ -99,7 +99,8 @@ fn an_intent_has_the_most_urgent_state_of_its_replicas() {
     let replicas: Vec<_> = view.workloads.iter().map(|it| (&*it.component, it.standing.condition)).collect();
     assert_eq!(replicas, [("web", Condition::Running), ("web", Condition::Restarting)]);
     assert_eq!(condition, Condition::Restarting);
-    assert!(problem.len() < 300 && !problem.contains('\n'), "{problem}");
+    assert!(problem.len() < 300, "{problem}");
+    assert!(!problem.contains('\n'), "{problem}");
 }
 
 #[test]

@@ -66,7 +66,8 @@ fn a_consumer_shows_no_node_beyond_the_border() {
         let mut harness = Harness::new();
         run_story(&mut harness, path);
         let json = serde_json::to_string(&harness.view()).unwrap();
-        assert!(!json.contains(&PROVIDER.to_string()) && json.contains("\"P\""), "{json}");
+        assert!(!json.contains(&PROVIDER.to_string()), "{json}");
+        assert!(json.contains("\"P\""), "{json}");
         assert_eq!(harness.view().workloads[0].node, Some(SUPERNODE));
     }
 }

@@ -101,7 +101,8 @@ fn a_seller_without_an_account_is_replaced_and_the_reason_names_the_service() {
     assert_eq!(out, ["avoid 2", "undeploy 2 db contract 5", "look up 3"]);
     assert_eq!(requests_in(&data::confirm(&mut harness, DB.0)), ["release 2"]);
     let reason = harness.view().reason.unwrap();
-    assert!(reason.starts_with("service 'db': ") && reason.contains("cannot create an account"), "{reason}");
+    assert!(reason.starts_with("service 'db': "), "{reason}");
+    assert!(reason.contains("cannot create an account"), "{reason}");
 }
 
 #[test]

@@ -63,7 +63,9 @@ fn a_change_that_the_provider_refuses_or_ignores_stops_nothing() {
         assert_eq!(requests_in(&update(&mut harness, larger(shop()))), ["probe 2 contract 5"]);
         let refusal = ToOrchestrator::Failed { request: RequestId(2), refusal: no_capacity() };
         let out = requests_in(&if responds { send(&mut harness, refusal) } else { harness.wake() });
-        assert!(out.len() == 2 && out[0] == "release 2" && out[1].contains("cannot change 'db'"), "{out:?}");
+        assert!(out.len() == 2, "{out:?}");
+        assert!(out[0] == "release 2", "{out:?}");
+        assert!(out[1].contains("cannot change 'db'"), "{out:?}");
         assert!(harness.manager.is_submitted(&ID, &shop()));
     }
 }

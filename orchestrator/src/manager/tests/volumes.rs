@@ -182,7 +182,9 @@ fn changes_that_endanger_the_data_are_refused_with_their_obstacle() {
     ];
     let refuses = |harness: &mut Harness, intent, obstacle: &str| {
         let out = change(harness, intent);
-        assert!(out.len() == 1 && out[0].contains("cannot change 'db'") && out[0].contains(obstacle), "{out:?}");
+        assert!(out.len() == 1, "{out:?}");
+        assert!(out[0].contains("cannot change 'db'"), "{out:?}");
+        assert!(out[0].contains(obstacle), "{out:?}");
     };
     let mut harness = running(version("a"));
     for (edit, obstacle) in edits {
@@ -274,7 +276,8 @@ fn a_compose_file_from_before_an_upgrade_is_unchanged_and_gets_the_new_rules() {
         assert!(harness.manager.is_submitted(&ID, &intent));
         assert_eq!(change(&mut harness, intent.clone()), Vec::from_iter((!shows_origin).then_some("start 1 as a")));
         harness.restart();
-        assert!(options(&harness.handle(ready(RequestId(1), 5))).resumes && harness.manager.is_submitted(&ID, &intent));
+        assert!(options(&harness.handle(ready(RequestId(1), 5))).resumes);
+        assert!(harness.manager.is_submitted(&ID, &intent));
     }
 }
 

@@ -155,7 +155,8 @@ fn capacity_event_shortens_pause_once() {
     let planned = harness.manager.next_wake().unwrap().0;
     harness.handle(Input::CapacityMayBeAvailable);
     let shortened = harness.manager.next_wake().unwrap().0;
-    assert!(shortened > harness.now && shortened < planned, "{:?} {shortened:?} {planned:?}", harness.now);
+    assert!(shortened > harness.now, "{:?} {shortened:?} {planned:?}", harness.now);
+    assert!(shortened < planned, "{:?} {shortened:?} {planned:?}", harness.now);
     harness.handle(Input::CapacityMayBeAvailable);
     assert_eq!(harness.manager.next_wake().unwrap().0, shortened);
     harness.now = shortened;

@@ -119,7 +119,8 @@ fn length_and_number_of_filters_are_bounded() {
     let long = |n: usize| format!("tags={}", "x".repeat(n - 5));
     assert!(long(MAX_TEXT).parse::<Selector>().is_ok());
     let error = long(MAX_TEXT + 1).parse::<Selector>().unwrap_err();
-    assert!(error.why.contains("at most 4096 bytes") && error.to_string().len() < 200, "{error}");
+    assert!(error.why.contains("at most 4096 bytes"), "{error}");
+    assert!(error.to_string().len() < 200, "{error}");
     // Each control character takes six bytes when it is printed.
     let error = format!("tags=\"{}\"", "\u{11}".repeat(1000)).parse::<Selector>().unwrap_err();
     assert!(error.why.contains("this one has 6007 with spaces and escapes"), "{error}");

@@ -75,8 +75,10 @@ mod tests {
             refusal(&Container { non_root, ..Container::default() }, &command).is_none()
         };
         for user in ["0", "00", "-0", "0:1000", ":1000", "", "root", "toor", "4294967296"] {
-            assert!(!accepts(true, user) && accepts(false, user), "{user}");
+            assert!(!accepts(true, user), "{user}");
+            assert!(accepts(false, user), "{user}");
         }
-        assert!(accepts(true, "1000") && accepts(true, "1000:staff"));
+        assert!(accepts(true, "1000"));
+        assert!(accepts(true, "1000:staff"));
     }
 }

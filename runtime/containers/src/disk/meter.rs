@@ -233,7 +233,8 @@ mod tests {
     #[test]
     fn worker_may_neither_keep_growing_nor_stay_over_its_limit() {
         let mut overrun = Overrun::new(Duration::ZERO);
-        assert!(overrun.tolerates(1 << 30, Duration::ZERO) && overrun.tolerates(2 << 30, OVERRUN_STOPPING));
+        assert!(overrun.tolerates(1 << 30, Duration::ZERO));
+        assert!(overrun.tolerates(2 << 30, OVERRUN_STOPPING));
         assert!(overrun.tolerates(2 << 30, OVERRUN_STOPPING * 2));
         assert!(!overrun.tolerates(3 << 30, OVERRUN_STOPPING * 2));
         assert!(!overrun.tolerates(1 << 30, OVERRUN_HANDING_OVER));

@@ -228,8 +228,10 @@ mod tests {
         ] {
             assert_eq!(of(text), failure, "{text}");
         }
-        assert!(PullFailure::Missing.is_final() && PullFailure::Login.is_final());
-        assert!(!PullFailure::Unreachable.is_final() && !PullFailure::Other.is_final());
+        assert!(PullFailure::Missing.is_final());
+        assert!(PullFailure::Login.is_final());
+        assert!(!PullFailure::Unreachable.is_final());
+        assert!(!PullFailure::Other.is_final());
         assert!(!PullFailure::RateLimit.is_final());
         let reason = PullFailure::Unreachable.reason("mysite:2");
         assert!(reason.ends_with("the provider can't reach the registry docker.io"), "{reason}");

@@ -62,7 +62,10 @@ mod tests {
             let default_runtime = Some("runc".to_owned());
             has_slow_network(&SystemInfo { init_binary, server_version, default_runtime, ..SystemInfo::default() })
         };
-        assert!(is_slow("docker-init", "20.10.24+dfsg1") && is_slow("docker-init", "27.5.1"));
-        assert!(!is_slow("docker-init", "28.0.0") && !is_slow("docker-init", "dev") && !is_slow("", "4.3.1"));
+        assert!(is_slow("docker-init", "20.10.24+dfsg1"));
+        assert!(is_slow("docker-init", "27.5.1"));
+        assert!(!is_slow("docker-init", "28.0.0"));
+        assert!(!is_slow("docker-init", "dev"));
+        assert!(!is_slow("", "4.3.1"));
     }
 }

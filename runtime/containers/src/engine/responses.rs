@@ -49,7 +49,8 @@ mod tests {
     #[test]
     fn unknown_words_are_ignored_but_other_structures_are_errors() {
         let list: Vec<ContainerSummary> = rejected(r#"[{"State":"initialized"},{"State":"running"}]"#).unwrap();
-        assert!(list[0].state.is_none() && list[1].state.is_some());
+        assert!(list[0].state.is_none());
+        assert!(list[1].state.is_some());
         assert!(rejected::<ContainerInspectResponse>(r#"{"State":7}"#).is_err());
         assert!(rejected::<Vec<ContainerSummary>>(r#"["word"]"#).is_err());
     }

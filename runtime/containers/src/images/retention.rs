@@ -175,7 +175,8 @@ mod tests {
     fn private_image_is_only_for_its_owners_also_after_a_restart() {
         let list = parse(write(&read("private sha256:1 owner=ann\npublic sha256:2\n")).as_bytes()).unwrap();
         assert_eq!([Some("ann"), Some("bob"), None].map(|it| permits(&list, "sha256:1", it)), [true, false, false]);
-        assert!(permits(&list, "sha256:2", None) && permits(&list, "sha256:3", None));
+        assert!(permits(&list, "sha256:2", None));
+        assert!(permits(&list, "sha256:3", None));
     }
 
     #[test]

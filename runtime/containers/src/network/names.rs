@@ -447,7 +447,8 @@ mod tests {
         names.publish().await.unwrap();
         assert_eq!(names.accepting.len(), 3);
         let hosts = fs::read_to_string(folder.path().join("hosts")).unwrap();
-        assert!(hosts.contains("api.test") && !hosts.contains('*'), "{hosts}");
+        assert!(hosts.contains("api.test"), "{hosts}");
+        assert!(!hosts.contains('*'), "{hosts}");
     }
 
     #[test]

@@ -69,7 +69,9 @@ mod tests {
             restart,
             ..driver::pod::sample(Pod::single(Container { worker, ..Container::default() }))
         };
-        assert!(can_move(&pod(false, Restart::Always), false) && can_move(&pod(true, Restart::Never), true));
-        assert!(!can_move(&pod(false, Restart::Always), true) && !can_move(&pod(false, Restart::Never), false));
+        assert!(can_move(&pod(false, Restart::Always), false));
+        assert!(can_move(&pod(true, Restart::Never), true));
+        assert!(!can_move(&pod(false, Restart::Always), true));
+        assert!(!can_move(&pod(false, Restart::Never), false));
     }
 }

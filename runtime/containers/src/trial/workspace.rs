@@ -67,6 +67,7 @@ mod tests {
             fs::create_dir(parent.path().join(name)).unwrap();
         }
         assert_eq!(own.abandoned().iter().map(|it| &it.id).collect::<Vec<_>>(), ["1.killed"]);
-        assert!(own.has_outlived("1.killed") && !own.has_outlived(&running.id));
+        assert!(own.has_outlived("1.killed"));
+        assert!(!own.has_outlived(&running.id));
     }
 }

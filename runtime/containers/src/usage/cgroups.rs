@@ -281,7 +281,10 @@ mod tests {
     #[test]
     fn the_groups_of_a_container_are_not_those_of_the_machine() {
         let sees_all = |files: &[&str]| is_root(tree(&files.iter().map(|it| (*it, "")).collect::<Vec<_>>()).path());
-        assert!(sees_all(&["cgroup.controllers"]) && sees_all(&["memory/release_agent", "cpuacct/release_agent"]));
-        assert!(!sees_all(&["cgroup.controllers", "cgroup.type"]) && !sees_all(&["memory/tasks"]) && !sees_all(&[]));
+        assert!(sees_all(&["cgroup.controllers"]));
+        assert!(sees_all(&["memory/release_agent", "cpuacct/release_agent"]));
+        assert!(!sees_all(&["cgroup.controllers", "cgroup.type"]));
+        assert!(!sees_all(&["memory/tasks"]));
+        assert!(!sees_all(&[]));
     }
 }

@@ -99,7 +99,8 @@ mod tests {
         changed.pod.containers[0].stdin = true;
         assert_eq!(web().digest(), LABELS[1]);
         for label in LABELS {
-            assert!(web().has_digest(label) && !changed.has_digest(label), "{label}");
+            assert!(web().has_digest(label), "{label}");
+            assert!(!changed.has_digest(label), "{label}");
         }
     }
 

@@ -224,7 +224,8 @@ mod tests {
             json!({"cpu": "many", "memory": "4Gi", "pods": "20"}),
             Value::Null,
         ] {
-            assert!(!are_same(&signed, &other) && !are_same(&other, &signed), "{other}");
+            assert!(!are_same(&signed, &other), "{other}");
+            assert!(!are_same(&other, &signed), "{other}");
         }
     }
 

@@ -75,10 +75,14 @@ mod tests {
         let mut one = 0;
         let mut other = 0;
         let change = |known: &mut usize, wanted| slots.change(known, wanted, false);
-        assert!(change(&mut one, 7) && !change(&mut other, 4));
-        assert!(change(&mut one, 6) && change(&mut other, 4) && !change(&mut one, 7));
+        assert!(change(&mut one, 7));
+        assert!(!change(&mut other, 4));
+        assert!(change(&mut one, 6));
+        assert!(change(&mut other, 4));
+        assert!(!change(&mut one, 7));
         assert!(slots.change(&mut one, 7, true), "a pod that runs keeps all its names");
-        assert!(change(&mut one, 0) && change(&mut other, 10));
+        assert!(change(&mut one, 0));
+        assert!(change(&mut other, 10));
         assert_eq!((one, other), (0, 10));
     }
 }

@@ -12,9 +12,9 @@ use crate::provider::{Provider, WEB, beside, failed, job, namespace, on, room, s
 async fn shutdown_leaves_the_pods_and_accepts_no_more_workloads() {
     let (provider, pod) = Provider::running(web()).await;
     soon(provider.driver.shutdown()).await;
-    assert!(
-        provider.stays(&pod) && provider.stays(&namespace(&pod)) && provider.stays(&beside(&pod, "configmaps/web"))
-    );
+    assert!(provider.stays(&pod));
+    assert!(provider.stays(&namespace(&pod)));
+    assert!(provider.stays(&beside(&pod, "configmaps/web")));
     assert_eq!(provider.driver.start_pod(workload("shop/cache")).await, Err(StartError::ShuttingDown));
 }
 
@@ -89,7 +89,9 @@ async fn stop_removes_the_pod_of_an_earlier_run_and_no_other() {
     let cache = provider.run(workload("shop/cache")).await;
     provider.restart().await;
     provider.stop(WEB).await;
-    assert!(provider.api.find(&web).is_none() && provider.stays(&cache) && provider.stays(&namespace(&cache)));
+    assert!(provider.api.find(&web).is_none());
+    assert!(provider.stays(&cache));
+    assert!(provider.stays(&namespace(&cache)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -99,7 +101,8 @@ async fn leftovers_of_ended_contracts_are_removed() {
     provider.restart().await;
     provider.driver.remove_leftovers(&|id| id.starts_with("blog/")).await;
     provider.until_gone(&namespace(&blog)).await;
-    assert!(provider.stays(&shop) && provider.stays(&namespace(&shop)));
+    assert!(provider.stays(&shop));
+    assert!(provider.stays(&namespace(&shop)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -117,7 +120,8 @@ async fn objects_of_another_node_are_no_leftovers() {
     provider.restart_with(|setup| setup.config.owner = "other".to_owned()).await;
     provider.driver.remove_leftovers(&|_| true).await;
     provider.stop(WEB).await;
-    assert!(provider.stays(&pod) && provider.stays(&namespace(&pod)));
+    assert!(provider.stays(&pod));
+    assert!(provider.stays(&namespace(&pod)));
 }
 
 #[tokio::test(start_paused = true)]

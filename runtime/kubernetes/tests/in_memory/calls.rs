@@ -211,7 +211,8 @@ async fn copy_only_has_its_end_if_tar_has_read_all_files() {
     }
     assert_eq!(copy_out(archive_of(1), denied).await.0, 400);
     let (status, bytes) = copy_out(archive_of(1 << 20), denied).await;
-    assert!(status == 200 && bytes.len() < 1 << 20);
+    assert!(status == 200);
+    assert!(bytes.len() < 1 << 20);
 }
 
 #[tokio::test(start_paused = true)]
@@ -219,7 +220,8 @@ async fn copy_names_a_missing_path_and_a_missing_tar() {
     let missing = copy_out(vec![0; 10_240], Some("tar: ./data: Cannot stat: No such file or directory")).await;
     assert_eq!(missing, (404, b"the container has no /data".to_vec()));
     let (status, text) = copy_out(Vec::new(), Some("exec: \"tar\": executable file not found in $PATH")).await;
-    assert!(status == 400 && String::from_utf8(text).unwrap().contains("needs `tar`"));
+    assert!(status == 400);
+    assert!(String::from_utf8(text).unwrap().contains("needs `tar`"));
 }
 
 #[tokio::test]

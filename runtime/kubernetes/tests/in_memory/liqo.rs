@@ -161,10 +161,12 @@ async fn slice_is_accepted_only_from_the_agreement_to_the_end_of_its_contract() 
     });
     settle(&liqo, &[sale()]).await;
     assert_eq!((reason(&provider, &slice), cordon()), (json!("ContractFound"), Value::Null));
-    assert!(provider.stays(&own) && !provider.stays(&other));
+    assert!(provider.stays(&own));
+    assert!(!provider.stays(&other));
     settle(&liqo, &[]).await;
     assert_eq!((reason(&provider, &slice), cordon()), (json!("NoContract"), json!("true")));
-    assert!(!provider.stays(&own) && provider.object(&quota)["spec"]["cordoned"] == true);
+    assert!(!provider.stays(&own));
+    assert!(provider.object(&quota)["spec"]["cordoned"] == true);
     assert_eq!(std::fs::read_to_string(folder.path().join("contracts")).unwrap(), "[]");
 }
 

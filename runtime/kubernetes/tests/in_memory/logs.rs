@@ -53,7 +53,8 @@ async fn broken_stream_continues_without_lost_or_repeated_lines() {
     provider.api.close_logs();
     provider.api.print(&pod, "main", "three");
     assert_eq!(lines(&provider, 3).await, ["one", "two", "three"]);
-    assert!(faults() == 2 && provider.calls("GET", "sinceTime=") == 3);
+    assert!(faults() == 2);
+    assert!(provider.calls("GET", "sinceTime=") == 3);
 }
 
 #[tokio::test(start_paused = true)]

@@ -306,7 +306,8 @@ async fn pod_of_an_earlier_version_keeps_services_of_its_own() {
     provider.start(web()).await;
     provider.until_status(WEB, &Status::Running).await;
     let services = provider.api.paths(&beside(&pod, "services"));
-    assert!(services.len() == 2 && services.iter().all(|path| path.contains("/services/web-")), "{services:?}");
+    assert!(services.len() == 2, "{services:?}");
+    assert!(services.iter().all(|path| path.contains("/services/web-")), "{services:?}");
 }
 
 #[tokio::test(start_paused = true)]

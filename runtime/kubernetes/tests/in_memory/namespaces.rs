@@ -161,7 +161,8 @@ async fn end_of_a_contract_leaves_the_stop_of_its_workloads_to_the_caller() {
     let (provider, pod) = Provider::running(web()).await;
     provider.hold(&[&room("shop", 1000)]).await;
     provider.hold(&[]).await;
-    assert!(provider.stays(&namespace(&pod)) && provider.stays(&pod));
+    assert!(provider.stays(&namespace(&pod)));
+    assert!(provider.stays(&pod));
 }
 
 #[tokio::test(start_paused = true)]

@@ -200,7 +200,8 @@ async fn placeholder_stays_as_it_is_until_the_pod_of_its_contract_has_a_machine(
     provider.start(web()).await;
     provider.back_off(WEB).await;
     provider.hold(&[&room("shop", 1000)]).await;
-    assert!(provider.uid(&path) == first && provider.stays(&namespace(&path)));
+    assert!(provider.uid(&path) == first);
+    assert!(provider.stays(&namespace(&path)));
 }
 
 #[tokio::test(start_paused = true)]

@@ -111,7 +111,8 @@ async fn pod_of_an_earlier_version_runs_on_without_a_class() {
     provider.driver = provider.driver.with_priority_classes(classes);
     start_guest(&provider, web()).await;
     provider.until_status(WEB, &Status::Running).await;
-    assert!(provider.uid(&pod) == first && provider.stays(&pod));
+    assert!(provider.uid(&pod) == first);
+    assert!(provider.stays(&pod));
 }
 
 #[tokio::test(start_paused = true)]
@@ -125,7 +126,8 @@ async fn preempted_guest_serves_until_it_exits_and_gets_no_new_pod() {
     assert_eq!(provider.object(&pod)["metadata"]["deletionGracePeriodSeconds"], 120);
     provider.kubelet.ends_pods(true);
     let reason = provider.back_off(WEB).await;
-    assert!(reason.cause == Some(Cause::Lost) && reason.text().contains("preempted"), "{reason}");
+    assert!(reason.cause == Some(Cause::Lost), "{reason}");
+    assert!(reason.text().contains("preempted"), "{reason}");
     pass(600).await;
     assert_eq!(provider.pod_of(WEB), None);
     provider.stop(WEB).await;

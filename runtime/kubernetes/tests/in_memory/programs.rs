@@ -24,7 +24,8 @@ async fn worker_runs_the_command_of_its_container_and_has_time_to_hand_over_its_
     let bytes = |amount: &Value| amount.as_str().unwrap().parse::<u64>().unwrap();
     let quota = provider.object(&beside(&pod, "resourcequotas/tombolo.contract"));
     let limit = bytes(&spec["containers"][0]["resources"]["limits"]["ephemeral-storage"]);
-    assert!(limit > 1 << 30 && limit <= bytes(&quota["spec"]["hard"]["limits.ephemeral-storage"]));
+    assert!(limit > 1 << 30);
+    assert!(limit <= bytes(&quota["spec"]["hard"]["limits.ephemeral-storage"]));
     let installer = &spec["initContainers"][0];
     let main = &spec["containers"][0];
     assert_eq!([&installer["image"], &installer["args"][0]], [PROGRAM, "install-program"]);
@@ -95,7 +96,8 @@ async fn volume_of_an_image_from_an_unreachable_registry_gets_a_claim_or_a_refus
             assert_eq!(pod["spec"]["containers"][0]["volumeMounts"][0]["mountPath"], "/var/db");
         } else {
             let Status::Failed { reason } = provider.end(WEB).await else { panic!() };
-            assert!(reason.text().contains("VOLUME /var/db") && reason.text().ends_with("true }'"), "{reason}");
+            assert!(reason.text().contains("VOLUME /var/db"), "{reason}");
+            assert!(reason.text().ends_with("true }'"), "{reason}");
             assert_eq!(provider.pod_of(WEB), None);
         }
     }

@@ -26,7 +26,8 @@ async fn stop_removes_the_pod_and_forgets_the_workload() {
     provider.stop(WEB).await;
     assert_eq!((provider.api.find(&pod), provider.driver.running()), (None, Vec::new()));
     assert_eq!(provider.end(WEB).await, Status::Stopped);
-    assert!(soon(report.wait_for(|_| false)).await.is_err() && provider.driver.containers(WEB).is_none());
+    assert!(soon(report.wait_for(|_| false)).await.is_err());
+    assert!(provider.driver.containers(WEB).is_none());
 }
 
 #[tokio::test(start_paused = true)]
@@ -55,7 +56,8 @@ async fn stop_returns_as_soon_as_the_containers_have_ended() {
     provider.kubelet.ends_pods(false);
     let ending = async {
         pass(20).await;
-        assert!(provider.api.find(&pod).is_some() && provider.statuses(WEB).pop() == Some(Status::Running));
+        assert!(provider.api.find(&pod).is_some());
+        assert!(provider.statuses(WEB).pop() == Some(Status::Running));
         let ended = json!({"terminated": {"exitCode": 0}});
         provider.api.edit(&pod, |pod| pod["status"]["containerStatuses"][0]["state"] = ended);
     };
@@ -114,7 +116,8 @@ async fn sweep_stops_the_workloads_that_it_does_not_keep() {
     let cache = provider.run(workload("shop/cache")).await;
     soon(provider.driver.sweep(&BTreeSet::from([WEB.to_owned()]))).await;
     assert_eq!(provider.driver.running(), [WEB]);
-    assert!(provider.stays(&web) && provider.api.find(&cache).is_none());
+    assert!(provider.stays(&web));
+    assert!(provider.api.find(&cache).is_none());
 }
 
 #[tokio::test(start_paused = true)]

@@ -164,7 +164,8 @@ async fn data_is_kept_although_the_api_server_fails_during_the_stop() {
     let faults = provider.fail(3, "PATCH", CLAIM, Fault::Refused(409));
     stop_and_keep(&provider).await;
     provider.until_gone(&beside(&pod, "services/web-names")).await;
-    assert!(faults() == 3 && provider.stays(&beside(&pod, CLAIM)));
+    assert!(faults() == 3);
+    assert!(provider.stays(&beside(&pod, CLAIM)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -185,9 +186,11 @@ async fn data_of_an_earlier_run_is_kept_until_it_is_deleted() {
     provider.restart().await;
     assert_eq!(stop_and_keep(&provider).await, Some(1 << 29));
     provider.driver.remove_leftovers(&|_| false).await;
-    assert!(provider.api.find(&pod).is_none() && provider.stays(&beside(&pod, CLAIM)));
+    assert!(provider.api.find(&pod).is_none());
+    assert!(provider.stays(&beside(&pod, CLAIM)));
     provider.driver.remove_leftovers(&|_| true).await;
-    assert!(provider.stays(&namespace(&pod)) && provider.stays(&beside(&pod, CLAIM)));
+    assert!(provider.stays(&namespace(&pod)));
+    assert!(provider.stays(&beside(&pod, CLAIM)));
     provider.driver.delete_data(WEB, Deletion::Expired).await.unwrap();
     provider.until_gone(&beside(&pod, CLAIM)).await;
     provider.driver.remove_leftovers(&|_| true).await;
@@ -221,7 +224,8 @@ async fn data_outlives_a_sweep_and_the_end_of_its_contract() {
     soon(provider.driver.sweep(&[].into())).await;
     provider.hold(&[]).await;
     provider.until_gone(&beside(&pod, "services/web-names")).await;
-    assert!(provider.stays(&namespace(&pod)) && provider.stays(&beside(&pod, CLAIM)));
+    assert!(provider.stays(&namespace(&pod)));
+    assert!(provider.stays(&beside(&pod, CLAIM)));
     assert_eq!(provider.driver.with_data().await, Ok([WEB.to_owned()].into()));
 }
 
@@ -233,7 +237,8 @@ async fn claim_of_an_earlier_version_is_found_and_outlives_its_owner() {
     assert_eq!(provider.driver.with_data().await, Ok([WEB.to_owned()].into()));
     let halted = soon(provider.driver.halt(WEB, Duration::ZERO, ContainerFiles::Remove)).await.unwrap();
     provider.until_gone(&beside(&pod, "services/web-names")).await;
-    assert!(halted.data.is_some() && provider.stays(&claim));
+    assert!(halted.data.is_some());
+    assert!(provider.stays(&claim));
 }
 
 #[tokio::test(start_paused = true)]

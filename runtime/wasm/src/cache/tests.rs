@@ -30,7 +30,8 @@ fn wrong_digest_is_rejected() {
     let expected = Digest::of(b"module");
     let error = cache.put_expecting(expected, b"another").unwrap_err();
     assert!(matches!(error, CacheError::OtherContent { found, .. } if found == Digest::of(b"another")));
-    assert!(!cache.contains(expected) && !cache.contains(Digest::of(b"another")));
+    assert!(!cache.contains(expected));
+    assert!(!cache.contains(Digest::of(b"another")));
     cache.put_expecting(expected, b"module").unwrap();
     assert!(cache.contains(expected));
 }
@@ -95,7 +96,9 @@ fn index_reads_do_not_wait_for_disk() {
     let (_directory, cache) = cache(100);
     let digest = cache.put(b"module").unwrap();
     let _writing = cache.writing.lock();
-    assert!(cache.contains(digest) && cache.hold(digest).is_some() && cache.total_bytes() == 6);
+    assert!(cache.contains(digest));
+    assert!(cache.hold(digest).is_some());
+    assert!(cache.total_bytes() == 6);
     assert_eq!(cache.get(digest).unwrap(), b"module");
 }
 
@@ -106,7 +109,8 @@ fn a_damaged_file_is_noticed_dropped_and_can_be_put_again() {
     let path = directory.path().join("modules").join(digest.to_string());
     fs::write(&path, b"mOdule").unwrap();
     assert!(matches!(cache.get(digest), Err(CacheError::Damaged(found)) if found == digest));
-    assert!(!cache.contains(digest) && !path.exists());
+    assert!(!cache.contains(digest));
+    assert!(!path.exists());
     cache.put(b"module").unwrap();
     assert_eq!(cache.get(digest).unwrap(), b"module");
 }
@@ -119,12 +123,15 @@ fn the_mark_of_an_owner_module_vanishes_with_its_file() {
     let is_marked = || module.with_extension(OWNER_MARKER).exists();
 
     fs::remove_file(&module).unwrap();
-    assert!(is_marked() && matches!(cache.get(digest), Err(CacheError::Unknown(_))));
-    assert!(!is_marked() && !cache.contains(digest), "noticed by a read");
+    assert!(is_marked());
+    assert!(matches!(cache.get(digest), Err(CacheError::Unknown(_))));
+    assert!(!is_marked(), "noticed by a read");
+    assert!(!cache.contains(digest), "noticed by a read");
 
     cache.put(b"module").unwrap();
     fs::remove_file(&module).unwrap();
-    assert!(is_marked() && !reopen(&directory).contains(digest));
+    assert!(is_marked());
+    assert!(!reopen(&directory).contains(digest));
     assert!(!is_marked(), "noticed at the start");
 }
 

@@ -21,9 +21,11 @@ fn program_can_save_its_work_at_the_time_limit_even_if_its_shell_exits_first() {
 #[test]
 fn signals_and_killed_background_processes_are_named() {
     let (failure, found) = run("kill -BUS $$", brief(&["out"]));
-    assert!(failure == Some(Cause::Exited(135)) && found["stderr"].contains("SIGBUS"), "{found:?}");
+    assert!(failure == Some(Cause::Exited(135)), "{found:?}");
+    assert!(found["stderr"].contains("SIGBUS"), "{found:?}");
     let (failure, found) = run("sleep 600 &", brief(&[]));
-    assert!(failure.is_none() && found["stderr"].contains("still running"), "{found:?}");
+    assert!(failure.is_none(), "{found:?}");
+    assert!(found["stderr"].contains("still running"), "{found:?}");
 }
 
 #[test]
@@ -51,7 +53,8 @@ fn interrupted_task_hands_over_its_work_and_can_run_again() {
     let (worker, mut customer) = training();
     write(&mut customer.0, &Order::Plan(Assignment { interrupts: true, ..Assignment::default() })).unwrap();
     let (outcome, found) = customer.result();
-    assert!(outcome.details.is_interrupted && outcome.end.failure == Some(Cause::Lost));
+    assert!(outcome.details.is_interrupted);
+    assert!(outcome.end.failure == Some(Cause::Lost));
     assert_eq!(found, files(&[("stdout", "ready\n"), ("files/out/model", "best\n")]));
     let mut saved = files_in(&worker.fetch(outcome.details.checkpoint.unwrap().0, 0));
     saved.remove(".task-changes");
@@ -65,7 +68,8 @@ fn interrupted_task_hands_over_its_work_and_can_run_again() {
     worker.wait_for_output(1);
     worker.shared.change(state::State::leave);
     let again = customer.result().0;
-    assert!(again.details.is_interrupted && again.run != outcome.run);
+    assert!(again.details.is_interrupted);
+    assert!(again.run != outcome.run);
     write(&mut customer.0, &Order::Remove(vec![outcome.run, again.run])).unwrap();
     worker.thread.join().unwrap().unwrap();
     assert_eq!(Worker::start_in(worker.folder, worker.script).connect(brief(&[])).1, Progress::default());
@@ -133,7 +137,8 @@ fn program_can_print_through_a_pipe_while_it_saves() {
     worker.wait_for_output(1);
     worker.shared.change(state::State::leave);
     let found = files_in(&worker.fetch(customer.result().0.run, 0));
-    assert!(found.contains_key("files/out/model") && found["stdout"].ends_with("100000\n"));
+    assert!(found.contains_key("files/out/model"));
+    assert!(found["stdout"].ends_with("100000\n"));
 }
 
 #[test]
@@ -175,5 +180,6 @@ fn task_that_outlasts_its_grace_period_gets_a_note() {
     worker.shared.change(|state| state.grace = kernel::Span::millis(1));
     worker.shared.change(state::State::leave);
     let (outcome, found) = customer.result();
-    assert!(outcome.details.notes.concat().contains("--notice") && found["stderr"].contains("--notice"));
+    assert!(outcome.details.notes.concat().contains("--notice"));
+    assert!(found["stderr"].contains("--notice"));
 }

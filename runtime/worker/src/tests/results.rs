@@ -32,8 +32,10 @@ fn result_beyond_the_disk_limit_keeps_small_files_and_both_ends_of_the_output() 
     let (_worker, outcome, bytes) = run(script, Brief { storage: 1 << 20, ..brief(&["out"]) });
     let found = files_in(&bytes);
     assert_eq!((outcome.end.failure, &*found["files/out/small"]), (Some(Cause::DiskLimit), "kept\n"));
-    assert!(bytes.len() < 1 << 20 && found["stderr"].contains("left out out/large"));
-    assert!(found["stdout"].starts_with("1\n") && found["stdout"].ends_with("300000\n"));
+    assert!(bytes.len() < 1 << 20);
+    assert!(found["stderr"].contains("left out out/large"));
+    assert!(found["stdout"].starts_with("1\n"));
+    assert!(found["stdout"].ends_with("300000\n"));
 }
 
 #[test]
@@ -41,7 +43,8 @@ fn files_that_stay_behind_are_named() {
     let (_worker, outcome, bytes) = run("mkdir a; touch a/.zarray a/0; mkfifo pipe", brief(&["."]));
     assert_eq!(files_in(&bytes), files(&[("files/a/0", "")]));
     let [hidden, special] = &outcome.details.notes[..] else { panic!("{outcome:?}") };
-    assert!(hidden.contains("(a/.zarray)") && special.contains("(pipe)"), "{outcome:?}");
+    assert!(hidden.contains("(a/.zarray)"), "{outcome:?}");
+    assert!(special.contains("(pipe)"), "{outcome:?}");
 }
 
 #[test]

@@ -89,9 +89,11 @@ fn large_scratch_files_stay_behind_with_a_warning() {
     ] {
         let input = || with_files(&[("zip", "")]);
         let (before, checkpoint) = interrupt(input(), &format!("truncate -s 300M data; {change}"), brief(&["x.txt"]));
-        assert!(before["stderr"].contains("--setup") && checkpoint.len() < 1 << 20);
+        assert!(before["stderr"].contains("--setup"));
+        assert!(checkpoint.len() < 1 << 20);
         let (found, notes) = resume(input(), "ls; ls $TOMBOLO_CHECKPOINT", brief(&["x.txt"]), &checkpoint);
-        assert!(found == expected && notes.contains(note), "{found} {notes}");
+        assert!(found == expected, "{found} {notes}");
+        assert!(notes.contains(note), "{found} {notes}");
     }
 }
 
@@ -112,7 +114,9 @@ fn first_step_that_cannot_be_repeated_fails_with_advice() {
     for out in [".", "none.txt"] {
         let (_, checkpoint) = interrupt(with_files(&[]), "mkdir data", brief(&[out]));
         let advises = |script| resume(with_files(&[]), script, brief(&[out]), &checkpoint).1.contains("--from-start");
-        assert!(advises("mkdir data") && !advises("mkdir -p data") && !advises("touch $TOMBOLO_CHECKPOINT/b; false"));
+        assert!(advises("mkdir data"));
+        assert!(!advises("mkdir -p data"));
+        assert!(!advises("touch $TOMBOLO_CHECKPOINT/b; false"));
     }
 }
 
@@ -121,7 +125,8 @@ fn outputs_of_a_failed_run_in_the_new_input_do_not_replace_those_of_the_checkpoi
     for (out, input) in [(".", "other"), ("r.csv", "other"), ("r.csv", "r.csv")] {
         let (_, checkpoint) = interrupt(with_files(&[(input, "")]), "echo 1 >>r.csv", brief(&[out]));
         let (found, notes) = resume(with_files(&[("r.csv", "1\n2\n")]), "cat r.csv", brief(&[out]), &checkpoint);
-        assert!(found == "1\n" && notes.contains("(r.csv)"), "{found} {notes}");
+        assert!(found == "1\n", "{found} {notes}");
+        assert!(notes.contains("(r.csv)"), "{found} {notes}");
     }
 }
 
@@ -132,7 +137,8 @@ fn task_starts_over_if_its_checkpoint_has_data_of_a_running_server() {
         for (file, expected, note) in [("rows", "", "started over"), ("log", "a\n", "servers that --setup started")] {
             let (_, checkpoint) = interrupt(with_files(&[]), &format!("echo 1 >>{file}"), brief());
             let (found, notes) = resume(with_files(&[]), "ls $TOMBOLO_CHECKPOINT", brief(), &checkpoint);
-            assert!(found == expected && notes.contains(note), "{out} {file}: {found} {notes}");
+            assert!(found == expected, "{out} {file}: {found} {notes}");
+            assert!(notes.contains(note), "{out} {file}: {found} {notes}");
         }
     }
 }
@@ -166,7 +172,8 @@ fn resumed_task_continues_its_output_from_the_checkpoint() {
     for checkpoint in [periodic, worker.fetch(outcome.details.checkpoint.unwrap().0, 0)] {
         let (outcome, found) =
             resumed_result(with_files(&[]), "ls -A $TOMBOLO_CHECKPOINT; echo late >&2", brief(), &checkpoint);
-        assert!(found["stdout"] == format!("{}a\n", before["stdout"]) && outcome.details.has_whole_output);
+        assert!(found["stdout"] == format!("{}a\n", before["stdout"]));
+        assert!(outcome.details.has_whole_output);
         assert_eq!(found["stderr"], "setup\nearly\nlate\n");
     }
 }
@@ -175,7 +182,8 @@ fn resumed_task_continues_its_output_from_the_checkpoint() {
 fn checkpoint_of_an_earlier_version_resumes_without_its_output() {
     let checkpoint = fs::read(with_files(&[("n", "7")]).path().join("input/1.tar")).unwrap();
     let (outcome, found) = resumed_result(with_files(&[]), "cat $TOMBOLO_CHECKPOINT/n", brief(&[]), &checkpoint);
-    assert!(found["stdout"] == "7" && !outcome.details.has_whole_output);
+    assert!(found["stdout"] == "7");
+    assert!(!outcome.details.has_whole_output);
 }
 
 #[test]

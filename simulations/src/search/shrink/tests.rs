@@ -72,7 +72,8 @@ fn shrinking_finds_a_single_cause_quickly() {
         let shrunk = shrunk(&cause, 1, 200);
         assert_eq!((shrunk.trim.acts.unwrap(), shrunk.trim.arrivals.unwrap()), (acts, arrivals));
         assert_eq!((shrunk.to.nodes, shrunk.to.length), (9, rounded(Span(at + 1))));
-        assert!(shrunk.done && shrunk.runs < 100, "{} runs", shrunk.runs);
+        assert!(shrunk.done, "{} runs", shrunk.runs);
+        assert!(shrunk.runs < 100, "{} runs", shrunk.runs);
         assert_eq!(shrunk.from, WHOLE);
     }
 }

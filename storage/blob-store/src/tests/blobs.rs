@@ -251,7 +251,8 @@ fn a_tree_without_one_of_its_blobs_is_not_created() {
     assert!(matches!(error, StoreError::UnknownBlob(it) if it == missing));
     let files = BTreeMap::from([("a".parse().unwrap(), here), ("a/b".parse().unwrap(), here)]);
     assert!(matches!(store.tree(Digest::of(b"manifest"), &files), Err(StoreError::Disk { .. })));
-    assert!(folder.names("files").is_empty() && folder.names("partial").is_empty());
+    assert!(folder.names("files").is_empty());
+    assert!(folder.names("partial").is_empty());
 }
 
 #[test]
@@ -272,7 +273,8 @@ fn the_floor_of_the_disk_stays_free() {
     let folder = Folder::new();
     let store = Store::open(folder.0.path(), Limits { bytes: u64::MAX, floor: u64::MAX }).unwrap();
     let error = store.add(&b"x"[..], hours(1)).err().unwrap();
-    assert!(matches!(error, StoreError::DiskFull { needed: 1, free: 0 }) && error.is_full());
+    assert!(matches!(error, StoreError::DiskFull { needed: 1, free: 0 }));
+    assert!(error.is_full());
 }
 
 #[test]

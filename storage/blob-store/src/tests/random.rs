@@ -158,9 +158,14 @@ impl Model {
                     Ok(length) => {
                         upload.length += bytes.len();
                         upload.used.again(self.now);
-                        assert!(!is_wrong && length == upload.length as u64 && bytes.len() as u64 <= free);
+                        assert!(!is_wrong);
+                        assert!(length == upload.length as u64);
+                        assert!(bytes.len() as u64 <= free);
                     }
-                    Err(StoreError::WrongOffset { expected, .. }) => assert!(is_wrong && expected + 1 == offset),
+                    Err(StoreError::WrongOffset { expected, .. }) => {
+                        assert!(is_wrong);
+                        assert!(expected + 1 == offset);
+                    }
                     Err(StoreError::Full { .. }) => assert!(bytes.len() as u64 > free),
                     Err(error) => panic!("{error}"),
                 }
@@ -173,7 +178,10 @@ impl Model {
                 let is_complete = length == SIZES[blob] && !is_wrong;
                 let expected = if is_wrong { manifest(0) } else { digest(blob) };
                 match store.finish_upload(id, expected, now) {
-                    Ok(stored) => assert!(is_complete && stored.size == length as u64),
+                    Ok(stored) => {
+                        assert!(is_complete);
+                        assert!(stored.size == length as u64);
+                    }
                     Err(StoreError::OtherContent { .. }) => assert!(!is_complete),
                     Err(error) => panic!("{error}"),
                 }
@@ -231,13 +239,18 @@ impl Model {
         let fits = size <= QUOTA - self.used();
         let copy = match store.begin_copy(digest(blob), size, Time(self.now)) {
             Ok(copy) => copy,
-            Err(StoreError::Full { .. }) => return assert!(!is_known && !fits),
+            Err(StoreError::Full { .. }) => {
+                assert!(!is_known);
+                assert!(!fits);
+                return;
+            }
             Err(error) => panic!("{error}"),
         };
         assert!(is_known || fits);
         if self.blobs.contains_key(&blob) {
             self.store(blob);
-            assert!(copy.missing(9).is_empty() && copy.finish().is_ok());
+            assert!(copy.missing(9).is_empty());
+            assert!(copy.finish().is_ok());
         } else {
             let count = SIZES[blob].div_ceil(10);
             let pieces = vec![(0, None); count];
@@ -293,11 +306,15 @@ impl Model {
         let is_wrong = model.has_wrong_bytes.contains(&true);
         match result {
             Ok(_) => {
-                assert!(missing == 0 && !is_wrong);
+                assert!(missing == 0);
+                assert!(!is_wrong);
                 self.store(blob);
             }
             Err(StoreError::Incomplete { missing: it, .. }) => return assert_eq!(it, missing as u64),
-            Err(StoreError::OtherContent { .. }) => assert!(missing == 0 && is_wrong),
+            Err(StoreError::OtherContent { .. }) => {
+                assert!(missing == 0);
+                assert!(is_wrong);
+            }
             Err(error) => panic!("{error}"),
         }
         self.copies.remove(&blob);

@@ -411,7 +411,8 @@ fn verify_names_the_first_bad_frame_and_changes_nothing() {
     // Like a copy made while the ledger is being written.
     fs::write(&path, &good[..good.len() - 5]).unwrap();
     let report = verify(&path).unwrap();
-    assert!(report.ok && report.problems.is_empty());
+    assert!(report.ok);
+    assert!(report.problems.is_empty());
     assert_eq!((report.frames, report.torn.unwrap().offset), (3, starts[3]));
     assert_eq!(fs::read(&path).unwrap().len(), good.len() - 5);
 

@@ -129,10 +129,8 @@ fn number_and_size_of_nodes_have_limits() {
     cluster.create(pod("a"));
     cluster.schedule();
     let actions = cluster.decide();
-    assert!(
-        actions.len() == 1 && actions[0].starts_with("warn a: the pod needs more resources than a single virtual node"),
-        "{actions:?}"
-    );
+    assert!(actions.len() == 1, "{actions:?}");
+    assert!(actions[0].starts_with("warn a: the pod needs more resources than a single virtual node"), "{actions:?}");
 }
 
 #[test]

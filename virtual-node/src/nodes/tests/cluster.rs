@@ -264,7 +264,8 @@ impl Cluster {
                 "delete node".to_owned()
             }
             Action::RemoveNode { claim, node } => {
-                assert!(!self.claims.contains_key(&claim) && claim_of(&node) == Some(claim));
+                assert!(!self.claims.contains_key(&claim));
+                assert!(claim_of(&node) == Some(claim));
                 self.pods.retain(|_, pod| pod.spec.as_ref().unwrap().node_name != Some(node.name_any()));
                 self.nodes.remove(&node.name_any());
                 "remove node".to_owned()

@@ -46,10 +46,8 @@ fn random_events_never_break_the_rules() {
             // The manager may still wait for the first report.
             harness.after(5);
             harness.after(300);
-            assert!(
-                harness.progress.is_some() && harness.manager.is_started(),
-                "seed {seed}: a pod is not tried again"
-            );
+            assert!(harness.progress.is_some(), "seed {seed}: a pod is not tried again");
+            assert!(harness.manager.is_started(), "seed {seed}: a pod is not tried again");
         }
     }
 }

@@ -68,7 +68,8 @@ fn pod_whose_limits_exceed_the_node_is_replaced_by_its_controller() {
     let mut harness = Harness::new(owned);
     harness.refusal = too_large;
     let actions = harness.settle();
-    assert!(actions.contains(&"evict".to_owned()) && harness.is_confirmed, "{actions:?}");
+    assert!(actions.contains(&"evict".to_owned()), "{actions:?}");
+    assert!(harness.is_confirmed, "{actions:?}");
 }
 
 #[test]
@@ -76,7 +77,8 @@ fn pod_with_annotations_for_another_place_does_not_start() {
     let mut elsewhere = pod("Always");
     elsewhere["metadata"]["annotations"] = json!({"tombolo.io/selector": "location=IT"});
     let actions = Harness::new(elsewhere).settle();
-    assert!(actions.len() == 2 && actions[1].contains("ask for a placement"), "{actions:?}");
+    assert!(actions.len() == 2, "{actions:?}");
+    assert!(actions[1].contains("ask for a placement"), "{actions:?}");
 }
 
 #[test]
@@ -146,9 +148,12 @@ fn daemon_pod() -> Value {
 fn pod_of_a_daemon_set_that_needs_a_machine_seems_to_run_and_starts_nowhere() {
     let mut harness = Harness::new(daemon_pod());
     let actions = harness.settle();
-    assert!(actions.len() == 2 && actions[0] == "publish Running" && actions[1].contains("hostNetwork"), "{actions:?}");
+    assert!(actions.len() == 2, "{actions:?}");
+    assert!(actions[0] == "publish Running", "{actions:?}");
+    assert!(actions[1].contains("hostNetwork"), "{actions:?}");
     assert!(crate::objects::is_ready(&harness.pod), "not to block its DaemonSet");
-    assert!(!harness.manager.is_started() && harness.progress.is_none());
+    assert!(!harness.manager.is_started());
+    assert!(harness.progress.is_none());
     assert_eq!(harness.after(3600), [""; 0], "its owner knows the reason");
     harness.restart();
     assert_eq!(harness.settle(), [""; 0]);

@@ -308,7 +308,8 @@ mod tests {
         let creator = tokens.caller(&thief.token).unwrap().name;
         let body = TokenBody { name: "back door".to_owned(), user: None, scope: Scope::Admin, ttl: None };
         let made = tokens.create(body, creator).unwrap();
-        assert!(tokens.once(&stolen).is_err() && tokens.once("guess").is_err());
+        assert!(tokens.once(&stolen).is_err());
+        assert!(tokens.once("guess").is_err());
         assert_eq!([&thief.token, &nested.token, &made.token].map(|token| scope(token)), [None; 3]);
 
         let guest = tokens.issue(Scope::Read);
@@ -342,7 +343,8 @@ mod tests {
         let last = (0..MAX_LOGINS).fold(guest.clone(), |token, _| tokens.once(&tokens.link(&token)).unwrap().token);
         assert!(tokens.once(&tokens.link(&last)).is_err_and(|it| it.to_string().contains("log some browsers out")));
         assert_eq!(tokens.stored.read().len(), 1 + MAX_LOGINS);
-        assert!(tokens.once(&tokens.link(&guest)).is_ok() && tokens.click(&tokens.link("admin"), None).is_ok());
+        assert!(tokens.once(&tokens.link(&guest)).is_ok());
+        assert!(tokens.click(&tokens.link("admin"), None).is_ok());
     }
 
     #[test]
@@ -401,7 +403,8 @@ mod tests {
         let tokens = start(folder.path(), &Arc::default());
         let old = tokens.click(&tokens.link("admin"), None).unwrap();
         let new = tokens.click(&tokens.link("admin"), old.key.as_ref()).unwrap();
-        assert!(tokens.resume(&old.key.unwrap()).is_err() && tokens.scope(&old.token).is_none());
+        assert!(tokens.resume(&old.key.unwrap()).is_err());
+        assert!(tokens.scope(&old.token).is_none());
 
         let key = new.key.unwrap();
         tokens.log_out(&tokens.caller(&key).unwrap()).unwrap();
@@ -433,7 +436,8 @@ mod tests {
         assert!(tokens.resume(&key).is_err());
 
         for token in ["admin".to_owned(), tokens.issue(Scope::Read)] {
-            assert!(tokens.log_out(&tokens.caller(&token).unwrap()).is_err() && tokens.scope(&token).is_some());
+            assert!(tokens.log_out(&tokens.caller(&token).unwrap()).is_err());
+            assert!(tokens.scope(&token).is_some());
         }
     }
 }

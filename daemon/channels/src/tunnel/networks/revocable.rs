@@ -78,6 +78,8 @@ mod tests {
         assert_eq!(far.read_u8().await.unwrap(), 7);
         let (read, ()) = tokio::join!(stream.read_u8(), async { drop(revoke) });
         assert_eq!(read.unwrap_err().kind(), io::ErrorKind::ConnectionReset);
-        assert!(stream.read_u8().await.is_err() && stream.write_u8(7).await.is_err() && stream.flush().await.is_err());
+        assert!(stream.read_u8().await.is_err());
+        assert!(stream.write_u8(7).await.is_err());
+        assert!(stream.flush().await.is_err());
     }
 }

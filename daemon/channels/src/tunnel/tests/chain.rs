@@ -283,7 +283,8 @@ async fn every_node_counts_the_transferred_bytes() {
         streams: 0,
     };
     let whole = all(&onward, &backward);
-    assert!(whole.up > 300_000 && whole.down > 50_000);
+    assert!(whole.up > 300_000);
+    assert!(whole.down > 50_000);
     for end in [&mut chain.consumer, &mut chain.near, &mut chain.far, &mut chain.provider] {
         soon(end.counts(whole)).await;
     }
@@ -299,7 +300,8 @@ async fn every_node_counts_the_transferred_bytes() {
     soon(stream.read_to_end(&mut Vec::new())).await.unwrap();
     drop(stream);
     let both = all(&onward, &backward);
-    assert!(both.up > whole.up + 48 && both.down > whole.down + 22 + 48, "{whole:?} {both:?}");
+    assert!(both.up > whole.up + 48, "{whole:?} {both:?}");
+    assert!(both.down > whole.down + 22 + 48, "{whole:?} {both:?}");
     for end in [&mut chain.consumer, &mut chain.near, &mut chain.far] {
         soon(end.counts(both)).await;
     }
@@ -313,7 +315,8 @@ impl End {
                 TestEvent::Metered(reading) => self.add(reading),
                 other => panic!("unexpected report: {other:?}"),
             }
-            assert!(self.sum.up <= all.up && self.sum.down <= all.down, "{:?} must not exceed {all:?}", self.sum);
+            assert!(self.sum.up <= all.up, "{:?} must not exceed {all:?}", self.sum);
+            assert!(self.sum.down <= all.down, "{:?} must not exceed {all:?}", self.sum);
         }
     }
 }

@@ -173,7 +173,8 @@ async fn both_ends_count_the_same_bytes() {
     let near = consumer.metered(0).await;
     let far = provider.metered(0).await;
     assert_eq!(near, far);
-    assert!((300_000..310_000).contains(&near.up) && (50_000..55_000).contains(&near.down), "{near:?}");
+    assert!((300_000..310_000).contains(&near.up), "{near:?}");
+    assert!((50_000..55_000).contains(&near.down), "{near:?}");
 }
 
 #[tokio::test]

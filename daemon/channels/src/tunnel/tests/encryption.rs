@@ -87,10 +87,8 @@ impl Attacker {
         let mut read = Vec::new();
         let ended = responder.read_to_end(&mut read).await;
         if ended.is_err() {
-            assert!(
-                responder.read_u8().await.is_err() && responder.write_u8(0).await.is_err(),
-                "a failed stream must stay failed"
-            );
+            assert!(responder.read_u8().await.is_err(), "a failed stream must stay failed");
+            assert!(responder.write_u8(0).await.is_err(), "a failed stream must stay failed");
         }
         (read, ended)
     }

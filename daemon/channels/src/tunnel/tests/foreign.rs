@@ -142,7 +142,9 @@ fn parts() -> impl Iterator<Item = At> {
 async fn any_byte_that_a_relay_changes_is_noticed() {
     let tap = Tap::listening();
     let Seen { request, response, clean } = with(&tap, QUICK).await;
-    assert!(clean && request == REQUEST && response == RESPONSE);
+    assert!(clean);
+    assert!(request == REQUEST);
+    assert!(response == RESPONSE);
     for at in parts() {
         let length = match at.part {
             0 => 22,

@@ -53,7 +53,8 @@ async fn distant_ends_wait_for_no_handshake_before_the_peering_and_the_first_sta
     let Chain { mut consumer, near: _near, far: _far, mut provider } = Chain::at(QUICK);
     hold_spare_stream(&consumer).await;
     exchange(&mut consumer, &mut provider, peering()).await;
-    assert!(has_served(&provider) && !has_served(&consumer));
+    assert!(has_served(&provider));
+    assert!(!has_served(&consumer));
     for _ in 0..2 {
         exchange(&mut provider, &mut consumer, running()).await;
     }
@@ -66,7 +67,8 @@ async fn near_ends_use_ordinary_streams() {
     consumer.tunnels.expect_request(&CONTRACT);
     exchange(&mut consumer, &mut provider, peering()).await;
     exchange(&mut provider, &mut consumer, running()).await;
-    assert!(!has_served(&provider) && !has_served(&consumer));
+    assert!(!has_served(&provider));
+    assert!(!has_served(&consumer));
 }
 
 #[tokio::test(start_paused = true)]
@@ -78,7 +80,8 @@ async fn a_request_takes_an_ordinary_stream_if_a_relay_closes_its_own() {
     let earlier = Tap::new(move |at, part| vec![if at.part == 0 && is_new(&part) { Vec::new() } else { part }]);
     provider.is_tapped(FAR, &earlier);
     exchange(&mut provider, &mut consumer, running()).await;
-    assert!(is_new(&earlier.passed(true)) && !has_served(&consumer));
+    assert!(is_new(&earlier.passed(true)));
+    assert!(!has_served(&consumer));
     drop(far);
 }
 
@@ -99,7 +102,8 @@ async fn the_agent_hears_of_no_replayed_handshake_and_of_no_other_request_in_one
     let first = hello(SECRETS[0], &peering());
     assert!(is_answered(&provider, CONSUMER, &first).await);
     assert!(matches!(provider.next_event().await, TestEvent::Request(_)));
-    assert!(!is_answered(&provider, CONSUMER, &first).await && provider.has_heard_nothing());
+    assert!(!is_answered(&provider, CONSUMER, &first).await);
+    assert!(provider.has_heard_nothing());
 }
 
 #[tokio::test(start_paused = true)]

@@ -63,7 +63,8 @@ fn lines() -> Vec<Line> {
     let line = |row: &str| {
         let cells: Vec<_> = row.trim_matches('|').split('|').map(str::trim).collect();
         let [limit, defaults, effect, tests] = cells[..] else { panic!("a line needs four cells: {row}") };
-        assert!(!defaults.is_empty() && !effect.is_empty(), "a cell is empty: {row}");
+        assert!(!defaults.is_empty(), "a cell is empty: {row}");
+        assert!(!effect.is_empty(), "a cell is empty: {row}");
         let settings = limit.split('`').skip(1).step_by(2).filter(|word| word.contains('.') || *word == "offer");
         Line { settings: settings.map(str::to_owned).collect(), defaults: defaults.to_owned(), tests: tests.to_owned() }
     };

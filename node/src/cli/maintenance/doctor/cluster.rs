@@ -127,7 +127,8 @@ mod tests {
     fn rights_come_from_the_manifests() {
         for ((manifest, role), right) in [(PROVIDER, "create namespaces"), (VIRTUAL_NODES, "patch nodes/status")] {
             let names: Vec<_> = rights(manifest, role).iter().map(ToString::to_string).collect();
-            assert!(names.len() > 8 && names.iter().any(|name| name == right), "{names:?}");
+            assert!(names.len() > 8, "{names:?}");
+            assert!(names.iter().any(|name| name == right), "{names:?}");
         }
     }
 

@@ -94,7 +94,8 @@ mod tests {
         };
         let lines = PS.lines(&[row], 80);
         assert_eq!(lines.len(), 2, "{lines:?}");
-        assert!(lines[1].contains(" redis:7,") && lines[1].ends_with("128.00  1023Gi"), "{lines:?}");
+        assert!(lines[1].contains(" redis:7,"), "{lines:?}");
+        assert!(lines[1].ends_with("128.00  1023Gi"), "{lines:?}");
         assert!(!lines[1].contains("\x1b[2J"));
     }
 }

@@ -314,7 +314,8 @@ mod tests {
         let mut files: Vec<_> = (0..10_000).map(|number| file(2 * number, 100_000)).collect();
         let before = names(&files);
         files.insert(5001, file(10_001, 3_000_000));
-        assert!(before.len() > 30 && names(&files).difference(&before).count() <= 2);
+        assert!(before.len() > 30);
+        assert!(names(&files).difference(&before).count() <= 2);
         assert!(
             parts(&(0..3000).map(|number| file(number, 1 << 30)).collect::<Vec<_>>(), MAX_ARCHIVES).len()
                 <= MAX_ARCHIVES

@@ -88,6 +88,8 @@ mod tests {
         let file = running.path_near(&directory.path().join("results")).unwrap();
         fs::write(&file, "half").unwrap();
         Staging::default().path_near(directory.path()).unwrap();
-        assert!(!killed.exists() && own.exists() && file.exists());
+        assert!(!killed.exists());
+        assert!(own.exists());
+        assert!(file.exists());
     }
 }

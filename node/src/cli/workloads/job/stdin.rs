@@ -57,6 +57,7 @@ mod tests {
         drop(writer);
         assert!(may_have_data(&reader));
         assert_eq!(io::read_to_string(reader).unwrap(), "data");
-        assert!(!may_have_data(File::open("/dev/null").unwrap()) && !may_have_data(tempfile::tempfile().unwrap()));
+        assert!(!may_have_data(File::open("/dev/null").unwrap()));
+        assert!(!may_have_data(tempfile::tempfile().unwrap()));
     }
 }

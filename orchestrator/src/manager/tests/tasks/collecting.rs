@@ -11,7 +11,8 @@ fn refuse_collection(batch: &mut Batch) -> u64 {
     let end = ToOrchestrator::Ended { request: batch.slots[0], reason: EndReason::Forgotten, text: String::new() };
     let mut effects = batch.harness.handle(Input::Manager(end));
     while !batch.has_ended() && !effects.iter().any(|it| matches!(it, Effect::Rear(ToRear::LookUp { .. }))) {
-        assert!(!deletes(&effects) && batch.harness.now.since(ended) < Span::secs(100_000));
+        assert!(!deletes(&effects));
+        assert!(batch.harness.now.since(ended) < Span::secs(100_000));
         let order = effects
             .iter()
             .find_map(|it| if let Effect::Rear(ToRear::Acquire { request, .. }) = it { Some(*request) } else { None });

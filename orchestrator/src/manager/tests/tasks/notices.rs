@@ -20,7 +20,8 @@ pub(super) fn running(tasks: &str) -> Batch {
 fn slot_closes_after_its_task_and_leaves_no_data() {
     let mut batch = running("count: 9, atOnce: 1");
     notice(&mut batch, 0);
-    assert!(batch.plan(0) == [1] && batch.closed.is_empty());
+    assert!(batch.plan(0) == [1]);
+    assert!(batch.closed.is_empty());
     batch.end(0, (1, 1), 0);
     assert_eq!(batch.kept(), [Keep::Nothing(Deletion::Owner)]);
     batch.connect(1);

@@ -7,7 +7,8 @@ fn with_suspect() -> Batch {
     let mut batch = Batch::with("count: 9, atOnce: 2, maxFailures: 2", |batch, _| batch.providers = vec![2, 3, 3, 4]);
     (0..2).for_each(|slot| batch.connect(slot));
     (2..=4).for_each(|task| batch.end(1, (task, 1), 132));
-    assert!(batch.plan(1).is_empty() && batch.closed.is_empty());
+    assert!(batch.plan(1).is_empty());
+    assert!(batch.closed.is_empty());
     batch
 }
 

@@ -26,11 +26,13 @@ fn job_ends_only_after_its_interrupted_and_finished_tasks_have_arrived() {
     batch.begin(0, Some(2));
     batch.control(UserCommand::StopTasks);
     assert!(batch.effects.iter().any(|it| matches!(it, Effect::Job(JobOrder::Give { interrupts: true, .. }))));
-    assert!(batch.plan(0).is_empty() && batch.reason().starts_with("stopping"));
+    assert!(batch.plan(0).is_empty());
+    assert!(batch.reason().starts_with("stopping"));
     interrupt(&mut batch, 0, 2);
     // This report has crossed the confirmation.
     batch.finish(0, 2);
-    assert!(!batch.has_ended() && batch.closed.is_empty());
+    assert!(!batch.has_ended());
+    assert!(batch.closed.is_empty());
     batch.end(0, (1, 1), 0);
     assert_eq!((batch.has_ended(), batch.counts(), &batch.closed), (true, (1, 0), &batch.slots));
 }
@@ -46,10 +48,13 @@ fn limits_interrupt_the_running_tasks() {
         batch.begin(1, Some(2));
         batch.end(0, (1, 1), 1);
         batch.pass(30);
-        assert!(!batch.has_ended() && batch.plan(1).is_empty());
+        assert!(!batch.has_ended());
+        assert!(batch.plan(1).is_empty());
         batch.control(UserCommand::StopTasks);
         interrupt(&mut batch, 1, 2);
-        assert!(batch.has_ended() && batch.reason().contains("limit") && !is_stopped(&batch));
+        assert!(batch.has_ended());
+        assert!(batch.reason().contains("limit"));
+        assert!(!is_stopped(&batch));
     }
 }
 
@@ -61,7 +66,8 @@ fn stop_goes_on_after_a_restart() {
     batch.follow(&out);
     let progress = Progress { running: Some(Attempt::first(1)), finished: Vec::new() };
     batch.report(1, SlotNews::Connected { connection: 2, progress });
-    assert!(!batch.has_ended() && batch.plan(1).is_empty());
+    assert!(!batch.has_ended());
+    assert!(batch.plan(1).is_empty());
     interrupt(&mut batch, 1, 1);
     assert_eq!(batch.reason(), "workload 'a' failed: it was stopped by the user");
 }
@@ -99,7 +105,8 @@ fn stop_leaves_the_results_of_an_unreachable_worker_at_its_provider() {
     let mut batch = stopped_while_running();
     batch.report(0, SlotNews::Disconnected);
     batch.pass(60);
-    assert!(batch.has_ended() && batch.reason().contains("could not be collected"));
+    assert!(batch.has_ended());
+    assert!(batch.reason().contains("could not be collected"));
     assert_eq!(batch.kept(), [Keep::Data]);
 }
 

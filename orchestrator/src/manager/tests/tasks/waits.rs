@@ -13,7 +13,8 @@ fn job_fails_if_no_provider_starts_it_or_no_worker_can_be_reached() {
         batch.pass(20);
         assert!(batch.reason().contains(waiting), "{}", batch.reason());
         batch.pass(8 * 3600);
-        assert!(batch.has_ended() && batch.reason().contains(failure), "{}", batch.reason());
+        assert!(batch.has_ended(), "{}", batch.reason());
+        assert!(batch.reason().contains(failure), "{}", batch.reason());
     }
 }
 
@@ -27,7 +28,8 @@ fn slot_waits_as_long_as_its_task_has_run_and_leaves_its_data() {
         batch.finish(0, 1);
         batch.report(0, news);
         batch.pass(990);
-        assert!(batch.closed.is_empty() && batch.reason().contains(reason));
+        assert!(batch.closed.is_empty());
+        assert!(batch.reason().contains(reason));
         batch.pass(20);
         batch.connect(1);
         assert_eq!((batch.kept(), batch.plan(1), &*batch.reason()), (vec![Keep::Data], &[1][..], ""));

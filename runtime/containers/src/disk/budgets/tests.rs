@@ -29,7 +29,8 @@ impl Budgets {
 #[test]
 fn only_the_pod_that_grows_beyond_the_sum_stops() {
     let mut all = Budgets::default();
-    assert!(all.runs("a", budget(100, 10), image("web", 20)) && all.runs("b", budget(100, 10), image("web", 20)));
+    assert!(all.runs("a", budget(100, 10), image("web", 20)));
+    assert!(all.runs("b", budget(100, 10), image("web", 20)));
     assert!(all.runs("other", StorageBudget::new(Key([2; 16]), 100 << 20, 0), image("db", 90)));
     assert_eq!(all.writes("a", 60), None);
     assert_eq!(all.headroom("b"), Some(10 << 20));
@@ -41,9 +42,11 @@ fn only_the_pod_that_grows_beyond_the_sum_stops() {
 #[test]
 fn stopped_pod_waits_for_room_unless_its_owner_starts_it_again() {
     let mut all = Budgets::default();
-    assert!(all.runs("a", budget(100, 0), image("web", 20)) && all.writes("a", 150).is_some());
+    assert!(all.runs("a", budget(100, 0), image("web", 20)));
+    assert!(all.writes("a", 150).is_some());
     all.block("a");
-    assert!(all.start("a").is_err() && !all.runs("new", budget(100, 0), image("web", 20)));
+    assert!(all.start("a").is_err());
+    assert!(!all.runs("new", budget(100, 0), image("web", 20)));
     all.adjust("a", Some(budget(170, 0)));
     assert_eq!(all.start("a"), Ok(()));
 

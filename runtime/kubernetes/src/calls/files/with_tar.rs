@@ -90,7 +90,9 @@ mod tests {
     fn file_and_folder_do_not_replace_each_other() {
         let file = folder(&[("site", "")]);
         let tree = folder(&[("site/page", "")]);
-        assert!(!copy(file.path(), tree.path(), usize::MAX) && !copy(tree.path(), file.path(), usize::MAX));
-        assert!(file.path().join("site").is_file() && tree.path().join("site/page").is_file());
+        assert!(!copy(file.path(), tree.path(), usize::MAX));
+        assert!(!copy(tree.path(), file.path(), usize::MAX));
+        assert!(file.path().join("site").is_file());
+        assert!(tree.path().join("site/page").is_file());
     }
 }

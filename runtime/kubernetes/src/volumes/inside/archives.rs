@@ -165,7 +165,8 @@ mod tests {
         pack(from.path(), "site".as_ref(), &mut archive).unwrap();
         unpack(&archive[..], to.path()).unwrap();
         let link = to.path().join("site/link");
-        assert!(link.is_symlink() && !to.path().join("site/socket").exists());
+        assert!(link.is_symlink());
+        assert!(!to.path().join("site/socket").exists());
         assert_eq!(fs::read_to_string(&link).unwrap(), "text");
         assert_eq!(fs::metadata(link).unwrap().permissions().mode() & 0o777, 0o751);
         assert!(unpack(&archive[..archive.len() - 1024], to.path()).is_err());

@@ -140,7 +140,8 @@ fn a_node_that_exceeds_its_capacity_is_found_at_once() {
 #[test]
 fn less_available_than_is_left_is_a_workload_that_is_ending() {
     let (soon, later) = found(|[_, _, provider]| provider.flavours[0].available = cores(2));
-    assert!(soon.is_empty() && later.is_empty(), "{soon:?} {later:?}");
+    assert!(soon.is_empty(), "{soon:?} {later:?}");
+    assert!(later.is_empty(), "{soon:?} {later:?}");
 }
 
 #[test]
@@ -192,7 +193,8 @@ fn a_difference_that_ends_within_the_bound_is_no_violation() {
     for (at, chain) in [(0, &changed), (4, &chain()), (5, &changed), (9, &changed)] {
         show(&mut auditor, chain, at);
     }
-    assert!(auditor.has_temporary() && auditor.violations().is_empty(), "{:?}", auditor.violations());
+    assert!(auditor.has_temporary(), "{:?}", auditor.violations());
+    assert!(auditor.violations().is_empty(), "{:?}", auditor.violations());
     // After a restart, the allocation needs another lease to become active, so the bound starts again.
     auditor.record_restart(2);
     show(&mut auditor, &changed, 11);

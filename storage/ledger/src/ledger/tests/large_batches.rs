@@ -39,13 +39,15 @@ fn a_batch_of_40_mib_is_read_back_whole_or_not_at_all() {
     ledger.sync().unwrap();
     drop(ledger);
     let (_, opened) = open();
-    assert!(opened.rows == state_after(&[rows]) && opened.last_seq == Seq(1));
+    assert!(opened.rows == state_after(&[rows]));
+    assert!(opened.last_seq == Seq(1));
     assert_eq!(verify(&dir.path().join(LEDGER)).unwrap().rows, 40);
 
     // Two whole frames, and the start of the third.
     fs::File::options().write(true).open(dir.path().join(LEDGER)).unwrap().set_len((32 << 20) + 100).unwrap();
     let (_, opened) = open();
-    assert!(opened.rows.is_empty() && opened.torn.is_some());
+    assert!(opened.rows.is_empty());
+    assert!(opened.torn.is_some());
 }
 
 #[test]

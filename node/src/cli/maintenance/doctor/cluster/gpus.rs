@@ -201,7 +201,8 @@ mod tests {
         let description = Description { share: Share::TimeSliced, ..l4() };
         let open = vec![with(GpuPool { description, all: 4, free: 4, ..GpuPool::default() })];
         let found = lines(&GpuSurvey { open, ..GpuSurvey::default() });
-        assert!(found.len() == 1 && found[0].1.contains("runtime.time-sliced-for-partners"), "{found:?}");
+        assert!(found.len() == 1, "{found:?}");
+        assert!(found[0].1.contains("runtime.time-sliced-for-partners"), "{found:?}");
     }
 
     #[test]
@@ -211,9 +212,7 @@ mod tests {
         let unusable_gpus = vec![UnusableGpus { description: l4(), count: None, obstacle: GpuObstacle::NoPlugin }];
         survey.open.push(Machine { name: "a".to_owned(), unusable_gpus, ..Machine::default() });
         let found = lines(&survey);
-        assert!(
-            found[1].0 == Outcome::Warning && found[1].1.ends_with("isn't allowed to read ResourceSlices"),
-            "{found:?}"
-        );
+        assert!(found[1].0 == Outcome::Warning, "{found:?}");
+        assert!(found[1].1.ends_with("isn't allowed to read ResourceSlices"), "{found:?}");
     }
 }

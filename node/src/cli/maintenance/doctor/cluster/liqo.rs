@@ -68,8 +68,10 @@ mod tests {
             rights(&config).iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
         };
         assert_eq!(names(false, false), "");
-        assert!(names(true, false).contains("delete shadowpods") && !names(true, false).contains("create"));
-        assert!(names(false, true).contains("create resourceslices") && !names(false, true).contains("shadowpods"));
+        assert!(names(true, false).contains("delete shadowpods"));
+        assert!(!names(true, false).contains("create"));
+        assert!(names(false, true).contains("create resourceslices"));
+        assert!(!names(false, true).contains("shadowpods"));
     }
 
     #[test]

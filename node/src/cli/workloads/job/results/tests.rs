@@ -73,13 +73,16 @@ fn results_of_an_earlier_job_are_moved_aside_and_other_folders_stay() {
         let folder = directory.path().join("out");
         ["1/own", "2024"].iter().for_each(|name| fs::create_dir_all(folder.join(name)).unwrap());
         let mut first = write(1, false);
-        assert!(!folder.join("1/own").exists() && folder.join("1/new").exists());
+        assert!(!folder.join("1/own").exists());
+        assert!(folder.join("1/new").exists());
         if !is_marked {
             fs::remove_file(folder.join(".tombolo-job")).unwrap();
         }
         assert_eq!(write(2, true).remarks.aside, [folder.join(".earlier/2")]);
-        assert!(!folder.join("1").exists() && first.begin().is_err());
-        assert!(write(2, false).remarks.aside.is_empty() && !folder.join("failed").exists());
+        assert!(!folder.join("1").exists());
+        assert!(first.begin().is_err());
+        assert!(write(2, false).remarks.aside.is_empty());
+        assert!(!folder.join("failed").exists());
         for name in ["1/new", "2024", ".earlier/1/1/own", ".earlier/2/1/new", ".earlier/2/tasks.tsv"] {
             assert!(folder.join(name).exists(), "{name}");
         }
