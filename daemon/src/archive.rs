@@ -57,7 +57,8 @@ impl ArchiveFile {
 
 /// Returns the day of the latest end, in UTC, and the start of the digest.
 fn file_name(record: &ArchiveRecord) -> String {
-    let end = i64::try_from(record.period.last_end.0).ok().and_then(|it| jiff::Timestamp::from_millisecond(it).ok());
+    let end =
+        i64::try_from(record.period.last_end.0).ok().and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok());
     let day = end.unwrap_or_default().strftime("%Y-%m-%d");
     format!("{day}-{:.16}.{EXTENSION}", record.digest.to_string())
 }

@@ -188,7 +188,9 @@ impl Seller {
             let known = *is_isolated.borrow();
             // A test without a result changes nothing.
             let is_proven = result.as_ref().copied().unwrap_or(known == Some(true));
-            status.send_modify(|it| (it.problem, it.remedy) = (!is_proven).then(|| obstacle(&result)).unzip());
+            status.send_modify(|status| {
+                (status.problem, status.remedy) = (!is_proven).then(|| obstacle(&result)).unzip()
+            });
             is_isolated.send_replace(Some(is_proven));
             match result {
                 Ok(true) => {

@@ -23,8 +23,9 @@ impl runtime::Customers for Buyers {
     async fn of(&self, id: &str) -> Option<String> {
         let allocation = Instance::parse(id)?.allocation;
         let agent = self.0.wait().await;
-        let role =
-            agent.read(move |managers, _| Some(managers.rear.living().find(|it| it.id == allocation)?.role.clone()));
+        let role = agent.read(move |managers, _| {
+            Some(managers.rear.living().find(|candidate| candidate.id == allocation)?.role.clone())
+        });
         match role.await.ok().flatten() {
             Some(Role::Node { buyer, .. }) => Some(buyer.to_string()),
             Some(Role::Local { .. }) => None,

@@ -47,7 +47,7 @@ impl Holdings {
 
     fn of(managers: &Managers, now: Time) -> Self {
         let names = Names::new(managers, now);
-        let owner = |id: AllocationId| match managers.rear.allocation(&id).map(|it| &it.role) {
+        let owner = |id: AllocationId| match managers.rear.allocation(&id).map(|allocation| &allocation.role) {
             Some(rear::Role::Local { .. }) => None,
             Some(rear::Role::Node { .. }) => ps::owner(managers, &names, id),
             Some(rear::Role::Found { .. } | rear::Role::Forwarding { .. } | rear::Role::VirtualNode { .. }) | None => {
@@ -55,7 +55,7 @@ impl Holdings {
             }
         };
         let mut hosted = BTreeMap::<_, Hosted>::new();
-        for sale in managers.rear.living().filter(|it| it.role.buyer().is_some()) {
+        for sale in managers.rear.living().filter(|sale| sale.role.buyer().is_some()) {
             hosted.entry(owner(sale.id)).or_default();
         }
         for vfabric::Occupant { instance, application, .. } in managers.vfabric.provider().occupants() {
@@ -67,8 +67,8 @@ impl Holdings {
         }
         Self {
             hosted,
-            applications: managers.orchestrator.intents().map(|it| it.name).collect(),
-            members: managers.federation.members().filter(|it| !it.revoked).count(),
+            applications: managers.orchestrator.intents().map(|intent| intent.name).collect(),
+            members: managers.federation.members().filter(|member| !member.revoked).count(),
         }
     }
 }

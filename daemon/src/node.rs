@@ -161,7 +161,8 @@ impl RunningNode {
             let public_ports = PublicPorts::new(config.expose, maps.open(Prefix::OPEN_PORTS)?, agent_handle.clone());
             let saved_services = maps.open(Prefix::SERVICES)?;
             let fluidos = maps.open(Prefix::FLUIDOS)?;
-            let cluster = platform.cluster.map(|it| Provider::open(it, &config.runtime, &maps)).transpose()?;
+            let cluster =
+                platform.cluster.map(|cluster| Provider::open(cluster, &config.runtime, &maps)).transpose()?;
             drop(rows);
 
             let stop = CancellationToken::new();

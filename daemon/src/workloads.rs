@@ -373,12 +373,16 @@ impl WorkloadExecutor {
 /// Removes leftovers of earlier runs from workloads whose allocation has ended. Their persistent data stays.
 async fn remove_leftovers(backends: &Backends, agent: &AgentHandle) {
     let query = |managers: &Managers, _: Time| {
-        let live = managers.rear.allocations().filter(|it| it.status != rear::Status::Released);
+        let live = managers.rear.allocations().filter(|allocation| allocation.status != rear::Status::Released);
         let stored = managers.vfabric.provider().stored().map(|instance| instance.allocation);
-        live.map(|it| it.id).chain(stored).collect::<BTreeSet<_>>()
+        live.map(|allocation| allocation.id).chain(stored).collect::<BTreeSet<_>>()
     };
     if let Ok(live) = agent.read(query).await {
-        backends.remove_leftovers(&move |id| Instance::parse(id).is_none_or(|it| !live.contains(&it.allocation))).await;
+        backends
+            .remove_leftovers(&move |id| {
+                Instance::parse(id).is_none_or(|instance| !live.contains(&instance.allocation))
+            })
+            .await;
     }
 }
 

@@ -323,9 +323,11 @@ async fn get(api: SocketAddr, path: &str) -> Value {
 /// Returns whether `whole` contains everything in `part`: all fields of objects, and all entries of lists in any order.
 fn holds(whole: &Value, part: &Value) -> bool {
     match (whole, part) {
-        (Value::Array(whole), Value::Array(part)) => part.iter().all(|part| whole.iter().any(|it| holds(it, part))),
+        (Value::Array(whole), Value::Array(part)) => {
+            part.iter().all(|part| whole.iter().any(|element| holds(element, part)))
+        }
         (Value::Object(whole), Value::Object(part)) => {
-            part.iter().all(|(name, part)| whole.get(name).is_some_and(|it| holds(it, part)))
+            part.iter().all(|(name, part)| whole.get(name).is_some_and(|value| holds(value, part)))
         }
         (whole, part) => whole == part,
     }

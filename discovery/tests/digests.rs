@@ -28,7 +28,11 @@ pub(super) fn offers(net: &mut Net, cpu: u64, changes: u64) {
 
 /// Returns the digests sent since the log was cleared.
 pub(super) fn digests_sent(net: &Net, from: usize, to: usize) -> Vec<&CapacityDigest> {
-    net.digests.iter().filter(|(f, t, _)| (*f, *t) == (from, to)).map(|(.., digest)| digest).collect()
+    net.digests
+        .iter()
+        .filter(|(sender, receiver, _)| (*sender, *receiver) == (from, to))
+        .map(|(.., digest)| digest)
+        .collect()
 }
 
 pub(super) fn may_have(digest: &CapacityDigest, text: &str) -> bool {

@@ -241,13 +241,17 @@ fn published(change: impl FnOnce(&mut Published)) -> Signed<Published> {
 fn catalogue_offers_need_a_valid_signature() {
     let cases: [(&str, Signed<Published>, bool); 8] = [
         ("valid", published(|_| {}), true),
-        ("for another domain", published(|p| p.viewer = GAMMA), false),
-        ("signed by another", published(|p| p.by = node(201)), false),
-        ("naming another", published(|p| p.flavour.provider = party(201)), false),
-        ("with another owner", published(|p| p.flavour.owner = node(22)), false),
-        ("of another domain", published(|p| p.flavour = of(GAMMA, p.flavour.clone())), false),
-        ("of no partner", published(|p| p.flavour.domain.key = kernel::DomainKey([12; 32])), false),
-        ("over", published(|p| p.at = Time(900_000)), false),
+        ("for another domain", published(|publication| publication.viewer = GAMMA), false),
+        ("signed by another", published(|publication| publication.by = node(201)), false),
+        ("naming another", published(|publication| publication.flavour.provider = party(201)), false),
+        ("with another owner", published(|publication| publication.flavour.owner = node(22)), false),
+        (
+            "of another domain",
+            published(|publication| publication.flavour = of(GAMMA, publication.flavour.clone())),
+            false,
+        ),
+        ("of no partner", published(|publication| publication.flavour.domain.key = kernel::DomainKey([12; 32])), false),
+        ("over", published(|publication| publication.at = Time(900_000)), false),
     ];
     for (what, offered, accepted) in cases {
         let mut world = supernode(Config::default());

@@ -63,11 +63,11 @@ fn search(net: &mut Net, node: usize, text: &str, k: usize, standby: bool) -> Ve
     let mut out = Vec::new();
     net.nodes[node].manager.handle(net.now, Input::Manager(find), &mut out);
     let Some(Effect::Rear(ToRear::Found { candidates, .. })) = out.pop() else { panic!("expected offers") };
-    candidates.into_iter().map(|it| it.flavour).collect()
+    candidates.into_iter().map(|candidate| candidate.flavour).collect()
 }
 
 fn numbers(flavours: &[Flavour]) -> Vec<u8> {
-    flavours.iter().map(|it| it.origin.0[1]).collect()
+    flavours.iter().map(|flavour| flavour.origin.0[1]).collect()
 }
 
 fn member_of_alpha(net: &mut Net) -> usize {
@@ -149,7 +149,7 @@ fn partner_sees_full_offers_only_within_its_quota_and_not_beside_guarantees() {
         let mut query = list(1, "cpu>=3", 4);
         query.mark(BUSY);
         let Response::Flavours(answer) = net.send_request(SC, SP, Request::List(query)) else { panic!("refused") };
-        answer.flavours.first().map(|it| it.without_guests().available)
+        answer.flavours.first().map(|flavour| flavour.without_guests().available)
     };
     assert_eq!(shown(Some(3), 0), Some(cores(3)));
     assert_eq!(shown(Some(2), 0), None);

@@ -48,10 +48,12 @@ impl Ring {
             ring.nodes.insert(node(200 + n), (n, Manager::new(config, me, Rng::from_number(u64::from(n)))));
         }
         for n in 0..count {
-            let are_near = |m: u8| (n + 1) % count == m || (m + 1) % count == n;
-            let others: Vec<u8> = (0..count).filter(|m| *m != n && (complete || are_near(*m))).collect();
-            let named =
-                |m: &u8| manager_messages::Partner { name: format!("domain-{m}"), ..partner(key(*m), &[200 + m]) };
+            let are_near = |other: u8| (n + 1) % count == other || (other + 1) % count == n;
+            let others: Vec<u8> = (0..count).filter(|other| *other != n && (complete || are_near(*other))).collect();
+            let named = |other: &u8| manager_messages::Partner {
+                name: format!("domain-{other}"),
+                ..partner(key(*other), &[200 + other])
+            };
             ring.feed(200 + n, Input::Manager(ToDiscovery::Secret(DomainSecret([n; 32]))));
             ring.feed(200 + n, Input::Manager(ToDiscovery::Partners(others.iter().map(named).collect())));
             for m in others {

@@ -130,7 +130,7 @@ fn sellers(world: &mut World) -> Vec<u8> {
     let max_age = Span::secs(3600);
     match &world.handle(Input::Manager(ToDiscovery::Find { request: RequestId(1), pick, k: 8, max_age }))[..] {
         [Effect::Rear(ToRear::Found { candidates, .. })] => {
-            candidates.iter().map(|it| number(&it.flavour.provider.node)).collect()
+            candidates.iter().map(|candidate| number(&candidate.flavour.provider.node)).collect()
         }
         other => panic!("{other:?}"),
     }

@@ -142,7 +142,11 @@ fn event() -> impl Strategy<Value = Event> {
     prop_oneof![
         (2..5u8, offers).prop_map(|(n, offers)| Event::Hear(n, offers)),
         (0..6u64, 1..9u8).prop_map(|(request, cpu)| Event::Ask(request, cpu)),
-        (any::<prop::sample::Index>(), 0..4u8, 0..4u64).prop_map(|(n, id, e)| Event::Answer(n.index(64), id, e)),
+        (any::<prop::sample::Index>(), 0..4u8, 0..4u64).prop_map(|(n, id, epoch)| Event::Answer(
+            n.index(64),
+            id,
+            epoch
+        )),
         any::<prop::sample::Index>().prop_map(|n| Event::Silence(n.index(64))),
         (2..5u8).prop_map(Event::Down),
         (2..5u8).prop_map(Event::Gone),

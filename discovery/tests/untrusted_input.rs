@@ -107,7 +107,7 @@ fn refusal_of_membership_is_final_on_an_older_connection() {
 /// Returns a selector that needs many comparisons and matches everything.
 fn selector_with_words(words: usize) -> Selector {
     let filter = |n: usize| {
-        let list = (0..words.min(64)).map(|m| format!("{n:032}{m:032}")).collect();
+        let list = (0..words.min(64)).map(|word| format!("{n:032}{word:032}")).collect();
         Filter::Word(Field::Tags, WordTest::NotIn(list))
     };
     Selector { filters: (0..words.div_ceil(64)).map(filter).collect() }

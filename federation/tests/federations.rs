@@ -160,13 +160,14 @@ fn removed_member_loses_access_and_optionally_contracts() {
 fn closed_federation_bars_outside_partners() {
     let mut net = row(3);
     let open = founded(&mut net, 2, statute(Policy::Majority));
-    let gamma = |net: &Net| net.nodes[&at(1)].partners.iter().find(|it| it.name == "gamma").map(|it| it.on);
+    let gamma =
+        |net: &Net| net.nodes[&at(1)].partners.iter().find(|partner| partner.name == "gamma").map(|partner| partner.on);
     assert_eq!(gamma(&net), Some(true));
     let closed = FederationRules { closed: true, least_term: Span::secs(60), ..statute(Policy::Majority) };
     let proposal = propose(&mut net, 0, Some(open), Change::ChangePolicy { statute: closed });
     vote(&mut net, 1, proposal, true);
     assert_eq!(gamma(&net), Some(false));
-    assert!(net.nodes[&at(1)].manager.partners(net.now).any(|it| it.ban_reason.is_some()));
+    assert!(net.nodes[&at(1)].manager.partners(net.now).any(|partner| partner.ban_reason.is_some()));
     let proposal = propose(&mut net, 0, Some(open), Change::DissolveFederation);
     vote(&mut net, 1, proposal, true);
     assert_eq!(gamma(&net), Some(true));

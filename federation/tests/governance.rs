@@ -171,7 +171,7 @@ fn log_can_be_synced_in_small_parts() {
         world.sync_all();
     }
     let decided = |world: &World, n: usize| {
-        world.domains[n].governance.chronicle(&id).map(|it| it.decisions().count()).unwrap_or(0)
+        world.domains[n].governance.chronicle(&id).map(|chronicle| chronicle.decisions().count()).unwrap_or(0)
     };
     assert_eq!(decided(&world, 0), 13);
     world.domains[2].governance = GovernanceState::new(world.key(2));

@@ -154,7 +154,11 @@ fn requests_are_bounded_and_replace_only_rejected_ones() {
             source,
         };
         report(net, GatewayReport::Requested(Box::new(request)));
-        net.nodes[&1].manager.partner_requests().applications().any(|it| it.domain.key == DomainKey([number; 32]))
+        net.nodes[&1]
+            .manager
+            .partner_requests()
+            .applications()
+            .any(|application| application.domain.key == DomainKey([number; 32]))
     };
     assert!((0..64).all(|number| ask(&mut net, number)));
     assert!(!ask(&mut net, 64));

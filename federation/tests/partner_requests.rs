@@ -91,8 +91,12 @@ fn waiting_requests_are_limited_and_rejected_ones_make_room() {
         net.input(BETA, federation::Input::PeerFrom { node, address });
         // A refused request is repeated later, so its result says nothing.
         let _ = net.operate(n, request(BETA, "beta"));
-        let waiting: Vec<_> =
-            net.nodes[&BETA].manager.partner_requests().applications().map(|it| it.domain.name).collect();
+        let waiting: Vec<_> = net.nodes[&BETA]
+            .manager
+            .partner_requests()
+            .applications()
+            .map(|application| application.domain.name)
+            .collect();
         (waiting.len(), waiting.contains(&format!("d{n}")))
     };
     assert!((100..164).all(|n| ask(&mut net, n).1));

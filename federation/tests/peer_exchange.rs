@@ -45,7 +45,7 @@ fn all_members_connect_after_dialling_issuer() {
         net.advance(Span::secs(1));
     }
     for n in 1..=24 {
-        let met = net.connected.iter().filter(|(a, b)| *a == n || *b == n).count();
+        let met = net.connected.iter().filter(|(left, right)| *left == n || *right == n).count();
         assert!(met >= 20, "node {n} is connected to only {met}");
     }
 }

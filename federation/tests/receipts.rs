@@ -29,9 +29,13 @@ fn count(net: &mut Net, lent: u64, borrowed: u64) {
 
 /// Returns the agreed core hours in a node's receipts.
 fn agreed(net: &Net, node: u8) -> Vec<u64> {
-    let all =
-        net.nodes[&node].manager.receipts().latest().inspect(|it| assert!(it.verify().is_ok())).map(Receipt::agreed);
-    all.map(|it| (it.lent.cores + it.borrowed.cores) / 1_000_000).collect()
+    let all = net.nodes[&node]
+        .manager
+        .receipts()
+        .latest()
+        .inspect(|receipt| assert!(receipt.verify().is_ok()))
+        .map(Receipt::agreed);
+    all.map(|receipt| (receipt.lent.cores + receipt.borrowed.cores) / 1_000_000).collect()
 }
 
 #[test]
@@ -92,7 +96,7 @@ fn any_change_to_a_receipt_is_noticed() {
     for place in 0..bytes.len() {
         let mut changed = bytes.clone();
         changed[place] ^= 1;
-        assert!(!codec::decode::<Receipt>(&changed).is_ok_and(|it| it.verify().is_ok()), "byte {place}");
+        assert!(!codec::decode::<Receipt>(&changed).is_ok_and(|receipt| receipt.verify().is_ok()), "byte {place}");
     }
 
     let forged = |by: u8, change: fn(&mut federation::receipt::UsageStatement)| {
@@ -102,7 +106,7 @@ fn any_change_to_a_receipt_is_noticed() {
         forged.0[1].0 = Signed::new(statement, &signer(by));
         forged.verify().unwrap_err()
     };
-    assert_eq!(forged(BETA, |it| it.used.borrowed.cores *= 2), InvalidReceipt::Signature);
-    assert_eq!(forged(9, |it| it.by.1 = id(9)), InvalidReceipt::Signer);
-    assert_eq!(forged(ALPHA, |it| it.month = OCTOBER), InvalidReceipt::Mismatch);
+    assert_eq!(forged(BETA, |receipt| receipt.used.borrowed.cores *= 2), InvalidReceipt::Signature);
+    assert_eq!(forged(9, |receipt| receipt.by.1 = id(9)), InvalidReceipt::Signer);
+    assert_eq!(forged(ALPHA, |receipt| receipt.month = OCTOBER), InvalidReceipt::Mismatch);
 }

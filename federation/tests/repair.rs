@@ -146,7 +146,7 @@ fn a_member_with_an_expired_certificate_returns_with_a_token() {
     net.restart(2);
     net.connect(1, 2);
     net.connect(2, 3);
-    assert!(net.warning(2).is_some_and(|it| it.contains("expired")));
+    assert!(net.warning(2).is_some_and(|warning| warning.contains("expired")));
     assert!(net.live(1) == [3]);
 
     let rejoin = |net: &mut Net, role| {

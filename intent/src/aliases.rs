@@ -18,7 +18,7 @@ const MAX_NAME: usize = 253;
 
 /// Returns whether a workload may have this alias.
 pub fn is_alias(name: &str) -> bool {
-    let is_known = |it: u8| it.is_ascii_lowercase() || it.is_ascii_digit() || matches!(it, b'-' | b'_');
+    let is_known = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'-' | b'_');
     let is_part =
         |part: &str| (1..=MAX_LABEL).contains(&part.len()) && !part.starts_with('-') && part.bytes().all(is_known);
     name.len() <= MAX_NAME && name != "localhost" && name.split('.').all(is_part)
@@ -27,7 +27,8 @@ pub fn is_alias(name: &str) -> bool {
 impl Intent {
     /// Checks that each alias leads to one workload.
     pub(super) fn check_aliases(&self) -> Checked {
-        if self.schedules.iter().flat_map(|schedule| &schedule.workloads).any(|it| !it.aliases.is_empty()) {
+        if self.schedules.iter().flat_map(|schedule| &schedule.workloads).any(|component| !component.aliases.is_empty())
+        {
             return wrong("schedules", "scheduled workloads cannot have aliases: remove them");
         }
         let count = self.workloads.iter().map(|component| component.aliases.len()).sum();

@@ -9,9 +9,9 @@ pub(crate) const SINGLE_CONTAINER: &str = "main";
 
 impl Component {
     pub fn burstable_containers(&self) -> ContainerSet {
-        let is_burstable = |name: &str| self.burstable.iter().any(|it| it == name);
+        let is_burstable = |name: &str| self.burstable.iter().any(|burstable| burstable == name);
         match &self.workload.image {
-            Image::Pod(pod) => pod.all_containers().map(|it| is_burstable(&it.name)).collect(),
+            Image::Pod(pod) => pod.all_containers().map(|container| is_burstable(&container.name)).collect(),
             Image::Oci(_) => [is_burstable(SINGLE_CONTAINER)].into_iter().collect(),
             Image::Wasm { .. } => ContainerSet::default(),
         }

@@ -79,18 +79,22 @@ impl Intent {
                 && self.services.is_empty()
                 && self.run.is_none()
                 && pod.hostname.as_ref() == Some(&workload.name)
-                && pod.all_containers().all(|it| it.name == workload.name);
-            is_single || pod.needs_compose() || workload.all_ports && pod.all_containers().any(|it| it.name != "main")
+                && pod.all_containers().all(|container| container.name == workload.name);
+            is_single
+                || pod.needs_compose()
+                || workload.all_ports && pod.all_containers().any(|container| container.name != "main")
         };
-        let is_image =
-            |it: &Workload| matches!(it.image, Image::Oci(_)) && it.name == self.name && it.reach == [PERMITTED_HOSTS];
+        let is_image = |workload: &Workload| {
+            matches!(workload.image, Image::Oci(_)) && workload.name == self.name && workload.reach == [PERMITTED_HOSTS]
+        };
         let rules = match &self.workloads[..] {
             _ if self.within.is_some() || self.job().is_some() => return,
             all if all.iter().any(is_service) => DataRules::COMPOSE,
             [single] if is_image(&single.workload) => DataRules::DOCKER,
             _ => return,
         };
-        let containers = self.workloads.iter_mut().filter(|it| !matches!(it.workload.image, Image::Wasm { .. }));
-        containers.for_each(|it| it.workload.data = rules);
+        let containers =
+            self.workloads.iter_mut().filter(|workload| !matches!(workload.workload.image, Image::Wasm { .. }));
+        containers.for_each(|component| component.workload.data = rules);
     }
 }

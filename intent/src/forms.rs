@@ -5,8 +5,8 @@ use rear_proto::workload as message;
 use super::{Deployment, Image, Port, Workload};
 
 impl From<Image> for message::Image {
-    fn from(it: Image) -> Self {
-        match it {
+    fn from(image: Image) -> Self {
+        match image {
             Image::Wasm { digest, size, mounts } if mounts.is_empty() => Self::Wasm { digest, size },
             Image::Wasm { digest, size, mounts } => {
                 Self::Component { digest, size, mounts, extensions: Default::default() }
@@ -31,7 +31,7 @@ impl From<Workload> for Deployment {
 }
 
 impl From<Workload> for message::Workload {
-    fn from(it: Workload) -> Self {
+    fn from(workload: Workload) -> Self {
         // This node counts the failures, and names the protocol in each stream. `Component::replica` opens all ports.
         let Workload {
             name,
@@ -49,7 +49,7 @@ impl From<Workload> for message::Workload {
             image_needs: _,
             data: _,
             kind: _,
-        } = it;
+        } = workload;
         let ports = ports
             .into_iter()
             .map(|Port { name, port, protocol: _, optional: _ }| message::Port { name, port })

@@ -51,7 +51,7 @@ impl Intent {
     /// takes precedence, because that provider may have an emulator.
     pub fn architectures(&self, workload: &str) -> &[String] {
         let component = self.component(workload).filter(|_| self.place.architecture.is_none());
-        component.map_or(&[], |it| &it.workload.image_needs.architectures)
+        component.map_or(&[], |component| &component.workload.image_needs.architectures)
     }
 
     /// Returns an image that restricts a workload to this node.
@@ -62,8 +62,9 @@ impl Intent {
     /// Gives each workload with unchanged images the needs that it has in `stored`, so that the two intents can be compared.
     pub fn keep_image_needs(&mut self, stored: &Self) {
         for workload in self.all_workloads_mut() {
-            let is_same =
-                |it: &&Workload| it.name == workload.name && it.image.references() == workload.image.references();
+            let is_same = |other: &&Workload| {
+                other.name == workload.name && other.image.references() == workload.image.references()
+            };
             if let Some(known) = stored.all_workloads().find(is_same) {
                 workload.image_needs.clone_from(&known.image_needs);
             }

@@ -23,7 +23,7 @@ pub enum Condition {
 impl Intent {
     /// Checks that each workload can start some time.
     pub(super) fn check_order(&self) -> Checked {
-        if self.schedules.iter().flat_map(|schedule| &schedule.workloads).any(|it| !it.after.is_empty()) {
+        if self.schedules.iter().flat_map(|schedule| &schedule.workloads).any(|component| !component.after.is_empty()) {
             return wrong("schedules", "scheduled workloads cannot have 'after': remove it");
         }
         let path = |at: usize| format!("spec.workloads[{at}].after");

@@ -52,7 +52,7 @@ impl Out {
     pub fn check_placeholders(&self, names: &[&str]) -> Result<(), String> {
         let text = self.to_string();
         let mut placeholders = ["", "#", ".", "/", "/."].iter().chain(names).map(|name| format!("{{{name}}}"));
-        placeholders.find(|it| self.kind != OutKind::File && text.contains(it)).map_or(Ok(()), |found| {
+        placeholders.find(|placeholder| self.kind != OutKind::File && text.contains(placeholder)).map_or(Ok(()), |found| {
             Err(format!(
                 "'{}' contains {}, but placeholders only work in the command: use a folder, or a pattern such as '*.txt'",
                 text.escape_debug(),

@@ -118,7 +118,7 @@ impl Intent {
             let kind = if self.capacity.is_some() { Kind::Capacity } else { Kind::UsedService };
             return Policy { kind, ..Policy::default() };
         };
-        let is_awaited = |condition| self.workloads.iter().any(|it| it.after.get(name) == Some(&condition));
+        let is_awaited = |condition| self.workloads.iter().any(|workload| workload.after.get(name) == Some(&condition));
         let must_succeed = is_awaited(Condition::Succeeded);
         let kind = match workload.kind {
             _ if tasks.is_some() => Kind::Tasks,
@@ -135,7 +135,7 @@ impl Intent {
 
     /// Returns how long it waits for capacity before its first start.
     pub fn wait_limit(&self) -> Span {
-        let waits = self.workloads.iter().map(|it| self.policy(&it.workload.name).wait());
+        let waits = self.workloads.iter().map(|workload| self.policy(&workload.workload.name).wait());
         // The servers beside a job with tasks only assist it, and a schedule soon starts another run.
         let usual = if self.job().is_some() { waits.max() } else { waits.min().filter(|_| self.run.is_none()) };
         self.wait.or(usual).unwrap_or(DEFAULT_WAIT)

@@ -94,7 +94,9 @@ impl Intent {
                 if ports.is_empty() || !workloads.contains(&component.workload.name) {
                     return true;
                 }
-                ports.retain(|port| !removed.iter().any(|it| (it.port, it.protocol) == (port.target, port.protocol)));
+                ports.retain(|port| {
+                    !removed.iter().any(|gone| (gone.port, gone.protocol) == (port.target, port.protocol))
+                });
                 !ports.is_empty()
             });
         }

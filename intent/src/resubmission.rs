@@ -18,10 +18,10 @@ pub const NO_HOSTS: &str = "none";
 impl Intent {
     /// Returns the workloads whose `restart: always` may not be in their compose file: version 0.3 gave it to servers with volumes.
     pub fn implied_restarts(&self) -> BTreeSet<String> {
-        let workloads = self.workloads.iter().map(|it| &it.workload);
+        let workloads = self.workloads.iter().map(|workload| &workload.workload);
         workloads
-            .filter(|it| it.restart == Restart::Always && it.declares_volumes())
-            .map(|it| it.name.clone())
+            .filter(|workload| workload.restart == Restart::Always && workload.declares_volumes())
+            .map(|workload| workload.name.clone())
             .collect()
     }
 
@@ -29,8 +29,8 @@ impl Intent {
     pub fn keep_stored_privileges(&mut self, stored: &Self) {
         let scheduled = self.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads);
         for Component { workload, .. } in self.workloads.iter_mut().chain(scheduled) {
-            let known = stored.workloads.iter().chain(stored.schedules.iter().flat_map(|it| &it.workloads));
-            for known in known.map(|it| &it.workload).filter(|known| known.name == workload.name) {
+            let known = stored.workloads.iter().chain(stored.schedules.iter().flat_map(|schedule| &schedule.workloads));
+            for known in known.map(|component| &component.workload).filter(|known| known.name == workload.name) {
                 let (Image::Pod(pod), Image::Pod(known)) = (&mut workload.image, &known.image) else { continue };
                 for container in pod.init_containers.iter_mut().chain(&mut pod.containers) {
                     let plain = container.clone().without_privilege_requests();

@@ -7,15 +7,15 @@ const MAX_STEM: usize = 58;
 
 /// Returns a name in small letters, digits and inner hyphens; empty if the text has no letter or digit.
 pub fn label(text: &str) -> String {
-    let letter = |it: char| if it.is_ascii_alphanumeric() { it.to_ascii_lowercase() } else { '-' };
-    let name: String = text.chars().map(letter).skip_while(|it| *it == '-').take(MAX_STEM).collect();
+    let letter = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
+    let name: String = text.chars().map(letter).skip_while(|c| *c == '-').take(MAX_STEM).collect();
     name.trim_end_matches('-').to_owned()
 }
 
 /// Returns what users call a replica. If it has taken over the volumes of another workload, its provider still uses that one's name.
 pub fn current_name<'a>(replica: &'a str, workload: &'a str) -> &'a str {
     let number = replica.strip_prefix(workload).and_then(|rest| rest.strip_prefix('-'));
-    if number.is_some_and(|it| it.parse::<u16>().is_ok()) { replica } else { workload }
+    if number.is_some_and(|number| number.parse::<u16>().is_ok()) { replica } else { workload }
 }
 
 /// The place of a service in its intent.
@@ -31,7 +31,9 @@ impl Component {
     /// Returns the names of the services that it runs.
     pub fn service_names(&self) -> Vec<&str> {
         match &self.workload.image {
-            Image::Pod(pod) if self.workload.data.resumes => pod.all_containers().map(|it| &*it.name).collect(),
+            Image::Pod(pod) if self.workload.data.resumes => {
+                pod.all_containers().map(|container| &*container.name).collect()
+            }
             Image::Pod(_) | Image::Oci(_) | Image::Wasm { .. } => vec![&self.workload.name],
         }
     }
@@ -42,7 +44,8 @@ impl Intent {
     pub fn service_ports(&self) -> impl Iterator<Item = (&str, &Component, &Port)> {
         self.workloads.iter().flat_map(|component| {
             component.workload.ports.iter().map(move |port| {
-                let service = component.port_sources.get(&port.name).map_or(&component.workload.name, |it| &it.service);
+                let service =
+                    component.port_sources.get(&port.name).map_or(&component.workload.name, |source| &source.service);
                 (service.as_str(), component, port)
             })
         })

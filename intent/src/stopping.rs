@@ -25,7 +25,9 @@ impl Component {
         }
         let is_shared = services.len() > 1;
         let stays = |container: &Container| !names.contains(&container.name);
-        let goes_on = |pod: &Pod| pod.init_containers.iter().filter(|it| it.sidecar).chain(&pod.containers).any(stays);
+        let goes_on = |pod: &Pod| {
+            pod.init_containers.iter().filter(|container| container.sidecar).chain(&pod.containers).any(stays)
+        };
         let pod = match &mut self.workload.image {
             Image::Pod(pod) if is_shared && goes_on(pod) => pod,
             Image::Pod(_) | Image::Oci(_) | Image::Wasm { .. } => {
@@ -33,7 +35,7 @@ impl Component {
                 return;
             }
         };
-        for &Container { cpu, memory, gpus, .. } in pod.all_containers().filter(|it| !stays(it)) {
+        for &Container { cpu, memory, gpus, .. } in pod.all_containers().filter(|container| !stays(container)) {
             let freed = Resources { cpu, memory, gpu: Quantity::units(gpus.into()), ..Resources::default() };
             self.workload.resources = self.workload.resources.saturating_sub(&freed);
         }
@@ -46,7 +48,8 @@ impl Component {
             pod.containers.extend(last.sidecar.then_some(Container { sidecar: false, ..last }));
         }
         // A provider would wait for these ports to open.
-        let is_closed = |port: &String| self.port_sources.get(port).is_some_and(|it| names.contains(&it.service));
+        let is_closed =
+            |port: &String| self.port_sources.get(port).is_some_and(|source| names.contains(&source.service));
         self.workload.ports.retain(|port| !is_closed(&port.name));
     }
 }

@@ -160,7 +160,11 @@ impl Intent {
         if scheduled.any(|component| component.tasks.is_some()) {
             return wrong("schedules", "a workload with a schedule cannot have tasks");
         }
-        let mut jobs = self.workloads.iter().enumerate().filter_map(|(at, it)| Some((at, it, it.tasks.as_ref()?)));
+        let mut jobs = self
+            .workloads
+            .iter()
+            .enumerate()
+            .filter_map(|(at, component)| Some((at, component, component.tasks.as_ref()?)));
         let Some((at, component, tasks)) = jobs.next() else { return Ok(()) };
         if let Some((at, ..)) = jobs.next() {
             let why = "only one workload of an intent can have tasks: submit the others as separate intents";
@@ -181,7 +185,7 @@ impl Component {
     pub fn command(&self) -> Vec<String> {
         let mut workload = self.workload.clone();
         let Some(pod) = workload.make_deployed_pod() else { return workload.args };
-        let words = pod.containers.iter().take(1).flat_map(|it| it.command.iter().chain(&it.args));
+        let words = pod.containers.iter().take(1).flat_map(|container| container.command.iter().chain(&container.args));
         words.map(|word| word.replace("$$", "$")).collect()
     }
 

@@ -58,11 +58,16 @@ impl Intent {
         for (at, UsedService { name, service, ceiling }) in self.uses.iter().enumerate() {
             let path = format!("spec.uses[{at}]");
             label(&format!("{path}.name"), name)?;
-            let replicas = self.workloads.iter().flat_map(|it| (1..=it.replicas).map(|number| it.replica_name(number)));
-            let workloads = self.workloads.iter().map(|it| it.workload.name.clone());
-            let services = self.services.iter().map(|it| it.name.clone());
-            let others = self.uses[..at].iter().map(|it| it.name.clone());
-            if name == "localhost" || replicas.chain(workloads).chain(services).chain(others).any(|it| it == *name) {
+            let replicas = self
+                .workloads
+                .iter()
+                .flat_map(|workload| (1..=workload.replicas).map(|number| workload.replica_name(number)));
+            let workloads = self.workloads.iter().map(|workload| workload.workload.name.clone());
+            let services = self.services.iter().map(|service| service.name.clone());
+            let others = self.uses[..at].iter().map(|earlier| earlier.name.clone());
+            if name == "localhost"
+                || replicas.chain(workloads).chain(services).chain(others).any(|replica| replica == *name)
+            {
                 return wrong(format!("{path}.name"), format!("the name '{name}' is already in use"));
             }
             word(&format!("{path}.service"), service)?;

@@ -29,8 +29,9 @@ impl Component {
         for (position, volume) in pod.volumes.iter().enumerate() {
             let VolumeSource::Kept { size } = volume.source else { continue };
             let name = &volume.name;
-            let mounts = pod.all_containers().flat_map(|it| &it.mounts).filter(|it| it.volume == *name);
-            let mut folders: BTreeSet<_> = mounts.map(|it| it.sub_path.as_ref()).collect();
+            let mounts =
+                pod.all_containers().flat_map(|container| &container.mounts).filter(|mount| mount.volume == *name);
+            let mut folders: BTreeSet<_> = mounts.map(|mount| mount.sub_path.as_ref()).collect();
             if folders.is_empty() {
                 folders.insert(None);
             }
@@ -45,16 +46,18 @@ impl Component {
     /// Returns whether it mounts a submitted file whose changes are kept.
     pub fn has_writable_files(&self) -> bool {
         let Some(pod) = self.pod().filter(|_| self.workload.data.keeps_files()) else { return false };
-        let mut files = pod.volumes.iter().filter(|it| matches!(it.source, VolumeSource::Files { .. }));
+        let mut files = pod.volumes.iter().filter(|volume| matches!(volume.source, VolumeSource::Files { .. }));
         files.any(|file| {
-            pod.all_containers().flat_map(|it| &it.mounts).any(|it| it.volume == file.name && !it.read_only)
+            pod.all_containers()
+                .flat_map(|container| &container.mounts)
+                .any(|mount| mount.volume == file.name && !mount.read_only)
         })
     }
 
     /// Changes the size of a persistent volume, and the storage that the workload reserves for it.
     pub fn resize_volume(&mut self, name: &str, new: u64) {
         let Image::Pod(pod) = &mut self.workload.image else { return };
-        let source = pod.volumes.iter_mut().find(|it| it.name == name).map(|it| &mut it.source);
+        let source = pod.volumes.iter_mut().find(|volume| volume.name == name).map(|volume| &mut volume.source);
         let Some(VolumeSource::Kept { size }) = source else { return };
         let old = std::mem::replace(size, new);
         let storage = &mut self.workload.resources.storage;
@@ -65,10 +68,14 @@ impl Component {
     /// Turns a folder that is only read into a persistent volume, so that it also shows what containers have written earlier.
     pub fn keep_folder(&mut self, name: &str, size: u64) {
         let Image::Pod(pod) = &mut self.workload.image else { return };
-        if pod.all_containers().flat_map(|it| &it.mounts).any(|it| it.volume == name && it.sub_path.is_some()) {
+        if pod
+            .all_containers()
+            .flat_map(|container| &container.mounts)
+            .any(|mount| mount.volume == name && mount.sub_path.is_some())
+        {
             return;
         }
-        let Some(volume) = pod.volumes.iter_mut().find(|it| it.name == name) else { return };
+        let Some(volume) = pod.volumes.iter_mut().find(|volume| volume.name == name) else { return };
         let VolumeSource::Files { files } = &mut volume.source else { return };
         if !files.is_empty() {
             pod.seeds.push(Seed { volume: name.to_owned(), from: SeedSource::Files(std::mem::take(files)) });
@@ -82,9 +89,9 @@ impl Component {
     pub fn rename_volume(&mut self, old: &str, new: &str) {
         let Image::Pod(pod) = &mut self.workload.image else { return };
         let Pod { init_containers, containers, volumes, seeds, .. } = &mut **pod;
-        let mounts = init_containers.iter_mut().chain(containers).flat_map(|it| &mut it.mounts);
-        let references = mounts.map(|it| &mut it.volume).chain(seeds.iter_mut().map(|it| &mut it.volume));
-        for name in volumes.iter_mut().map(|it| &mut it.name).chain(references).filter(|name| *name == old) {
+        let mounts = init_containers.iter_mut().chain(containers).flat_map(|container| &mut container.mounts);
+        let references = mounts.map(|mount| &mut mount.volume).chain(seeds.iter_mut().map(|seed| &mut seed.volume));
+        for name in volumes.iter_mut().map(|volume| &mut volume.name).chain(references).filter(|name| *name == old) {
             new.clone_into(name);
         }
         if let Some(shared) = self.volume_names.remove(old) {

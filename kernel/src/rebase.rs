@@ -28,10 +28,10 @@ impl ClockCorrection {
     }
 
     /// Moves the times in `it` along with the clock; returns whether this changed any.
-    pub fn rebase_changes<T: Rebase + Clone + PartialEq>(&self, it: &mut T) -> bool {
-        let before = it.clone();
-        it.rebase(self);
-        *it != before
+    pub fn rebase_changes<T: Rebase + Clone + PartialEq>(&self, value: &mut T) -> bool {
+        let before = value.clone();
+        value.rebase(self);
+        *value != before
     }
 
     /// Converts a remembered time to the corrected clock.
@@ -108,7 +108,7 @@ impl<A, B, C> Rebase for (Time, A, B, C) {
 
 impl<T: Rebase> Rebase for Option<T> {
     fn rebase(&mut self, set: &ClockCorrection) {
-        self.iter_mut().for_each(|it| it.rebase(set));
+        self.iter_mut().for_each(|value| value.rebase(set));
     }
 }
 
@@ -120,27 +120,27 @@ impl<T: Rebase + ?Sized> Rebase for Box<T> {
 
 impl<T: Rebase> Rebase for Vec<T> {
     fn rebase(&mut self, set: &ClockCorrection) {
-        self.iter_mut().for_each(|it| it.rebase(set));
+        self.iter_mut().for_each(|value| value.rebase(set));
     }
 }
 
 impl<T: Rebase> Rebase for VecDeque<T> {
     fn rebase(&mut self, set: &ClockCorrection) {
-        self.iter_mut().for_each(|it| it.rebase(set));
+        self.iter_mut().for_each(|value| value.rebase(set));
     }
 }
 
 impl<K, T: Rebase> Rebase for BTreeMap<K, T> {
     fn rebase(&mut self, set: &ClockCorrection) {
-        self.values_mut().for_each(|it| it.rebase(set));
+        self.values_mut().for_each(|value| value.rebase(set));
     }
 }
 
 impl<T: Rebase + Ord> Rebase for BTreeSet<T> {
     fn rebase(&mut self, set: &ClockCorrection) {
-        let moved = |mut it: T| {
-            it.rebase(set);
-            it
+        let moved = |mut value: T| {
+            value.rebase(set);
+            value
         };
         *self = std::mem::take(self).into_iter().map(moved).collect();
     }

@@ -504,10 +504,14 @@ fn released_builds_plant_no_bug() {
     for package in metadata.workspace_packages() {
         let name = package.name.as_str();
         for dependency in package.dependencies.iter().filter(|dependency| PLANTED.contains(&dependency.name.as_str())) {
-            assert!(!dependency.features.iter().any(|it| it == "planted"), "{name} plants bugs in {}", dependency.name);
+            assert!(
+                !dependency.features.iter().any(|feature| feature == "planted"),
+                "{name} plants bugs in {}",
+                dependency.name
+            );
         }
         for (feature, enables) in &package.features {
-            let plants = feature == "planted" || enables.iter().any(|it| it.contains("planted"));
+            let plants = feature == "planted" || enables.iter().any(|enabled| enabled.contains("planted"));
             let may = PLANTED.contains(&name) && feature == "planted";
             assert!(!plants || may, "the feature {feature} of {name} plants bugs");
         }

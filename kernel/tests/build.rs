@@ -18,7 +18,9 @@ fn build(arguments: &[&str]) -> Build {
         .unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let mut build = Build::new();
-    for (package, features) in String::from_utf8(output.stdout).unwrap().lines().filter_map(|it| it.rsplit_once('|')) {
+    for (package, features) in
+        String::from_utf8(output.stdout).unwrap().lines().filter_map(|line| line.rsplit_once('|'))
+    {
         build.entry(package.to_owned()).or_default().insert(features.trim_end_matches(" (*)").to_owned());
     }
     build

@@ -40,7 +40,12 @@ fn has_doctests(text: &str) -> bool {
 
 /// Returns whether a table of a manifest, such as `[lib]`, has this line.
 fn table_has(manifest: &str, table: &str, line: &str) -> bool {
-    manifest.lines().skip_while(|it| *it != table).skip(1).take_while(|it| !it.starts_with('[')).any(|it| it == line)
+    manifest
+        .lines()
+        .skip_while(|line| *line != table)
+        .skip(1)
+        .take_while(|line| !line.starts_with('['))
+        .any(|entry| entry == line)
 }
 
 /// Manifests turn off empty test targets, which take time to compile and link.

@@ -106,14 +106,19 @@ impl Item {
         let named = self.revisions.get_key_value(name).filter(|(_, revision)| revision.exists());
         named.or_else(|| match name.as_ref() {
             NEWEST => self.newest(),
-            commit if commit.len() == COMMIT_DIGITS => self.with_manifest(|it| it.to_string().starts_with(commit)),
+            commit if commit.len() == COMMIT_DIGITS => {
+                self.with_manifest(|digest| digest.to_string().starts_with(commit))
+            }
             _ => None,
         })
     }
 
     /// Returns a revision with such a manifest. Several can have the same one, and a withdrawn one must not hide the others.
     fn with_manifest(&self, is_wanted: impl Fn(Digest) -> bool) -> Option<(&RevisionName, &Revision)> {
-        let all = self.revisions.iter().filter(|(_, it)| it.exists() && it.manifest().is_some_and(&is_wanted));
+        let all = self
+            .revisions
+            .iter()
+            .filter(|(_, revision)| revision.exists() && revision.manifest().is_some_and(&is_wanted));
         all.min_by_key(|(_, revision)| revision.is_withdrawn())
     }
 
@@ -122,9 +127,9 @@ impl Item {
     fn newest(&self) -> Option<(&RevisionName, &Revision)> {
         let all = self.revisions.iter().filter(|(name, revision)| revision.exists() && subject(name).is_none());
         // A share renumbers the changes of releases, so their times come first.
-        all.max_by_key(|(name, it)| {
-            let released = it.release().and_then(Signed::claimed).map(|release| release.at);
-            (released.is_some(), !it.is_withdrawn(), released, name.as_ref() == "latest", it.change)
+        all.max_by_key(|(name, revision)| {
+            let released = revision.release().and_then(Signed::claimed).map(|release| release.at);
+            (released.is_some(), !revision.is_withdrawn(), released, name.as_ref() == "latest", revision.change)
         })
     }
 
@@ -140,20 +145,22 @@ impl Item {
             None => is_released(revision),
             Some(subject) => {
                 let mut released = self.revisions.values().filter(is_released);
-                revision.may_pass_on && revision.exists() && released.any(|it| it.has(subject))
+                revision.may_pass_on && revision.exists() && released.any(|release| release.has(subject))
             }
         })
     }
 
     /// Returns the attachments of a revision that belong to no other one.
     pub(crate) fn attachments(&self, of: &RevisionName) -> Vec<RevisionName> {
-        let others =
-            || self.revisions.iter().filter(|(name, it)| *name != of && subject(name).is_none() && it.exists());
-        let belongs = |(name, it): &(&RevisionName, &Revision)| {
+        let others = || {
+            self.revisions.iter().filter(|(name, revision)| *name != of && subject(name).is_none() && revision.exists())
+        };
+        let belongs = |(name, revision): &(&RevisionName, &Revision)| {
             *name != of
-                && it.exists()
+                && revision.exists()
                 && subject(name).is_some_and(|subject| {
-                    self.revisions.get(of).is_some_and(|it| it.has(subject)) && !others().any(|(_, it)| it.has(subject))
+                    self.revisions.get(of).is_some_and(|revision| revision.has(subject))
+                        && !others().any(|(_, revision)| revision.has(subject))
                 })
         };
         self.revisions.iter().filter(belongs).map(|(name, _)| name.clone()).collect()

@@ -47,7 +47,7 @@ impl Criteria {
                  licences, as in BSD-*"
             ));
         }
-        if self.licences.iter().chain(&self.with_file).any(|it| it.is_empty() || it.len() > MAX_WORD) {
+        if self.licences.iter().chain(&self.with_file).any(|licence| licence.is_empty() || licence.len() > MAX_WORD) {
             return refuse(format!("licences and file patterns must have 1 to {MAX_WORD} characters"));
         }
         if self.licences.iter().any(|licence| licence.contains(char::is_whitespace)) {
@@ -85,7 +85,9 @@ impl Criteria {
         let words: Vec<_> = expression.split_whitespace().collect();
         // An exception only grants more rights.
         let is_acceptable = |term: &[&str]| match term {
-            [licence] | [licence, "with", _] => self.licences.iter().any(|it| selects(&it.to_lowercase(), licence)),
+            [licence] | [licence, "with", _] => {
+                self.licences.iter().any(|allowed| selects(&allowed.to_lowercase(), licence))
+            }
             _ => false,
         };
         let mut alternatives = words.split(|word| *word == "or");

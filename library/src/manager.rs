@@ -62,7 +62,8 @@ impl Manager {
 
     /// Returns the blobs that revisions need.
     pub fn blobs(&self) -> impl Iterator<Item = Digest> {
-        let revisions = self.items.values().flat_map(|item| item.revisions.values()).filter(|it| it.exists());
+        let revisions =
+            self.items.values().flat_map(|item| item.revisions.values()).filter(|revision| revision.exists());
         revisions.flat_map(|revision| revision.blobs.iter().map(|blob| blob.digest))
     }
 
@@ -280,7 +281,7 @@ impl Manager {
             }
         }
         let Some(known) = self.items.get_mut(item) else { return Ok(()) };
-        let copies = || known.revisions.iter().filter(|(_, it)| is_copy(it)).map(|(name, _)| name);
+        let copies = || known.revisions.iter().filter(|(_, revision)| is_copy(revision)).map(|(name, _)| name);
         let beyond = copies().count().saturating_sub(usize::try_from(keep.max(1)).unwrap_or(usize::MAX));
         let old: Vec<_> = copies().filter(|name| !revisions.contains_key(*name)).take(beyond).cloned().collect();
         for revision in old {
@@ -294,7 +295,7 @@ impl Manager {
     fn remove_old(&mut self, cx: &mut Context<'_>, item: ItemName, keep: u32) {
         let revisions = self.items.get(&item).into_iter().flat_map(|item| &item.revisions);
         let at = |revision: &Revision| Some(revision.release()?.claimed()?.at);
-        let mut copies: Vec<_> = revisions.filter_map(|(name, it)| Some((at(it)?, name.clone()))).collect();
+        let mut copies: Vec<_> = revisions.filter_map(|(name, revision)| Some((at(revision)?, name.clone()))).collect();
         copies.sort();
         let old = copies.len().saturating_sub(usize::try_from(keep.max(1)).unwrap_or(usize::MAX));
         for (_, revision) in copies.drain(..old) {
@@ -349,7 +350,7 @@ impl Manager {
                 format!("a library can have at most {MAX_ITEMS} items: remove one"),
             ));
         }
-        if known.is_some_and(|it| it.revisions.len() >= MAX_REVISIONS && !it.revisions.contains_key(revision)) {
+        if known.is_some_and(|item| item.revisions.len() >= MAX_REVISIONS && !item.revisions.contains_key(revision)) {
             let text =
                 format!("an item can have at most {MAX_REVISIONS} revisions: publish new revisions under another name");
             return Err(Refusal::new(Code::Overloaded, text));

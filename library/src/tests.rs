@@ -212,7 +212,11 @@ fn subscriber_gets_copies_with_their_origin() {
     beta.run(learn.clone()).unwrap();
     let copies = |beta: &Library| {
         let item = beta.manager.item(&"alpha/heart".parse().unwrap()).unwrap();
-        item.revisions.iter().filter(|(_, it)| it.exists()).map(|(name, _)| name.to_string()).collect::<Vec<_>>()
+        item.revisions
+            .iter()
+            .filter(|(_, revision)| revision.exists())
+            .map(|(name, _)| name.to_string())
+            .collect::<Vec<_>>()
     };
     assert_eq!(copies(&beta).len(), 2, "only so many copies are kept");
     let due = |beta: &Library| beta.manager.subscriptions().next().unwrap().1.due();
@@ -249,8 +253,8 @@ fn copies_from_a_registry_follow_its_tags_until_they_are_released_or_removed() {
     };
     let copies = |beta: &Library| {
         let item = beta.manager.item(&"gamma/app".parse().unwrap()).unwrap();
-        let copies = item.revisions.iter().filter(|(_, it)| it.exists());
-        copies.map(|(name, it)| (name.to_string(), it.manifest().unwrap())).collect::<Vec<_>>()
+        let copies = item.revisions.iter().filter(|(_, revision)| revision.exists());
+        copies.map(|(name, revision)| (name.to_string(), revision.manifest().unwrap())).collect::<Vec<_>>()
     };
     let are = |expected: &[(&str, &str)]| {
         expected.iter().map(|(name, content)| ((*name).to_owned(), Digest::of(content.as_bytes()))).collect::<Vec<_>>()
@@ -313,7 +317,11 @@ fn signatures_follow_the_revision_that_they_belong_to() {
     library.run(Command::Remove { item: "heart".parse().unwrap(), revision: "1".parse().unwrap() }).unwrap();
     assert_eq!(readable(&library), [""; 0]);
     let left = library.manager.item(&"heart".parse().unwrap()).unwrap();
-    assert_eq!(left.revisions.values().filter(|it| it.exists()).count(), 1, "that of the other revision stays");
+    assert_eq!(
+        left.revisions.values().filter(|revision| revision.exists()).count(),
+        1,
+        "that of the other revision stays"
+    );
 }
 
 #[test]
@@ -329,7 +337,7 @@ fn revisions_that_are_attached_to_themselves_or_each_other_can_be_removed() {
             library.run(Command::Remove { item: item(), revision: name(one) }).unwrap();
         }
     }
-    assert!(library.manager.item(&item()).is_none_or(|it| it.revisions.is_empty()));
+    assert!(library.manager.item(&item()).is_none_or(|item| item.revisions.is_empty()));
 }
 
 #[test]
@@ -379,9 +387,12 @@ fn a_subscription_that_was_stored_without_criteria_selects_everything() {
     let value = [&1_u16.to_le_bytes()[..], &rear_proto::wire::codec::encode(&fields)].concat();
     let mut library = Library::new(1);
     library.manager.restore(Table::Library, b"f\0\0\0\0\0\0\0\x04", &value).unwrap();
-    let (id, it) = library.manager.subscriptions().next().unwrap();
-    assert_eq!((id.0, it.pattern.as_str(), it.keep, it.position, &it.failure), (4, "he*", 5, position, &failure));
-    assert_eq!(it.criteria, Criteria::default());
+    let (id, subscription) = library.manager.subscriptions().next().unwrap();
+    assert_eq!(
+        (id.0, subscription.pattern.as_str(), subscription.keep, subscription.position, &subscription.failure),
+        (4, "he*", 5, position, &failure)
+    );
+    assert_eq!(subscription.criteria, Criteria::default());
 }
 
 #[test]

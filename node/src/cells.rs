@@ -204,9 +204,9 @@ pub(crate) fn short_node_id(node: &(impl Cell + ?Sized)) -> String {
 
 /// Lists federations by name, with the state of those that are not active.
 pub(crate) fn federation_names(federations: &[FederationState]) -> String {
-    let name = |it: &FederationState| match &it.state {
-        FederationPhase::Activated => it.name.cell(),
-        state => format!("{} ({state})", it.name.cell()),
+    let name = |federation: &FederationState| match &federation.state {
+        FederationPhase::Activated => federation.name.cell(),
+        state => format!("{} ({state})", federation.name.cell()),
     };
     let names: Vec<String> = federations.iter().map(name).collect();
     names.cell()
@@ -229,7 +229,7 @@ pub(crate) fn limits(limits: &Limits) -> String {
 
 /// Returns the federations and the partners with which a zone is shared.
 pub(crate) fn shared_with(zone: &OwnZone) -> String {
-    let federations = zone.federations.iter().map(|it| format!("federation {}", it.name.cell()));
+    let federations = zone.federations.iter().map(|federation| format!("federation {}", federation.name.cell()));
     let partners = (zone.federations.is_empty() || !zone.partners.is_empty()).then(|| users(&zone.partners));
     federations.chain(partners).collect::<Vec<_>>().join(", ")
 }
@@ -237,8 +237,12 @@ pub(crate) fn shared_with(zone: &OwnZone) -> String {
 /// Lists the partners that use a zone, each with its state and its use of each limited resource.
 fn users(users: &[ZoneUser]) -> String {
     let shown = |user: &ZoneUser| {
-        let used =
-            |name: &str| kernel::Resource::ALL.into_iter().find(|it| it.name() == name).map(|it| user.used.0.of(it));
+        let used = |name: &str| {
+            kernel::Resource::ALL
+                .into_iter()
+                .find(|resource| resource.name() == name)
+                .map(|resource| user.used.0.of(resource))
+        };
         let limits = user.limit.iter();
         let quota =
             limits.map(|(name, most)| format!("; {} {} of {most}", name.cell(), used(name).unwrap_or_default()));
@@ -266,7 +270,8 @@ pub(crate) fn position(Position { number, starts_at }: &Position) -> String {
 pub(crate) fn waiting(intent: &Intent) -> Option<String> {
     let reason = problem(intent).map(|problem| format!(": {problem}"));
     let left = intent.queue_deadline.map(|deadline| duration(clock::wall().until(deadline).as_secs()));
-    let has_started = intent.tasks.as_ref().is_some_and(|it| [it.interruptions, it.succeeded, it.failed] != [0; 3]);
+    let has_started =
+        intent.tasks.as_ref().is_some_and(|tasks| [tasks.interruptions, tasks.succeeded, tasks.failed] != [0; 3]);
     let remark = if has_started {
         " (a job that was interrupted after starting waits at least a week for capacity)"
     } else {
@@ -291,8 +296,10 @@ pub(crate) fn addresses(intent: &Intent) -> Vec<Address> {
     if !intent.addresses.is_empty() {
         return intent.addresses.clone();
     }
-    let endpoints =
-        intent.workloads.iter().flat_map(|it| it.endpoints.iter().map(|endpoint| (&it.name, endpoint.clone())));
+    let endpoints = intent
+        .workloads
+        .iter()
+        .flat_map(|workload| workload.endpoints.iter().map(|endpoint| (&workload.name, endpoint.clone())));
     endpoints
         .map(|(workload, Endpoint { name, url, page })| Address { workload: workload.clone(), name, url, page })
         .collect()

@@ -71,7 +71,7 @@ mod tests {
 
     #[test]
     fn modules_of_the_daemon_are_found_in_its_parts() {
-        let has = |filter, directive| expand(filter).split(',').any(|it| it == directive);
+        let has = |filter, directive| expand(filter).split(',').any(|part| part == directive);
         assert!(has("warn,node::net=trace", "daemon_channels::net=trace"));
         assert!(has("node::net=trace", "tombolo::net=trace"));
         assert!(has("daemon::api::events=debug", "daemon_api::events=debug"));

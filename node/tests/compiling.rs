@@ -32,8 +32,9 @@ fn runs(process: &str) -> bool {
 fn compiler(daemon: &Node) -> Option<String> {
     let low = (status("self")?.2 + 1).min(19);
     let mut processes = fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| entry.file_name().into_string().ok());
-    processes.find(|it| {
-        runs(it) && status(it).is_some_and(|(_, parent, nice)| Some(parent) == daemon.process_id() && nice >= low)
+    processes.find(|process| {
+        runs(process)
+            && status(process).is_some_and(|(_, parent, nice)| Some(parent) == daemon.process_id() && nice >= low)
     })
 }
 

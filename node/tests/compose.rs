@@ -52,7 +52,7 @@ async fn application_runs_with_its_names_order_files_and_volumes() {
 
     let id = support::submit(&pair.consumer, &folder).await;
     let shop = running(&pair.consumer, &id).await;
-    let web = rows(&shop["workloads"]).iter().find(|it| it["name"] == "web").unwrap();
+    let web = rows(&shop["workloads"]).iter().find(|row| row["name"] == "web").unwrap();
     // The container runs before its program listens.
     let url = text(&web["endpoints"][0], "url");
     let page = ask_until(|| async { reqwest::get(url).await.ok()?.text().await.ok() }).await;
@@ -87,7 +87,8 @@ async fn a_folder_stands_for_one_project_inside_it() {
     let sandbox = support::sandbox();
     let node = sandbox.node("node");
     let text: &[u8] = b"services:\n  web: { image: nginx }\n";
-    let folder = project(&sandbox, &["dev.yaml", "live.yaml", "a/compose.yaml", "b/compose.yaml"].map(|it| (it, text)));
+    let folder =
+        project(&sandbox, &["dev.yaml", "live.yaml", "a/compose.yaml", "b/compose.yaml"].map(|name| (name, text)));
     let a = folder.join("a");
     let b = folder.join("b");
     let submit = async |words: &[&str]| node.command(&[&["submit", "--dry-run"], words].concat()).await.unwrap();

@@ -457,7 +457,7 @@ async fn failure_counts_once_when_the_provider_restarts_before_the_next_try() {
     fs::write(&file, include_str!("containers/retries.yaml")).unwrap();
     let id = submit(&pair.consumer, &file).await;
     let has_ended = |intent: &Value| intent["phase"] == "Succeeded" || intent["phase"] == "Failed";
-    let is_pausing = |intent: &Value| intent["problem"].as_str().is_some_and(|it| it.contains("code 2"));
+    let is_pausing = |intent: &Value| intent["problem"].as_str().is_some_and(|problem| problem.contains("code 2"));
     pair.consumer.follow(&id, |intent| is_pausing(intent) || has_ended(intent)).await.unwrap();
     pair.provider.stop().await.unwrap();
     pair.provider.start().await.unwrap();

@@ -98,7 +98,7 @@ async fn a_daemon_without_an_api_is_stopped_by_a_signal() {
     let sandbox = support::sandbox();
     let mut node = sandbox.create_domain("node", "test", "").await.unwrap();
     let holder = system::other_process::Badge::holder(&node.dir().join("daemon.lock"));
-    assert_eq!(holder.map(|it| it.as_raw_pid().unsigned_abs()), node.process_id());
+    assert_eq!(holder.map(|holder| holder.as_raw_pid().unsigned_abs()), node.process_id());
     // Earlier versions don't have that lock.
     for missing in [&["api.address"][..], &["api.address", "daemon.lock"]] {
         missing.iter().for_each(|file| fs::remove_file(node.dir().join(file)).unwrap());

@@ -27,7 +27,7 @@ async fn notes() -> Option<(Pair, String, String)> {
 }
 
 fn is_kept(allocations: &Value) -> bool {
-    rows(allocations).iter().any(|it| it["status"] == "Kept")
+    rows(allocations).iter().any(|row| row["status"] == "Kept")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -69,7 +69,7 @@ async fn deleted_data_can_be_restored_or_removed_by_both_sides() {
 
     // The provider's operator has a command, too.
     let kept = pair.provider.until("/v1/allocations", is_kept).await.unwrap();
-    let kept = rows(&kept).iter().find(|it| it["status"] == "Kept").unwrap()["id"].as_str().unwrap().to_owned();
+    let kept = rows(&kept).iter().find(|row| row["status"] == "Kept").unwrap()["id"].as_str().unwrap().to_owned();
     let refused = pair.provider.command(&["release", &kept]).await.unwrap();
     assert!(refused.stderr.contains("--delete-data"), "{refused:?}");
     let token = pair.provider.expect(&["token", "create", "intern", "--scope", "operate"]).await.unwrap();
@@ -86,7 +86,8 @@ async fn deleted_data_can_be_restored_or_removed_by_both_sides() {
 async fn volume_is_only_overwritten_on_request_and_returns_from_its_archive_or_backup() {
     let Some((pair, id, page)) = notes().await else { return };
     let owner = &pair.consumer;
-    let [archive, folder, copy] = ["a.tgz", "new", "copy"].map(|it| pair.sandbox.path().join(it).display().to_string());
+    let [archive, folder, copy] =
+        ["a.tgz", "new", "copy"].map(|name| pair.sandbox.path().join(name).display().to_string());
     let stored = async || {
         owner.expect(&["cp", "notes:/data/index.html", &copy]).await.unwrap();
         fs::read_to_string(&copy).unwrap()

@@ -19,7 +19,7 @@ fn rights(kind: &str, name: &str) -> Vec<String> {
 fn rights_in(file: &str, kind: &str, name: &str) -> Vec<String> {
     let manifest = manifest(file);
     let mut objects = manifest.split("\n---").map(|text| serde_saphyr::from_str::<Value>(text).unwrap());
-    let role = objects.find(|it| it["kind"] == kind && it["metadata"]["name"] == name).unwrap();
+    let role = objects.find(|object| object["kind"] == kind && object["metadata"]["name"] == name).unwrap();
     let words = |list: &Value| -> Vec<String> {
         list.as_array().into_iter().flatten().map(|word| word.as_str().unwrap().to_owned()).collect()
     };

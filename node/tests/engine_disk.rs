@@ -100,7 +100,7 @@ async fn pods_without_a_request_share_the_storage_of_their_contract() {
     running(consumer, &ids[0]).await;
     // The order of their measurements decides which of the large ones ends.
     consumer
-        .until("/v1/intents", |all| rows(all).iter().filter(|it| it["phase"] == "Running").count() == 2)
+        .until("/v1/intents", |all| rows(all).iter().filter(|row| row["phase"] == "Running").count() == 2)
         .await
         .unwrap();
     for id in ids {

@@ -34,7 +34,8 @@ async fn forward(mut client: UnixStream, ignored: Option<&str>) -> io::Result<()
     let asking = async {
         let mut bytes = Vec::with_capacity(1 << 16);
         while requests.read_buf(&mut bytes).await? > 0 {
-            if let Some(at) = ignored.and_then(|field| bytes.windows(field.len()).position(|it| it == field.as_bytes()))
+            if let Some(at) =
+                ignored.and_then(|field| bytes.windows(field.len()).position(|window| window == field.as_bytes()))
             {
                 bytes[at] = b'_';
             }
@@ -79,7 +80,7 @@ async fn engine_that_ignores_a_limit_is_not_sold_until_it_is_repaired() {
     until_engine(&node, "unusable").await;
     let doctor = node.command(&["doctor"]).await.unwrap().stdout;
     for check in ["FAILED   control-groups ", "FAILED   engine "] {
-        assert!(doctor.lines().any(|it| it.starts_with(check) && it.ends_with("container's CPU")), "{doctor}");
+        assert!(doctor.lines().any(|line| line.starts_with(check) && line.ends_with("container's CPU")), "{doctor}");
     }
     let _repaired = relay(&socket, None);
     until_engine(&node, "ready").await;

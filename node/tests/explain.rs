@@ -101,7 +101,7 @@ async fn an_intent_names_the_condition_that_no_provider_meets() {
     let pair = Pair::new(&offer("2", "2Gi", 8), "name = \"home\"").await;
     let file = intent(&pair.sandbox, "far", &format!("{}  where: {{ location: FR }}\n  wait: 1h\n", spec("")));
     let id = submit(&pair.consumer, &file).await;
-    let is_surveyed = |intent: &Value| intent["problem"].as_str().is_some_and(|it| !it.contains(" free "));
+    let is_surveyed = |intent: &Value| intent["problem"].as_str().is_some_and(|problem| !problem.contains(" free "));
     let waiting = pair.consumer.follow(&id, is_surveyed).await.unwrap();
     let reason = "home isn't in FR (change `where.location`)";
     assert_eq!(waiting["problem"], format!("no provider can run web: {reason}"));

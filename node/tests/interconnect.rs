@@ -244,7 +244,7 @@ async fn a_federation_is_proposed_agreed_to_and_checked_without_any_daemon() {
     refused(&sb.command(&["federation", "vote", proposal, "no"]).await.unwrap(), 1, &["Closed"]);
     // Other nodes read them at their own daemon, too.
     for node in [&sa, &sb, &member] {
-        let is_active = |table: &Value| rows(table).first().is_some_and(|it| it["state"] == "Activated");
+        let is_active = |table: &Value| rows(table).first().is_some_and(|row| row["state"] == "Activated");
         let table = node.until("/v1/federations", is_active).await.unwrap();
         assert_eq!(rows(&table[0]["members"]).len(), 2);
         node.until("/v1/status", |status| status[0]["federations"][0]["name"] == "islands").await.unwrap();
@@ -384,7 +384,8 @@ async fn a_partner_with_a_new_certificate_is_accepted_in_one_command() {
     two.start().await.unwrap();
     // Beta calls alpha, which refuses the unknown certificate and says how to accept it.
     two.command(&["federator", "set", "--mcc", "208"]).await.unwrap();
-    let has_command = |table: &Value| table[0]["trouble"].as_str().is_some_and(|it| it.contains("partner certificate"));
+    let has_command =
+        |table: &Value| table[0]["trouble"].as_str().is_some_and(|trouble| trouble.contains("partner certificate"));
     let partner = one.until("/v1/partners", has_command).await.unwrap()[0].clone();
     let command = text(&partner, "trouble").rsplit("'tombolo ").next().unwrap().trim_end_matches('\'');
     one.expect(&command.split(' ').collect::<Vec<_>>()).await.unwrap();

@@ -25,7 +25,7 @@ async fn retry_with_a_repaired_script_keeps_the_columns_and_standard_input() {
 
     let output = run("--dry-run").await;
     assert_eq!(output.stdout, "/bin/sh -c '/bin/sh bin/run a 0.1 {LR}'\n", "{output:?}");
-    assert!(["2 tasks", "as text: {LR}", "--stdin"].iter().all(|it| output.stderr.contains(it)), "{output:?}");
+    assert!(["2 tasks", "as text: {LR}", "--stdin"].iter().all(|part| output.stderr.contains(part)), "{output:?}");
     let output = run("--out {rate}.txt").await;
     assert!(output.code == Some(125), "{output:?}");
     assert!(!output.stderr.contains("sending"), "{output:?}");

@@ -70,7 +70,7 @@ async fn tasks_have_their_values_before_they_have_results() {
     finish(lab.run("--detach --each x=a,b,c --each y=1 --at-once 1", script)).await;
     lab.until(|tasks| tasks["succeeded"] == 1 && tasks["running"][0]["task"] == 2).await;
     let page = lab.pair.consumer.get("/v1/intents/batch/tasks").await.unwrap();
-    let tasks: Vec<_> = rows(&page["tasks"]).iter().map(|it| (text(it, "state"), text(it, "value"))).collect();
+    let tasks: Vec<_> = rows(&page["tasks"]).iter().map(|row| (text(row, "state"), text(row, "value"))).collect();
     assert_eq!(tasks, [("running", "b 1"), ("succeeded", "a 1"), ("pending", "c 1")]);
     assert_eq!(page["tasks"][1]["result"]["value"], "a 1");
     lab.pair.consumer.expect(&["delete", "batch", "--wait"]).await.unwrap();
@@ -81,6 +81,6 @@ async fn event_of_a_failed_job_names_it_once() {
     let Some(lab) = Lab::new(SETTINGS).await else { return };
     finish(lab.run("", "exit 3")).await;
     let events = lab.pair.consumer.get("/v1/intents/batch/events").await.unwrap();
-    let failure = rows(&events).iter().find(|it| it["kind"] == "failed").unwrap();
+    let failure = rows(&events).iter().find(|row| row["kind"] == "failed").unwrap();
     assert_eq!(text(failure, "text").matches("batch").count(), 1, "{failure}");
 }

@@ -130,7 +130,7 @@ async fn scattered_files_only_reach_their_tasks_and_a_retry_replaces_them() {
     fails(retry("."), "retry with a larger --disk").await;
     // As after bit rot, the file's size and time stay the same.
     let blobs = ignore::WalkBuilder::new(lab.pair.consumer.dir().join("library")).standard_filters(false).build();
-    let blob = blobs.flatten().find(|it| it.metadata().unwrap().len() > 30 << 20).unwrap();
+    let blob = blobs.flatten().find(|entry| entry.metadata().unwrap().len() > 30 << 20).unwrap();
     let stored_at = blob.metadata().unwrap().modified().unwrap();
     fs::set_permissions(blob.path(), fs::Permissions::from_mode(0o644)).unwrap();
     let file = fs::File::options().write(true).open(blob.path()).unwrap();

@@ -358,7 +358,8 @@ async fn loans_are_listed_in_both_directions_with_open_invitations() {
     let lent = ben.0.json(&["loans"]).await.unwrap();
     let borrowed = mira.0.json(&["loans"]).await.unwrap();
     let all = rows(&lent).iter().chain(rows(&borrowed));
-    let all: Vec<_> = all.map(|it| ["direction", "partner", "state"].map(|field| text(it, field)).join(" ")).collect();
+    let all: Vec<_> =
+        all.map(|row| ["direction", "partner", "state"].map(|field| text(row, field)).join(" ")).collect();
     assert_eq!(all, ["lent carla invited", "lent mira active", "borrowed ben active"]);
     for loan in [&lent[1], &borrowed[0]] {
         assert_eq!((text(&loan["limit"], "memory"), &loan["used"]["cpu"]), ("1Gi", &guest["reserved"]["cpu"]));

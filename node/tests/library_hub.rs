@@ -79,7 +79,7 @@ async fn clients_list_and_read_the_files_of_a_revision() {
     let digest = text(&node.get("/v1/library").await.unwrap()[0], "digest").to_owned();
     let commit = &digest[..40];
     assert_eq!((text(&info, "sha"), text(&info, "pipeline_tag")), (commit, "fill-mask"));
-    let names: Vec<_> = rows(&info["siblings"]).iter().map(|it| text(it, "rfilename")).collect();
+    let names: Vec<_> = rows(&info["siblings"]).iter().map(|row| text(row, "rfilename")).collect();
     assert_eq!(names, ["README.md", "a b/c+d.json", "a b/e/empty", "weights"]);
     let by_digest = format!("sha256%3A{digest}");
     for (revision, expected) in [("1", commit), (commit, commit), (&by_digest, commit), (&digest, &digest)] {

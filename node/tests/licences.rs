@@ -31,7 +31,8 @@ fn every_crate_has_a_licence_that_is_allowed() {
     let Deny { licenses } = toml::from_str(&std::fs::read_to_string(root.join("deny.toml")).unwrap()).unwrap();
     let parse = |names: &[String]| names.iter().map(|name| Licensee::parse(name).unwrap()).collect::<Vec<_>>();
     let allowed = parse(&licenses.allow);
-    let exceptions: BTreeMap<_, _> = licenses.exceptions.iter().map(|it| (&*it.name, parse(&it.allow))).collect();
+    let exceptions: BTreeMap<_, _> =
+        licenses.exceptions.iter().map(|exception| (&*exception.name, parse(&exception.allow))).collect();
 
     // Building this test has downloaded the packages, except those for other platforms. So leave these out, and stay
     // offline.
@@ -45,8 +46,9 @@ fn every_crate_has_a_licence_that_is_allowed() {
     for package in &metadata.packages {
         let text = package.license.as_deref().unwrap_or_default();
         let more = exceptions.get(package.name.as_str()).map(Vec::as_slice).unwrap_or_default();
-        let is_allowed = Expression::parse_mode(text, ParseMode::LAX)
-            .is_ok_and(|licence| licence.evaluate(|asked| allowed.iter().chain(more).any(|it| it.satisfies(asked))));
+        let is_allowed = Expression::parse_mode(text, ParseMode::LAX).is_ok_and(|licence| {
+            licence.evaluate(|asked| allowed.iter().chain(more).any(|licensee| licensee.satisfies(asked)))
+        });
         if !is_allowed {
             refused.push(format!("{} {}: {text:?}", package.name, package.version));
         }

@@ -52,7 +52,10 @@ impl Service {
     }
 
     async fn until_starts(&self, starts: &str) {
-        ask_until(|| async { self.run("cat /starts /data/inner/starts").await.filter(|it| it.trim() == starts) }).await;
+        ask_until(|| async {
+            self.run("cat /starts /data/inner/starts").await.filter(|output| output.trim() == starts)
+        })
+        .await;
     }
 
     async fn until_log(&self, is_whole: impl Fn(&str) -> bool) -> String {

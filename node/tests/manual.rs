@@ -219,7 +219,8 @@ async fn a_removed_member_is_refused_and_its_contracts_end() {
     assert!(support::live_contracts(provider).await.is_empty(), "a removed member has no contracts");
 
     // The node was notified before it was disconnected. It says so in its status, and when it refuses an intent.
-    let names_it = |status: &Value| status[0]["warning"].as_str().is_some_and(|it| it.contains("removed from domain"));
+    let names_it =
+        |status: &Value| status[0]["warning"].as_str().is_some_and(|warning| warning.contains("removed from domain"));
     consumer.until("/v1/status", names_it).await.unwrap();
     let page = page(&pair.sandbox, "again");
     refused(

@@ -37,7 +37,8 @@ impl App {
 
     async fn until_prints(&self, service: &str, script: &str, expected: &str) {
         let args = ["exec", "app", "--workload", service, "-n", "--", "sh", "-c", script];
-        ask_until(|| async { self.0.consumer.expect(&args).await.ok().filter(|it| it.trim() == expected) }).await;
+        ask_until(|| async { self.0.consumer.expect(&args).await.ok().filter(|output| output.trim() == expected) })
+            .await;
     }
 
     async fn delete(self) {

@@ -28,7 +28,8 @@ async fn domain(sandbox: &Sandbox, name: &str, offer: &str) -> Node {
 async fn decide(proposer: &Node, proposal: &[&str], voters: &[&Node]) {
     let proposed = proposer.json(&[&["federation", "propose"], proposal].concat()).await.unwrap();
     let id = text(&proposed, "proposal");
-    let is_open = |table: &Value| rows(table).iter().flat_map(|it| rows(&it["proposals"])).any(|it| it["id"] == id);
+    let is_open =
+        |table: &Value| rows(table).iter().flat_map(|row| rows(&row["proposals"])).any(|proposal| proposal["id"] == id);
     for voter in voters {
         voter.until("/v1/federations", is_open).await.unwrap();
         voter.expect(&["federation", "vote", id, "yes"]).await.unwrap();
@@ -49,7 +50,7 @@ async fn found(sandbox: &Sandbox, alpha: &Node, others: &[&Node], members: usize
 
 /// Waits until a node finds exactly these names in a network.
 async fn finds(node: &Node, network: &str, names: &[&str]) {
-    let has_names = |it: &Value| it["name"] == network && it["names"] == serde_json::json!(names);
+    let has_names = |value: &Value| value["name"] == network && value["names"] == serde_json::json!(names);
     node.until(FEDERATION, |federation| rows(&federation["networks"]).iter().any(has_names)).await.unwrap();
 }
 
@@ -224,7 +225,7 @@ async fn later_member_runs_in_a_zone_that_is_shared_with_the_federation() {
     alpha.expect(&["zone", "create", "turin-edge", "--node", alpha.id()]).await.unwrap();
     alpha.expect(&["zone", "share", "turin-edge", "--federation", "islands", "--limit", "cpu=1"]).await.unwrap();
     let is_registered =
-        |table: &Value| rows(table).iter().any(|it| it["state"] == "Registered" && it["limit"]["cpu"] == "1");
+        |table: &Value| rows(table).iter().any(|row| row["state"] == "Registered" && row["limit"]["cpu"] == "1");
     beta.until("/v1/zones", is_registered).await.unwrap();
     assert!(alpha.expect(&["zone", "list"]).await.unwrap().contains("federation islands"));
     assert!(rows(&gamma.get("/v1/zones").await.unwrap()).is_empty());

@@ -137,7 +137,7 @@ async fn the_first_node_of_a_domain_can_become_its_supernode() {
         first.start().await.unwrap();
         first.expect(&["partner", "invite", "--name", partner]).await.unwrap();
         let knows = |status: &Value| {
-            rows(&status[0]["supernodes"]).iter().any(|it| it["node"] == first.id() && it["connected"] == true)
+            rows(&status[0]["supernodes"]).iter().any(|row| row["node"] == first.id() && row["connected"] == true)
         };
         member.until("/v1/status", knows).await.unwrap();
     }

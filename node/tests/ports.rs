@@ -61,8 +61,8 @@ fn workload(name: &str, more: &str) -> String {
 
 /// Returns the local address of a replica's port.
 fn local(intent: &Value, replica: &str, port: &str) -> SocketAddr {
-    let replica = rows(&intent["workloads"]).iter().find(|it| it["name"] == replica).unwrap();
-    let endpoint = rows(&replica["endpoints"]).iter().find(|it| it["name"] == port).unwrap();
+    let replica = rows(&intent["workloads"]).iter().find(|row| row["name"] == replica).unwrap();
+    let endpoint = rows(&replica["endpoints"]).iter().find(|row| row["name"] == port).unwrap();
     text(endpoint, "url").split('/').nth(2).unwrap().parse().unwrap()
 }
 

@@ -24,7 +24,7 @@ async fn both_sides_list_a_workload_and_a_frozen_provider_does_not_block_the_lis
     {
         let is_measured = |all: &serde_json::Value| all[0]["millicores"].is_u64();
         let all = ask_until(|| async { node.json(&["ps"]).await.ok().filter(is_measured) }).await;
-        let listed: Vec<_> = rows(&all).iter().map(|it| json!([it["application"], it["own"]])).collect();
+        let listed: Vec<_> = rows(&all).iter().map(|row| json!([row["application"], row["own"]])).collect();
         assert_eq!(json!(listed), expected);
         assert!(all[0]["since"].is_u64(), "{all}");
         assert!(all[0]["owner"] == remote[0]["owner"], "{all}");

@@ -15,7 +15,7 @@ async fn opened_port_stays_open_until_it_is_closed() {
     let public = local.replace("127.0.0.1", OTHER);
     let address = public.trim_start_matches("http://").trim_end_matches('/');
     let client = reqwest::Client::builder().no_proxy().pool_max_idle_per_host(0).build().unwrap();
-    let answers = async |url: &str| client.get(url).send().await.is_ok_and(|it| it.status().is_success());
+    let answers = async |url: &str| client.get(url).send().await.is_ok_and(|response| response.status().is_success());
     assert!(!answers(&public).await);
 
     let open = ["port", "open", "site", "web", "--address", OTHER];

@@ -241,7 +241,7 @@ async fn accounts_survive_restarts_and_failures_of_their_commands_are_repeated()
 
     // Its data may still be of use.
     pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
-    pair.provider.until("/v1/allocations", |all| rows(all).iter().any(|it| it["status"] == "Kept")).await.unwrap();
+    pair.provider.until("/v1/allocations", |all| rows(all).iter().any(|row| row["status"] == "Kept")).await.unwrap();
     assert!(accounts(&folder).contains(&account[0]));
     pair.consumer.expect(&["intents", "restore", &id]).await.unwrap();
     fetch(&running(&pair.consumer, &id).await).await.unwrap();

@@ -44,7 +44,9 @@ async fn a_stopped_daemon_carries_the_last_writes_of_workloads_that_are_shutting
     let node = format!("label=io.tombolo.node={}", pair.provider.id());
     let inside = |name: &str, service: &str, script: &str| {
         let script = format!("test -e /{name}-{service} && {script}");
-        docker(&["ps", "--quiet", "--filter", &node])?.lines().find_map(|it| docker(&["exec", it, "sh", "-c", &script]))
+        docker(&["ps", "--quiet", "--filter", &node])?
+            .lines()
+            .find_map(|container| docker(&["exec", container, "sh", "-c", &script]))
     };
     for name in applications {
         ask_until(|| async { inside(name, "web", "true").and(inside(name, "db", "true")) }).await;

@@ -189,7 +189,8 @@ async fn a_node_starts_after_random_damage_to_all_but_its_ledger_and_keys() {
         let mut shuffled = not_guarding.clone();
         shuffled.shuffle(&mut rng);
         let guards = guards.map(PathBuf::from);
-        for (names, others) in shuffled.chunks(AT_ONCE).map(|it| (it, &not_guarding)).chain([(&guards[..], &unguarded)])
+        for (names, others) in
+            shuffled.chunks(AT_ONCE).map(|chunk| (chunk, &not_guarding)).chain([(&guards[..], &unguarded)])
         {
             copy(&rich.whole, rich.node.dir());
             let done: Vec<_> = names.iter().map(|name| damage(rich.node.dir(), name, others, &mut rng)).collect();

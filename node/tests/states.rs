@@ -13,7 +13,8 @@ async fn a_customer_sees_the_partner_its_events_and_its_use() {
     assert_eq!(["workload", "provider"].map(|field| text(&shown["workloads"][0], field)), ["web", "beta"]);
 
     let events = all.c.get(&format!("/v1/intents/{id}/events")).await.unwrap();
-    let texts: Vec<_> = rows(&events).iter().filter(|it| it["warning"] == false).map(|it| text(it, "text")).collect();
+    let texts: Vec<_> =
+        rows(&events).iter().filter(|row| row["warning"] == false).map(|row| text(row, "text")).collect();
     assert_eq!(texts, ["hello was submitted", "web was placed on beta", "web started"]);
 
     let has_rate = |usage: &Value| usage["replicas"][0]["millicores"].is_u64();

@@ -49,7 +49,7 @@ async fn members_with_the_same_name_are_separate_customers_in_all_reports() {
         running(&laptop, &submit(&laptop, &page(&sandbox, "hello")).await).await;
         laptops.push(laptop);
     }
-    let usage = lab.until("/v1/usage?by=partner", |it| rows(it).len() == 2).await.unwrap();
+    let usage = lab.until("/v1/usage?by=partner", |table| rows(table).len() == 2).await.unwrap();
     let names = |table, field| BTreeSet::from_iter(rows(table).iter().map(|row| text(row, field)));
     let lending = lab.get("/v1/lending").await.unwrap();
     assert_eq!(names(&lending, "customer"), names(&usage, "partner"));

@@ -161,7 +161,8 @@ async fn a_members_limit_covers_all_workloads_on_its_own_machine() {
     let first = support::submit(&laptop, &page(&sandbox, "first")).await;
     running(&laptop, &first).await;
     let second = support::submit(&laptop, &page(&sandbox, "second")).await;
-    let settled = laptop.follow(&second, |it| it["phase"] == "Running" || it["problem"].is_string()).await.unwrap();
+    let settled =
+        laptop.follow(&second, |intent| intent["phase"] == "Running" || intent["problem"].is_string()).await.unwrap();
     assert!(settled["problem"].to_string().contains("ana's limit"), "{settled:#}");
     assert_eq!(laptop.json(&["user", "list"]).await.unwrap()[0]["intents"], 2);
     laptop.expect(&["delete", &first]).await.unwrap();

@@ -112,7 +112,7 @@ async fn intent_waits_for_its_chosen_port() {
     drop(occupied);
     let open = running(&pair.consumer, &id).await;
     assert_eq!(
-        (url(&open), open.get("reason").filter(|it| !it.is_null())),
+        (url(&open), open.get("reason").filter(|reason| !reason.is_null())),
         (format!("http://127.0.0.1:{port}/"), None)
     );
     assert!(fetch(&open).await.unwrap().contains(pair.provider.id()));

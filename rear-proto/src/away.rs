@@ -13,7 +13,7 @@ use crate::{
 
 // `granted` serves all three messages.
 const _: () = assert!(contract::AWAY.number() == order::AWAY.number());
-assert!(contract::AWAY.number() == hold::AWAY.number());
+const _: () = assert!(contract::AWAY.number() == hold::AWAY.number());
 
 /// Returns the extensions of an order: the time without contact that the buyer wants, the order whose channel key it uses
 /// again, and the term of each renewal, if it is not that of the order.

@@ -154,7 +154,7 @@ fn earlier_cause(text: &str) -> Option<Cause> {
         return Some(Cause::NotStarted);
     }
     let (_, code) = text.split_once("exited with code ")?;
-    code.split(|it: char| !it.is_ascii_digit()).next()?.parse().ok().map(Cause::Exited)
+    code.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok().map(Cause::Exited)
 }
 
 #[cfg(test)]

@@ -309,8 +309,8 @@ impl GovernanceMessage {
             Self::Proposed { proposal, .. } => proposal.digest(),
             Self::Voted { vote, .. } => vote.digest(),
             Self::Decided(decision) => decision.digest(),
-            Self::Contradicted(it) => {
-                let parts = [it.first.digest(), it.second.digest()];
+            Self::Contradicted(evidence) => {
+                let parts = [evidence.first.digest(), evidence.second.digest()];
                 Digest::derive("tombolo contradiction 1", &[parts[0].as_bytes(), parts[1].as_bytes()])
             }
         }
@@ -322,8 +322,8 @@ impl GovernanceMessage {
             Self::Proposed { proposal, list } => proposal.bytes().len() + list.bytes().len(),
             Self::Voted { vote, list } => vote.bytes().len() + list.bytes().len(),
             Self::Decided(decision) => decision.bytes().len(),
-            Self::Contradicted(it) => {
-                let ConflictingVotes { proposal, first, second, list } = &**it;
+            Self::Contradicted(evidence) => {
+                let ConflictingVotes { proposal, first, second, list } = &**evidence;
                 [proposal.bytes(), first.bytes(), second.bytes(), list.bytes()].iter().map(|bytes| bytes.len()).sum()
             }
         }

@@ -284,8 +284,9 @@ impl FromStr for Share {
     type Err = ParseGpuError;
 
     fn from_str(text: &str) -> Result<Self, ParseGpuError> {
-        let found =
-            [Self::Whole, Self::Mig, Self::TimeSliced].into_iter().find(|it| it.name().eq_ignore_ascii_case(text));
+        let found = [Self::Whole, Self::Mig, Self::TimeSliced]
+            .into_iter()
+            .find(|sharing| sharing.name().eq_ignore_ascii_case(text));
         found.ok_or(ParseGpuError("a share: whole, mig or time-sliced"))
     }
 }

@@ -37,8 +37,9 @@ impl ItemName {
         let is_word = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
         let part = |part: &str| {
             let separators = part.split(is_word).filter(|separator| !separator.is_empty());
-            let are_known =
-                separators.into_iter().all(|it| matches!(it, "." | "_" | "__") || it.bytes().all(|c| c == b'-'));
+            let are_known = separators
+                .into_iter()
+                .all(|separator| matches!(separator, "." | "_" | "__") || separator.bytes().all(|c| c == b'-'));
             part.starts_with(is_word) && part.ends_with(is_word) && are_known
         };
         name.len() <= MAX_WORD && name.split('/').all(part)

@@ -83,22 +83,22 @@ impl<T: Signable> Signed<T> {
     /// When another key made the signature, or when the bytes are not a valid `T`.
     pub fn open(&self, by: &NodeId) -> Result<&T, SignatureError> {
         let bad = || SignatureError { what: T::TAG, by: *by };
-        let it = &*self.0;
+        let parts = &*self.0;
         // A value that was opened in a simulation can't be opened outside of it.
-        if scope::is_simulated(&it.signature) && !scope::is_active() {
+        if scope::is_simulated(&parts.signature) && !scope::is_active() {
             return Err(bad());
         }
-        if let Some(signer) = it.opened.get() {
+        if let Some(signer) = parts.opened.get() {
             return if signer == by { self.claimed().ok_or_else(bad) } else { Err(bad()) };
         }
-        if it.failed_for.get().is_some_and(|refused| **refused == *by) {
+        if parts.failed_for.get().is_some_and(|refused| **refused == *by) {
             return Err(bad());
         }
         let Some(value) = self.verified(by) else {
-            let _ = it.failed_for.set(Box::new(*by));
+            let _ = parts.failed_for.set(Box::new(*by));
             return Err(bad());
         };
-        let _ = it.opened.set(*by);
+        let _ = parts.opened.set(*by);
         Ok(value)
     }
 

@@ -54,7 +54,7 @@ impl<Pool: PartialEq> UnusedSales<Pool> {
             return known.yields;
         }
         let kept = self.sum(&pool, false).saturating_add(&part);
-        let exceeds = |it| percent(kept.of(it), 100) > percent(whole.of(it), sale.share);
+        let exceeds = |resource| percent(kept.of(resource), 100) > percent(whole.of(resource), sale.share);
         let yields = Resource::ALL.into_iter().any(exceeds);
         self.0.insert(id, Entry { sale, pool, part, yields });
         yields
@@ -84,21 +84,23 @@ impl<Pool: PartialEq> UnusedSales<Pool> {
         wanted: &Resources,
         buyer: Option<NodeId>,
     ) -> Option<Vec<(AllocationId, UnusedSale)>> {
-        let lacks = |staying: &Resources, it: Resource| {
-            let wanted = wanted.of(it);
-            let staying = staying.of(it);
-            !wanted.is_zero() && !staying.is_zero() && wanted.saturating_add(staying) > available.of(it)
+        let lacks = |staying: &Resources, resource: Resource| {
+            let wanted = wanted.of(resource);
+            let staying = staying.of(resource);
+            !wanted.is_zero() && !staying.is_zero() && wanted.saturating_add(staying) > available.of(resource)
         };
         let mut staying = self.yielding(pool);
         let mut displaced = Vec::new();
         for (id, entry) in self.0.iter().filter(|(_, entry)| entry.yields && entry.pool == *pool) {
-            let helps = Resource::ALL.into_iter().any(|it| lacks(&staying, it) && !entry.part.of(it).is_zero());
+            let helps = Resource::ALL
+                .into_iter()
+                .any(|resource| lacks(&staying, resource) && !entry.part.of(resource).is_zero());
             if helps && (buyer.is_none() || entry.sale.buyer != buyer) {
                 staying = staying.saturating_sub(&entry.part);
                 displaced.push((*id, entry.sale));
             }
         }
-        (!Resource::ALL.into_iter().any(|it| lacks(&staying, it))).then_some(displaced)
+        (!Resource::ALL.into_iter().any(|resource| lacks(&staying, resource))).then_some(displaced)
     }
 
     fn sum(&self, pool: &Pool, yields: bool) -> Resources {

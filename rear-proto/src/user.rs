@@ -31,7 +31,8 @@ impl FromStr for UserName {
     type Err = InvalidUserName;
 
     fn from_str(text: &str) -> Result<Self, InvalidUserName> {
-        let is_word = |word: &str| !word.is_empty() && word.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9'));
+        let is_word =
+            |word: &str| !word.is_empty() && word.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9'));
         if text.len() > MAX_LENGTH || !text.split(['-', '_', '.']).all(is_word) {
             return Err(InvalidUserName);
         }

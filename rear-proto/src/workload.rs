@@ -93,7 +93,7 @@ impl Image {
         let mut pod = match self {
             Self::Wasm { .. } | Self::Service { .. } => return Vec::new(),
             Self::Oci(image) => return image.parse().into_iter().collect(),
-            Self::Component { mounts, .. } => return mounts.values().filter_map(|it| it.parse().ok()).collect(),
+            Self::Component { mounts, .. } => return mounts.values().filter_map(|mount| mount.parse().ok()).collect(),
             Self::Pod(text) => Pod::from_json(text).unwrap_or_default(),
         };
         pod.references_mut().filter_map(|reference| reference.parse().ok()).collect()

@@ -162,29 +162,37 @@ fn check_flavour(outcome: &str, change: impl FnOnce(&mut Flavour)) {
 #[test]
 fn a_flavour_is_bounded_and_does_not_contradict_itself() {
     flavours().iter().for_each(|flavour| check(flavour.validate(), "ok"));
-    check_flavour("ok", |f| f.available = f.base);
-    check_flavour("Malformed", |f| f.available.cpu = Quantity::units(5));
-    check_flavour("Malformed", |f| f.base = Resources::default());
-    check_flavour("Malformed", |f| f.policies.partitionable.as_mut().unwrap().min.gpu = Quantity::units(1));
-    check_flavour("Malformed", |f| f.policies.aggregatable = Some(Aggregatable { min_count: 0, max_count: 1 }));
-    check_flavour("Malformed", |f| f.policies.aggregatable = Some(Aggregatable { min_count: 2, max_count: 1 }));
-    check_flavour("ok", |f| f.price.amount = Money(MAX_MONEY));
-    check_flavour("Malformed", |f| f.price.amount = Money(MAX_MONEY + 1));
-    check_flavour("TooLarge", |f| f.price.priced = vec![Resource::Cpu; 6]);
-    check_flavour("Malformed", |f| f.domain.name = String::new());
-    check_flavour("Malformed", |f| f.domain.name = "a\nb".to_owned());
-    check_flavour("TooLarge", |f| f.domain.name = long(257));
-    check_flavour("TooLarge", |f| f.provider.addresses = many(17));
-    check_flavour("TooLarge", |f| f.properties.tags = many(65));
-    check_flavour("TooLarge", |f| f.properties.tags = vec![long(257)]);
-    check_flavour("TooLarge", |f| f.properties.security_standards = many(65));
-    check_flavour("TooLarge", |f| f.properties.carbon.as_mut().unwrap().operational = vec![0; 169]);
-    check_flavour("TooLarge", |f| f.properties.network.denied = vec![f.properties.network.denied[0].clone(); 65]);
-    check_flavour("TooLarge", |f| f.properties.network.denied[0].source = long(257));
-    check_flavour("TooLarge", |f| f.properties.additional = (0..65).map(|n| (n.to_string(), String::new())).collect());
-    check_flavour("Malformed", |f| f.properties.additional = [(String::new(), String::new())].into());
-    check_flavour("TooLarge", |f| f.location.as_mut().unwrap().notes = Some(long(257)));
-    check_flavour("TooLarge", |f| f.expires_in = Span(u64::MAX));
+    check_flavour("ok", |flavour| flavour.available = flavour.base);
+    check_flavour("Malformed", |flavour| flavour.available.cpu = Quantity::units(5));
+    check_flavour("Malformed", |flavour| flavour.base = Resources::default());
+    check_flavour("Malformed", |flavour| flavour.policies.partitionable.as_mut().unwrap().min.gpu = Quantity::units(1));
+    check_flavour("Malformed", |flavour| {
+        flavour.policies.aggregatable = Some(Aggregatable { min_count: 0, max_count: 1 })
+    });
+    check_flavour("Malformed", |flavour| {
+        flavour.policies.aggregatable = Some(Aggregatable { min_count: 2, max_count: 1 })
+    });
+    check_flavour("ok", |flavour| flavour.price.amount = Money(MAX_MONEY));
+    check_flavour("Malformed", |flavour| flavour.price.amount = Money(MAX_MONEY + 1));
+    check_flavour("TooLarge", |flavour| flavour.price.priced = vec![Resource::Cpu; 6]);
+    check_flavour("Malformed", |flavour| flavour.domain.name = String::new());
+    check_flavour("Malformed", |flavour| flavour.domain.name = "a\nb".to_owned());
+    check_flavour("TooLarge", |flavour| flavour.domain.name = long(257));
+    check_flavour("TooLarge", |flavour| flavour.provider.addresses = many(17));
+    check_flavour("TooLarge", |flavour| flavour.properties.tags = many(65));
+    check_flavour("TooLarge", |flavour| flavour.properties.tags = vec![long(257)]);
+    check_flavour("TooLarge", |flavour| flavour.properties.security_standards = many(65));
+    check_flavour("TooLarge", |flavour| flavour.properties.carbon.as_mut().unwrap().operational = vec![0; 169]);
+    check_flavour("TooLarge", |flavour| {
+        flavour.properties.network.denied = vec![flavour.properties.network.denied[0].clone(); 65]
+    });
+    check_flavour("TooLarge", |flavour| flavour.properties.network.denied[0].source = long(257));
+    check_flavour("TooLarge", |flavour| {
+        flavour.properties.additional = (0..65).map(|n| (n.to_string(), String::new())).collect()
+    });
+    check_flavour("Malformed", |flavour| flavour.properties.additional = [(String::new(), String::new())].into());
+    check_flavour("TooLarge", |flavour| flavour.location.as_mut().unwrap().notes = Some(long(257)));
+    check_flavour("TooLarge", |flavour| flavour.expires_in = Span(u64::MAX));
 }
 
 #[test]
@@ -224,7 +232,8 @@ fn partner_messages_are_bounded() {
     check_request!("accept", Accept, "ok", |accept| accept.addresses = many(16));
     check_request!("accept", Accept, "TooLarge", |accept| accept.addresses = many(17));
     check_request!("accept", Accept, "Malformed", |accept| accept.addresses = vec![String::new()]);
-    check_request!("accept", Accept, "TooLarge", |a| a.extensions = (0..17).map(|n| (n, Vec::new())).collect());
+    check_request!("accept", Accept, "TooLarge", |accept| accept.extensions =
+        (0..17).map(|n| (n, Vec::new())).collect());
     check_request!("partners", Partners, "ok", |content| content.partners = vec![partner(PartnerState::On); 64]);
     check_request!("partners", Partners, "TooLarge", |content| content.partners = vec![partner(PartnerState::On); 65]);
     for name in ["", "Beta", "be ta", "-beta", "../beta", "\u{1b}[2J"] {
@@ -346,26 +355,26 @@ fn check_workload(outcome: &str, change: impl FnOnce(&mut Workload)) {
 #[test]
 fn a_workload_is_bounded_and_can_be_run() {
     let port = |name: &str, port| Port { name: name.to_owned(), port };
-    check_workload("ok", |w| w.name = long(63));
-    check_workload("TooLarge", |w| w.name = long(64));
+    check_workload("ok", |workload| workload.name = long(63));
+    check_workload("TooLarge", |workload| workload.name = long(64));
     for name in ["", "Web", "-web", "web-", "we b", "../web", "wéb"] {
-        check_workload("Malformed", |w| w.name = name.to_owned());
+        check_workload("Malformed", |workload| workload.name = name.to_owned());
     }
-    check_workload("Malformed", |w| w.image = Image::Oci(String::new()));
-    check_workload("TooLarge", |w| w.image = Image::Oci(long(257)));
-    check_workload("Malformed", |w| w.ports = vec![port("http", 0)]);
-    check_workload("Malformed", |w| w.ports = vec![port("http", 80), port("http", 81)]);
-    check_workload("Malformed", |w| w.ports = vec![port("http", 80), port("https", 80)]);
-    check_workload("TooLarge", |w| w.ports = (1..=17).map(|n| port(&format!("p{n}"), n)).collect());
-    check_workload("ok", |w| w.args = many(128));
-    check_workload("TooLarge", |w| w.args = many(129));
-    check_workload("TooLarge", |w| w.args = vec![long(MAX_ARGUMENT + 1)]);
-    check_workload("TooLarge", |w| w.args = vec![long(MAX_ARGUMENT); 5]);
-    check_workload("Malformed", |w| w.args = vec!["a\0b".to_owned()]);
-    check_workload("TooLarge", |w| w.env = (0..129).map(|n| (n.to_string(), String::new())).collect());
-    check_workload("Malformed", |w| w.env = [("A=B".to_owned(), String::new())].into());
-    check_workload("Malformed", |w| w.env = [(String::new(), String::new())].into());
-    check_workload("TooLarge", |w| w.reach = many(65));
+    check_workload("Malformed", |workload| workload.image = Image::Oci(String::new()));
+    check_workload("TooLarge", |workload| workload.image = Image::Oci(long(257)));
+    check_workload("Malformed", |workload| workload.ports = vec![port("http", 0)]);
+    check_workload("Malformed", |workload| workload.ports = vec![port("http", 80), port("http", 81)]);
+    check_workload("Malformed", |workload| workload.ports = vec![port("http", 80), port("https", 80)]);
+    check_workload("TooLarge", |workload| workload.ports = (1..=17).map(|n| port(&format!("p{n}"), n)).collect());
+    check_workload("ok", |workload| workload.args = many(128));
+    check_workload("TooLarge", |workload| workload.args = many(129));
+    check_workload("TooLarge", |workload| workload.args = vec![long(MAX_ARGUMENT + 1)]);
+    check_workload("TooLarge", |workload| workload.args = vec![long(MAX_ARGUMENT); 5]);
+    check_workload("Malformed", |workload| workload.args = vec!["a\0b".to_owned()]);
+    check_workload("TooLarge", |workload| workload.env = (0..129).map(|n| (n.to_string(), String::new())).collect());
+    check_workload("Malformed", |workload| workload.env = [("A=B".to_owned(), String::new())].into());
+    check_workload("Malformed", |workload| workload.env = [(String::new(), String::new())].into());
+    check_workload("TooLarge", |workload| workload.reach = many(65));
 }
 
 #[test]

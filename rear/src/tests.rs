@@ -120,7 +120,10 @@ impl Node {
 
     /// Returns the type and status of each allocation, freed ones last.
     pub(super) fn statuses(&self) -> Vec<String> {
-        self.manager.allocations().map(|a| format!("{} {}", a.role.name(), a.status.name())).collect()
+        self.manager
+            .allocations()
+            .map(|allocation| format!("{} {}", allocation.role.name(), allocation.status.name()))
+            .collect()
     }
 }
 

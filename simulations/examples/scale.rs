@@ -103,8 +103,8 @@ impl Size {
         // Intents go to nodes without offers: a node with free capacity of its own asks no other.
         let poor = |plan: &Plan, domain| {
             let nodes = (0..).zip(&plan.nodes);
-            let poor = nodes.filter(|(_, it)| {
-                it.domain == domain && it.offers.is_empty() && it.role == rear_proto::membership::Role::Node
+            let poor = nodes.filter(|(_, node)| {
+                node.domain == domain && node.offers.is_empty() && node.role == rear_proto::membership::Role::Node
             });
             poor.map(|(at, _)| at).collect::<Vec<u32>>()
         };
@@ -145,9 +145,9 @@ fn world(size: Size) -> Value {
     json!({
         "intents": tally.total, "ran": tally.running, "refused": tally.refused, "failed": tally.failed,
         "messages": messages, "bytes": bytes,
-        "lists": measures.messages.get("LIST_FLAVOURS").map_or(0, |it| it.0),
+        "lists": measures.messages.get("LIST_FLAVOURS").map_or(0, |count| count.0),
         "byName": measures.messages,
-        "p50": measures.to_running().p50.map(|it| it.0), "p99": measures.to_running().p99.map(|it| it.0),
+        "p50": measures.to_running().p50.map(|span| span.0), "p99": measures.to_running().p99.map(|span| span.0),
         "idleMessages": late("messages") / late_s / all, "idleBytes": late("bytes") / late_s / all,
         "events": world.events() - events, "cpu": took, "making": setup_time - before, "wall": wall.elapsed().as_secs_f64(),
         "rss": memory("VmRSS").saturating_sub(empty), "peak": memory("VmHWM").saturating_sub(empty),
@@ -158,14 +158,14 @@ fn world(size: Size) -> Value {
 /// Returns the processor time of this thread in seconds; unlike wall time, it does not depend on other processes.
 fn processor() -> f64 {
     let text = fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
-    text.split(' ').next().and_then(|it| it.parse::<f64>().ok()).unwrap_or(0.0) / 1e9
+    text.split(' ').next().and_then(|number| number.parse::<f64>().ok()).unwrap_or(0.0) / 1e9
 }
 
 /// Returns a figure of this process's memory, in KiB.
 fn memory(name: &str) -> u64 {
     let text = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-    line.and_then(|it| it.trim().trim_end_matches(" kB").parse().ok()).unwrap_or(0)
+    line.and_then(|line| line.trim().trim_end_matches(" kB").parse().ok()).unwrap_or(0)
 }
 
 /// Runs a world in its own process; returns the last line of its error output if it fails.
@@ -261,8 +261,8 @@ fn fit(points: impl Iterator<Item = (f64, f64)>) -> Option<(f64, f64, f64)> {
     if points.len() < 3 {
         return None;
     }
-    let mx = points.iter().map(|it| it.0).sum::<f64>() / n;
-    let my = points.iter().map(|it| it.1).sum::<f64>() / n;
+    let mx = points.iter().map(|point| point.0).sum::<f64>() / n;
+    let my = points.iter().map(|point| point.1).sum::<f64>() / n;
     let sxx: f64 = points.iter().map(|(x, _)| (x - mx).powi(2)).sum();
     let sxy: f64 = points.iter().map(|(x, y)| (x - mx) * (y - my)).sum();
     let syy: f64 = points.iter().map(|(_, y)| (y - my).powi(2)).sum();
@@ -275,20 +275,20 @@ fn fit(points: impl Iterator<Item = (f64, f64)>) -> Option<(f64, f64, f64)> {
 type Column = (&'static str, fn(&Pair) -> f64);
 
 const COLUMNS: &[Column] = &[
-    ("messages per intent", |it| it.per_intent("messages")),
-    ("bytes per intent", |it| it.per_intent("bytes")),
-    ("LIST per intent", |it| it.per_intent("lists")),
-    ("processor per intent, µs", |it| it.per_intent("cpu") * 1e6),
-    ("p50, ms", |it| it.loaded["p50"].as_f64().unwrap_or(0.0)),
-    ("p99, ms", |it| it.loaded["p99"].as_f64().unwrap_or(0.0)),
-    ("idle messages per node and minute", |it| it.idle["idleMessages"].as_f64().unwrap_or(0.0) * 60.0),
-    ("idle bytes per node and minute", |it| it.idle["idleBytes"].as_f64().unwrap_or(0.0) * 60.0),
-    ("idle processor per node and hour, ms", |it| {
-        it.idle["cpu"].as_f64().unwrap_or(0.0) * 1000.0 / it.all * 3600.0 / (LENGTH + QUIET) as f64
+    ("messages per intent", |row| row.per_intent("messages")),
+    ("bytes per intent", |row| row.per_intent("bytes")),
+    ("LIST per intent", |row| row.per_intent("lists")),
+    ("processor per intent, µs", |row| row.per_intent("cpu") * 1e6),
+    ("p50, ms", |row| row.loaded["p50"].as_f64().unwrap_or(0.0)),
+    ("p99, ms", |row| row.loaded["p99"].as_f64().unwrap_or(0.0)),
+    ("idle messages per node and minute", |row| row.idle["idleMessages"].as_f64().unwrap_or(0.0) * 60.0),
+    ("idle bytes per node and minute", |row| row.idle["idleBytes"].as_f64().unwrap_or(0.0) * 60.0),
+    ("idle processor per node and hour, ms", |row| {
+        row.idle["cpu"].as_f64().unwrap_or(0.0) * 1000.0 / row.all * 3600.0 / (LENGTH + QUIET) as f64
     }),
-    ("memory per node, KiB", |it| it.idle["rss"].as_f64().unwrap_or(0.0) / it.all),
-    ("making it, s", |it| it.idle["making"].as_f64().unwrap_or(0.0)),
-    ("intents that ran, %", |it| 100.0 * it.loaded["ran"].as_f64().unwrap_or(0.0) / of_intents(&it.loaded)),
+    ("memory per node, KiB", |row| row.idle["rss"].as_f64().unwrap_or(0.0) / row.all),
+    ("making it, s", |row| row.idle["making"].as_f64().unwrap_or(0.0)),
+    ("intents that ran, %", |row| 100.0 * row.loaded["ran"].as_f64().unwrap_or(0.0) / of_intents(&row.loaded)),
 ];
 
 fn table(first: &str, pairs: &[Pair]) -> String {
@@ -313,9 +313,9 @@ fn table(first: &str, pairs: &[Pair]) -> String {
 
 fn short(value: f64) -> String {
     match value.abs() {
-        it if it >= 100.0 => format!("{value:.0}"),
-        it if it >= 10.0 => format!("{value:.1}"),
-        it if it >= 1.0 || it == 0.0 => format!("{value:.2}"),
+        number if number >= 100.0 => format!("{value:.0}"),
+        number if number >= 10.0 => format!("{value:.1}"),
+        number if number >= 1.0 || number == 0.0 => format!("{value:.2}"),
         _ => format!("{value:.3}"),
     }
 }
@@ -358,7 +358,7 @@ fn main() {
         if !parts.is_empty() && !parts.contains(&name) {
             return;
         }
-        let sizes: Vec<u32> = sizes.iter().copied().filter(|it| (least..=most).contains(it)).collect();
+        let sizes: Vec<u32> = sizes.iter().copied().filter(|size| (least..=most).contains(size)).collect();
         let pairs = sweep(&sizes, of, limits, &mut remarks);
         let _ = writeln!(text, "## {title}\n\n{}", table(first, &pairs));
     };

@@ -136,7 +136,7 @@ impl NodeChecks {
     fn check_epochs(&mut self, node: NodeNo, managers: &Managers) -> Checked {
         for book in managers.rear.books() {
             let before = self.books.insert(book.flavour, book.clone());
-            let amounts = |it: &Account| (it.base, it.taken, it.available);
+            let amounts = |account: &Account| (account.base, account.taken, account.available);
             if before.is_some_and(|before| before.epoch == book.epoch && amounts(&before) != amounts(&book)) {
                 let detail =
                     format!("flavour {} changed, but its version number (epoch) is still {}", book.flavour, book.epoch);
@@ -280,7 +280,8 @@ impl Auditor {
             self.schedules.sweep(world)?;
             self.tasks.sweep(world)?;
             self.pool.sweep(world)?;
-            for (node, (notices, standbys)) in self.lenders.iter_mut().filter(|(it, _)| world.agent(**it).is_some()) {
+            for (node, (notices, standbys)) in self.lenders.iter_mut().filter(|(node, _)| world.agent(**node).is_some())
+            {
                 notices.sweep(world, *node)?;
                 standbys.sweep(world, *node)?;
             }
@@ -339,12 +340,12 @@ impl Auditor {
     /// Checks that no query visits a node twice.
     fn check_visits(&mut self, node: NodeNo, output: &Output) -> Checked {
         let Output::Reply { ticket, response } = output else { return Ok(()) };
-        let it = &mut self.nodes[node as usize];
-        let Some((query, requester)) = it.pending_lists.remove(ticket) else { return Ok(()) };
+        let state = &mut self.nodes[node as usize];
+        let Some((query, requester)) = state.pending_lists.remove(ticket) else { return Ok(()) };
         if !matches!(response.answer, Response::Flavours(_) | Response::Published(_)) {
             return Ok(());
         }
-        it.queries.answer(query, requester).or_else(|violation| failed("invariant 9", node, violation.what))
+        state.queries.answer(query, requester).or_else(|violation| failed("invariant 9", node, violation.what))
     }
 }
 

@@ -141,15 +141,15 @@ impl Meter {
         let utilisation: Vec<f64> = taken.into_iter().zip(base).map(share).collect();
         let count = |of: fn(&Counts) -> u64| self.counts.iter().map(|counts| to_f64(of(counts))).collect::<Vec<_>>();
         let series = [
-            ("came", count(|it| it.submitted)),
-            ("ran", count(|it| it.ran)),
-            ("refused", count(|it| it.refused)),
-            ("failed", count(|it| it.failed)),
-            ("interruptions", count(|it| it.interruptions)),
+            ("came", count(|counts| counts.submitted)),
+            ("ran", count(|counts| counts.ran)),
+            ("refused", count(|counts| counts.refused)),
+            ("failed", count(|counts| counts.failed)),
+            ("interruptions", count(|counts| counts.interruptions)),
             ("interrupted", self.interruptions.gauge.means(now)),
-            ("messages", count(|it| it.messages)),
-            ("bytes", count(|it| it.bytes)),
-            ("lists", count(|it| it.lists)),
+            ("messages", count(|counts| counts.messages)),
+            ("bytes", count(|counts| counts.bytes)),
+            ("lists", count(|counts| counts.lists)),
             ("utilisation", utilisation),
             ("contracts", self.contracts.means(now)),
             ("nodesUp", self.up.means(now)),
@@ -231,7 +231,7 @@ impl Meter {
     /// Counts a submitted intent as refused if the agent did not accept it.
     fn handle_refusal(&mut self, world: &World, node: NodeNo, intent: IntentId, batch: &Batch) {
         self.pending_submission = None;
-        let taken = world.managers(node).is_some_and(|it| it.orchestrator.phase(&intent).is_some());
+        let taken = world.managers(node).is_some_and(|managers| managers.orchestrator.phase(&intent).is_some());
         let refusal = batch.outputs.iter().find_map(|output| match output {
             Output::Respond { result: Err(refusal), .. } => Some(refusal.code()),
             _ => None,
@@ -246,18 +246,18 @@ impl Meter {
         if !self.outcomes.is_open(intent) {
             return;
         }
-        let Some(it) = world.managers(node).map(|managers| &managers.orchestrator) else { return };
-        let Some((times, _)) = it.times(intent) else { return };
+        let Some(orchestrator) = world.managers(node).map(|managers| &managers.orchestrator) else { return };
+        let Some((times, _)) = orchestrator.times(intent) else { return };
         // An intent with schedules alone counts from the start of its first run.
-        if times.running.is_some() || it.schedules(*intent).iter().any(|schedule| !schedule.runs.is_empty()) {
+        if times.running.is_some() || orchestrator.schedules(*intent).iter().any(|schedule| !schedule.runs.is_empty()) {
             if let Some(submission) = self.outcomes.ran(intent) {
                 self.count_outcome(IntentOutcome::Ran, submission);
                 let took = u32::try_from(world.age().0.saturating_sub(submission.at)).unwrap_or(u32::MAX);
                 let at = self.bucket_of(submission.at);
                 push_value(&mut self.to_running, at, took);
             }
-        } else if it.phase(intent) == Some(Phase::Failed) {
-            self.ended(intent, Reason::of(it.obstacle(intent)));
+        } else if orchestrator.phase(intent) == Some(Phase::Failed) {
+            self.ended(intent, Reason::of(orchestrator.obstacle(intent)));
         }
     }
 
@@ -289,7 +289,7 @@ impl Meter {
         let now = world.age().0;
         let domain = world.domain(node);
         let is_foreign = |other: &NodeId| world.index(other).is_some_and(|other| world.domain(other) != domain);
-        let account = world.managers(node).map(|it| NodeAccount::of(it, is_foreign)).unwrap_or_default();
+        let account = world.managers(node).map(|managers| NodeAccount::of(managers, is_foreign)).unwrap_or_default();
         let Some(before) = self.accounts.get_mut(node as usize) else { return };
         let before = std::mem::replace(before, account);
         self.base.add(now, account.base - before.base);
@@ -304,7 +304,7 @@ impl Meter {
     /// Records the price of a virtual node when it first has a contract.
     fn record_price(&mut self, world: &World, node: NodeNo, allocation: AllocationId) {
         let Some(managers) = world.managers(node) else { return };
-        let found = managers.rear.living().find(|it| it.id == allocation && it.contract.is_some());
+        let found = managers.rear.living().find(|candidate| candidate.id == allocation && candidate.contract.is_some());
         if let Some(price) = found.and_then(accounts::price)
             && self.priced.insert(allocation)
         {
@@ -327,8 +327,8 @@ impl Meter {
                 Table::Intents => {
                     if let Ok(id) = row.key.as_slice().try_into() {
                         self.update_intent(world, node, &IntentId(id));
-                        let has_begun =
-                            managers.is_some_and(|it| self.interruptions.begin(now, node, it, IntentId(id)));
+                        let has_begun = managers
+                            .is_some_and(|managers| self.interruptions.begin(now, node, managers, IntentId(id)));
                         self.counts[self.at].interruptions += u64::from(has_begun);
                     }
                 }
@@ -434,7 +434,7 @@ fn push_value(buckets: &mut Vec<Vec<u32>>, at: usize, value: u32) {
 /// Returns why a deleted intent has not run: the refusal after which it waits for capacity, or else the deletion.
 fn reason_of_deleted(world: &World, node: NodeNo, intent: &IntentId) -> Reason {
     let orchestrator = world.managers(node).map(|managers| &managers.orchestrator);
-    match orchestrator.and_then(|it| it.obstacle(intent)) {
+    match orchestrator.and_then(|orchestrator| orchestrator.obstacle(intent)) {
         Some(Obstacle::Refused(code)) => Reason::Refused(code),
         Some(Obstacle::Lost) | None => Reason::Deleted,
     }

@@ -88,10 +88,12 @@ impl Misbehaving {
     pub fn add_offers(&self, plan: &mut Plan) {
         let Some(model) = plan.nodes.iter().flat_map(|node| node.offers.first()).next().cloned() else { return };
         for (node, all) in self.nodes() {
-            let wanted = |it: &Misbehaviour| it.offers.unwrap_or_else(|| it.kind.cheats_buyers().into());
+            let wanted = |misbehaviour: &Misbehaviour| {
+                misbehaviour.offers.unwrap_or_else(|| misbehaviour.kind.cheats_buyers().into())
+            };
             let offers = &mut plan.nodes[node as usize].offers;
             offers.extend((0..all.iter().map(wanted).sum::<u32>()).map(|number| undercutting(&model, number)));
-            if all.iter().any(|it| it.kind == MisbehaviourKind::Pad) {
+            if all.iter().any(|misbehaviour| misbehaviour.kind == MisbehaviourKind::Pad) {
                 offers.iter_mut().for_each(padding::pad_offer);
             }
         }

@@ -91,7 +91,7 @@ impl<'de> Deserialize<'de> for IndexList {
 impl Regression {
     /// Returns the trim of the scenario.
     pub fn trim(&self) -> Trim {
-        let indices = |indices: &Option<IndexList>| indices.as_ref().map(|it| it.0.clone().into_inner());
+        let indices = |indices: &Option<IndexList>| indices.as_ref().map(|list| list.0.clone().into_inner());
         Trim { nodes: self.nodes, length: self.length, acts: indices(&self.acts), arrivals: indices(&self.arrivals) }
     }
 }

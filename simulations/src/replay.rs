@@ -45,9 +45,11 @@ pub fn replay(
     scenario.load.push(no_tasks());
     let length = scenario.length;
     let of = length.times(2);
-    let shared = run(&scenario, options, jobs, seed, reader, &mut |it| watch(Progress { of, ..it }))?;
+    let shared = run(&scenario, options, jobs, seed, reader, &mut |progress| watch(Progress { of, ..progress }))?;
     scenario.partners = Partners::None;
-    let mut watch = |it: Progress| watch(Progress { age: it.age.plus(length), of, events: shared.events + it.events });
+    let mut watch = |progress: Progress| {
+        watch(Progress { age: progress.age.plus(length), of, events: shared.events + progress.events })
+    };
     let alone = run(&scenario, options, jobs, seed, None, &mut watch)?;
     Ok(Replay { shared, alone })
 }

@@ -219,7 +219,11 @@ impl World {
             cuts: Vec::new(),
             last_conn: 0,
             volumes: 0,
-            lenders: scenario.all_domains().filter(|it| scenario.domains[it.kind].lends()).map(|it| it.name).collect(),
+            lenders: scenario
+                .all_domains()
+                .filter(|domain| scenario.domains[domain.kind].lends())
+                .map(|domain| domain.name)
+                .collect(),
             lending: BTreeMap::new(),
             pool: None,
             jobs: jobs::Jobs::default(),

@@ -137,8 +137,9 @@ fn all_bugs_are_listed() {
 #[test]
 fn scenarios_find_all_planted_bugs() {
     let chosen = std::env::var("TOMBOLO_BUGS").ok();
-    let is_chosen =
-        |hunt: &MutationSearch| chosen.as_ref().is_none_or(|names| names.split(',').any(|it| it == hunt.bug.name()));
+    let is_chosen = |hunt: &MutationSearch| {
+        chosen.as_ref().is_none_or(|names| names.split(',').any(|name| name == hunt.bug.name()))
+    };
     let hunts: Vec<_> = HUNTS.iter().copied().filter(is_chosen).collect();
     assert!(!hunts.is_empty(), "TOMBOLO_BUGS must name a bug");
     let caught: Vec<Option<FoundBug>> = each(&hunts, |hunt| hunt.run().unwrap());

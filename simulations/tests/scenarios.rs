@@ -60,7 +60,7 @@ macro_rules! scenarios {
 
         #[test]
         fn all_shipped_scenarios_are_tested() {
-            let shipped: Vec<_> = shipped::all_with_options().into_iter().map(|(it, _)| it.name).collect();
+            let shipped: Vec<_> = shipped::all_with_options().into_iter().map(|(scenario, _)| scenario.name).collect();
             assert_eq!(shipped, [$($name),*]);
         }
     };

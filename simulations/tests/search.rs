@@ -44,7 +44,9 @@ fn search_is_deterministic_on_any_number_of_threads() {
         found.outcomes.iter().map(|outcome| outcome.trace_hash.clone()).collect::<Vec<_>>()
     };
     assert_eq!(hashes(&one), hashes(&many));
-    let of = |found: simulations::search::Found| found.failed.map(|it| (it.outcome.seed, it.outcome.trace_hash));
+    let of = |found: simulations::search::Found| {
+        found.failed.map(|failure| (failure.outcome.seed, failure.outcome.trace_hash))
+    };
     assert_eq!(of(one), of(many));
 }
 

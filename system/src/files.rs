@@ -43,7 +43,7 @@ pub fn has_reliable_times(file: &File) -> bool {
         target_os = "linux" => {
             // ext4, XFS and Btrfs.
             const RELIABLE: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
-            rustix::fs::fstatfs(file).is_ok_and(|it| RELIABLE.contains(&(it.f_type as u32)))
+            rustix::fs::fstatfs(file).is_ok_and(|statistics| RELIABLE.contains(&(statistics.f_type as u32)))
         }
         _ => false,
     }

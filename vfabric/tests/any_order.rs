@@ -127,12 +127,12 @@ proptest! {
                         prop_assert!(answered.insert(ticket), "got two responses");
                     }
                     Effect::Rear(ToRear::Cleared { allocation, .. }) => {
-                        prop_assert!(!manager.provider().workloads().any(|it| it.instance.allocation == allocation));
+                        prop_assert!(!manager.provider().workloads().any(|view| view.instance.allocation == allocation));
                     }
                     _ => {}
                 }
             }
-            prop_assert!(manager.provider().workloads().filter(|it| it.contract.is_some()).count() <= 4, "two in each partition");
+            prop_assert!(manager.provider().workloads().filter(|view| view.contract.is_some()).count() <= 4, "two in each partition");
             prop_assert!(manager.next_wake().is_none_or(|(at, _)| at <= now + Span::secs(302)));
         }
         // At the end, both contracts are closed, all workloads are gone, and every request has its response.
@@ -144,11 +144,11 @@ proptest! {
                 _ => None,
             }));
         }
-        let instances: Vec<_> = manager.provider().workloads().filter(|it| it.contract.is_some()).map(|it| it.instance).collect();
+        let instances: Vec<_> = manager.provider().workloads().filter(|view| view.contract.is_some()).map(|view| view.instance).collect();
         for instance in instances {
             manager.handle(now, Input::Runtime(RuntimeEvent::Gone { instance, data: None }), &mut Vec::new());
         }
         prop_assert_eq!(manager.peerings().count(), 0);
-        prop_assert_eq!(manager.provider().workloads().filter(|it| it.contract.is_some()).count(), 0);
+        prop_assert_eq!(manager.provider().workloads().filter(|view| view.contract.is_some()).count(), 0);
     }
 }

@@ -315,7 +315,7 @@ fn data_that_is_written_before_any_deploy_is_counted_and_kept() {
     test.effects_of(closed());
     assert_eq!(left(&test), Some(LeftData { bytes: 70, is_wanted: true }));
     assert!(test.manager.provider().admit_to_volumes(THERE, "web".to_owned(), |_| 100).is_err());
-    assert!(test.restart().manager.provider().volumes().map(|it| it.usage.bytes).eq([70]));
+    assert!(test.restart().manager.provider().volumes().map(|volume| volume.usage.bytes).eq([70]));
 }
 
 #[test]
@@ -376,8 +376,9 @@ fn program_keeps_its_name_and_age_across_a_restart_but_not_across_a_stop() {
     let mut options = docker(0);
     options.application = Some("shop".parse().unwrap());
     let deploy = || deploy_with(HERE, pod(None), options);
-    let listed =
-        |test: &ManagerTest| test.manager.provider().programs().next().map(|it| (it.application, it.state, it.since));
+    let listed = |test: &ManagerTest| {
+        test.manager.provider().programs().next().map(|program| (program.application, program.state, program.since))
+    };
     let first = Some(test.now);
     test.effects_of(deploy());
     test.effects_of(status("web", Status::Running));

@@ -210,7 +210,7 @@ fn preempted_job_without_data_leaves_nothing_behind() {
     test.effects_of(Input::Runtime(RuntimeEvent::LastLines { instance: instance("web"), lines: vec![line(4)] }));
     test.effects_of(gone("web"));
     test.effects_of(Input::Manager(ToVfabric::Clear { allocation: ALLOCATION, keep: Keep::All }));
-    assert!(test.effects.iter().any(|it| matches!(it, Effect::Rear(ToRear::Cleared { left: None, .. }))));
+    assert!(test.effects.iter().any(|effect| matches!(effect, Effect::Rear(ToRear::Cleared { left: None, .. }))));
 }
 
 #[test]
@@ -242,7 +242,7 @@ fn guest_that_its_provider_has_ended_does_not_use_up_its_notice() {
         status("web", Status::BackingOff { reason, delay: Span::secs(1) })
     };
     let stops = |cause| {
-        under_notice(workload("web")).effects_of(backing_off(cause)).iter().any(|it| it.starts_with("stop web"))
+        under_notice(workload("web")).effects_of(backing_off(cause)).iter().any(|line| line.starts_with("stop web"))
     };
     assert_eq!([Cause::Lost, Cause::NotStarted, Cause::Exited(1)].map(stops), [true, true, false]);
 }

@@ -187,7 +187,7 @@ impl World {
                 }
                 Effect::Rear(ToRear::Cleared { allocation, .. }) => {
                     assert!(
-                        !self.instances.keys().any(|it| it.allocation == allocation),
+                        !self.instances.keys().any(|instance| instance.allocation == allocation),
                         "nothing may run on an allocation that is reported as gone"
                     );
                     self.cleared = true;
@@ -345,7 +345,8 @@ impl World {
     fn run(&mut self, span: Span) {
         let until = self.now + span;
         loop {
-            let wakes = self.nodes.iter().enumerate().filter_map(|(node, it)| Some((it.next_wake()?.0, node)));
+            let wakes =
+                self.nodes.iter().enumerate().filter_map(|(node, manager)| Some((manager.next_wake()?.0, node)));
             let wake = wakes.min().filter(|(at, _)| *at <= until);
             let event = self.future.first_key_value().map(|((at, _), _)| *at).filter(|at| *at <= until);
             match (wake, event) {

@@ -334,16 +334,22 @@ fn invalid_workloads_are_refused_with_a_reason() {
         workload
     };
     for (workload, expected) in [
-        (with(&|it| it.image = Image::Oci("nginx".into())), "Unavailable: node"),
-        (with(&|it| it.name = "../etc".into()), "Malformed: invalid workload name '../etc'"),
-        (with(&|it| it.name = String::new()), "Malformed: invalid workload name ''"),
-        (with(&|it| it.name = "x".repeat(999)), "Malformed: invalid workload name 'xxx"),
-        (with(&|it| it.ports = vec![Port { name: "http".into(), port: 0 }]), "Malformed: port 1"),
-        (with(&|it| it.ports = vec![it.ports[0].clone(); 2]), "Malformed: port 2"),
-        (with(&|it| it.ports = vec![it.ports[0].clone(); 99]), "TooLarge: workload 'web' has 99 ports"),
-        (with(&|it| it.args = vec!["x".repeat(70_000)]), "TooLarge: arguments"),
-        (with(&|it| it.args = vec!["a\0b".into()]), "Malformed: workload 'web' has an argument"),
-        (with(&|it| drop(it.env.insert("A=B".into(), String::new()))), "Malformed: workload 'web' has an argument"),
+        (with(&|workload| workload.image = Image::Oci("nginx".into())), "Unavailable: node"),
+        (with(&|workload| workload.name = "../etc".into()), "Malformed: invalid workload name '../etc'"),
+        (with(&|workload| workload.name = String::new()), "Malformed: invalid workload name ''"),
+        (with(&|workload| workload.name = "x".repeat(999)), "Malformed: invalid workload name 'xxx"),
+        (with(&|workload| workload.ports = vec![Port { name: "http".into(), port: 0 }]), "Malformed: port 1"),
+        (with(&|workload| workload.ports = vec![workload.ports[0].clone(); 2]), "Malformed: port 2"),
+        (
+            with(&|workload| workload.ports = vec![workload.ports[0].clone(); 99]),
+            "TooLarge: workload 'web' has 99 ports",
+        ),
+        (with(&|workload| workload.args = vec!["x".repeat(70_000)]), "TooLarge: arguments"),
+        (with(&|workload| workload.args = vec!["a\0b".into()]), "Malformed: workload 'web' has an argument"),
+        (
+            with(&|workload| drop(workload.env.insert("A=B".into(), String::new()))),
+            "Malformed: workload 'web' has an argument",
+        ),
     ] {
         let mut test = ManagerTest::provider();
         let input = test.request_input(FabricRequest::Deploy(workload), Extensions::new());

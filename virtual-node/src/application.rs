@@ -75,14 +75,14 @@ pub(crate) async fn application(context: &Context, pod: &Pod, claim: IntentId) -
     let maps_api = Api::<ConfigMap>::namespaced(client.clone(), &namespace);
     for name in maps {
         let found = read(&maps_api, &name).await.map_err(|error| unreadable("ConfigMap", &name, &error))?;
-        let content = |it: ConfigMap| json!({"data": it.data, "binaryData": it.binary_data});
-        objects.extend(found.map(|it| with_content("ConfigMap", &name, content(it))));
+        let content = |config_map: ConfigMap| json!({"data": config_map.data, "binaryData": config_map.binary_data});
+        objects.extend(found.map(|map| with_content("ConfigMap", &name, content(map))));
     }
     let secrets_api = Api::<Secret>::namespaced(client.clone(), &namespace);
     for name in secrets {
         let found = read(&secrets_api, &name).await.map_err(|error| unreadable("Secret", &name, &error))?;
-        let content = |it: Secret| json!({"data": it.data, "type": it.type_});
-        objects.extend(found.map(|it| with_content("Secret", &name, content(it))));
+        let content = |secret: Secret| json!({"data": secret.data, "type": secret.type_});
+        objects.extend(found.map(|secret| with_content("Secret", &name, content(secret))));
     }
     let converted = manifests::convert_values("pod", objects, rand::random).map_err(|error| reason(&error))?;
     let mut intent = converted.intent;
@@ -143,7 +143,8 @@ fn links(services: &[Service]) -> Vec<(String, String)> {
             continue;
         }
         let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
-        let ports: Vec<_> = ports.filter(|port| port.protocol.as_deref().is_none_or(|it| it == "TCP")).collect();
+        let ports: Vec<_> =
+            ports.filter(|port| port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP")).collect();
         let Some(first) = ports.first() else { continue };
         let variable = |text: &str| text.to_uppercase().replace('-', "_");
         let prefix = format!("{}_SERVICE", variable(&name));
@@ -197,31 +198,31 @@ fn references(spec: &PodSpec) -> (BTreeSet<String>, BTreeSet<String>) {
     let mut secrets = BTreeSet::new();
     for container in spec.containers.iter().chain(spec.init_containers.iter().flatten()) {
         for source in container.env.iter().flatten().filter_map(|variable| variable.value_from.as_ref()) {
-            maps.extend(source.config_map_key_ref.iter().map(|it| it.name.clone()));
-            secrets.extend(source.secret_key_ref.iter().map(|it| it.name.clone()));
+            maps.extend(source.config_map_key_ref.iter().map(|reference| reference.name.clone()));
+            secrets.extend(source.secret_key_ref.iter().map(|reference| reference.name.clone()));
         }
         for source in container.env_from.iter().flatten() {
-            maps.extend(source.config_map_ref.iter().map(|it| it.name.clone()));
-            secrets.extend(source.secret_ref.iter().map(|it| it.name.clone()));
+            maps.extend(source.config_map_ref.iter().map(|reference| reference.name.clone()));
+            secrets.extend(source.secret_ref.iter().map(|reference| reference.name.clone()));
         }
     }
     let containers = || spec.containers.iter().chain(spec.init_containers.iter().flatten());
     let mounts = || containers().flat_map(|container| container.volume_mounts.iter().flatten());
-    let is_token = |volume: &&Volume| mounts().any(|it| it.name == volume.name && it.mount_path == ACCOUNT);
+    let is_token = |volume: &&Volume| mounts().any(|mount| mount.name == volume.name && mount.mount_path == ACCOUNT);
     for volume in spec.volumes.iter().flatten().filter(|volume| !is_token(volume)) {
-        maps.extend(volume.config_map.iter().map(|it| it.name.clone()));
-        secrets.extend(volume.secret.iter().filter_map(|it| it.secret_name.clone()));
+        maps.extend(volume.config_map.iter().map(|reference| reference.name.clone()));
+        secrets.extend(volume.secret.iter().filter_map(|reference| reference.secret_name.clone()));
         for source in volume.projected.iter().flat_map(|projected| projected.sources.iter().flatten()) {
-            maps.extend(source.config_map.iter().map(|it| it.name.clone()));
-            secrets.extend(source.secret.iter().map(|it| it.name.clone()));
+            maps.extend(source.config_map.iter().map(|reference| reference.name.clone()));
+            secrets.extend(source.secret.iter().map(|reference| reference.name.clone()));
         }
     }
-    secrets.extend(spec.image_pull_secrets.iter().flatten().map(|it| it.name.clone()));
+    secrets.extend(spec.image_pull_secrets.iter().flatten().map(|secret| secret.name.clone()));
     (maps, secrets)
 }
 
 /// Returns a valid name for an intent or a machine.
 fn name_of(pod: &str) -> String {
-    let name: String = pod.chars().map(|it| if it == '.' { '-' } else { it }).take(MAX_NAME).collect();
+    let name: String = pod.chars().map(|c| if c == '.' { '-' } else { c }).take(MAX_NAME).collect();
     name.trim_end_matches('-').to_owned()
 }

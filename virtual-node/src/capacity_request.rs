@@ -112,15 +112,17 @@ pub(crate) fn capacity_request(pod: &Pod) -> Result<CapacityRequest, String> {
     let domain = selector.remove(DOMAIN);
     let affinity = spec.affinity.take();
     let apart = affinity.as_ref().and_then(|affinity| affinity.pod_anti_affinity.as_ref());
-    let needs_own_node = apart.is_some_and(|it| it.required_during_scheduling_ignored_during_execution.is_some());
+    let needs_own_node =
+        apart.is_some_and(|affinity| affinity.required_during_scheduling_ignored_during_execution.is_some());
     let mut required = affinity
         .and_then(|affinity| affinity.node_affinity)
         .map(|affinity| NodeAffinity { preferred_during_scheduling_ignored_during_execution: None, ..affinity });
     if belongs_to_daemon_set(pod) {
         // Its controller has written the name of the node there.
-        let terms =
-            required.iter_mut().filter_map(|it| it.required_during_scheduling_ignored_during_execution.as_mut());
-        terms.flat_map(|it| &mut it.node_selector_terms).for_each(|term| term.match_fields = None);
+        let terms = required
+            .iter_mut()
+            .filter_map(|affinity| affinity.required_during_scheduling_ignored_during_execution.as_mut());
+        terms.flat_map(|selector| &mut selector.node_selector_terms).for_each(|term| term.match_fields = None);
     }
     leave_out_contents(&mut spec);
     let mut written = object(pod, spec, "");
@@ -193,7 +195,9 @@ fn leave_out_contents(spec: &mut PodSpec) {
     for container in spec.containers.iter_mut().chain(spec.init_containers.iter_mut().flatten()) {
         container.env_from = None;
         for variable in container.env.iter_mut().flatten() {
-            variable.value_from.take_if(|it| it.config_map_key_ref.is_some() || it.secret_key_ref.is_some());
+            variable
+                .value_from
+                .take_if(|value_from| value_from.config_map_key_ref.is_some() || value_from.secret_key_ref.is_some());
         }
     }
     for volume in spec.volumes.iter_mut().flatten() {

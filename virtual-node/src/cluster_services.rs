@@ -267,7 +267,10 @@ mod tests {
         let known = by_namespace(&services, &[slice("10.1.0.5", "db-0"), slice("10.1.0.6", "db-1")], &[]);
         let names = |namespace: &str| -> Vec<(String, Vec<u16>, usize)> {
             let services = services_of(&known, namespace);
-            services.iter().map(|it| (it.name.clone(), it.ports.clone(), it.targets.len())).collect()
+            services
+                .iter()
+                .map(|service| (service.name.clone(), service.ports.clone(), service.targets.len()))
+                .collect()
         };
         let expected =
             [("db", 5432, 2), ("db-0.db", 5432, 1), ("db-1.db", 5432, 1), (API_SERVER, 80, 1), ("web", 80, 1)];

@@ -107,7 +107,7 @@ fn labels(kind: &Description, vendor: Vendor, count: u64) -> Labels {
     let Description { model, memory, driver, compute, share, vendor: _ } = kind;
     let product = |separator: &str, ending: &str| {
         let model = model.as_ref()?;
-        let words = model.split(|it: char| !it.is_ascii_alphanumeric() && !"-._".contains(it));
+        let words = model.split(|c: char| !c.is_ascii_alphanumeric() && !"-._".contains(c));
         let name = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(separator);
         Some(if name.ends_with(ending) { name } else { name + ending })
     };
@@ -128,7 +128,7 @@ fn labels(kind: &Description, vendor: Vendor, count: u64) -> Labels {
     };
     // The provider has chosen these texts, and the cluster refuses a node with an invalid label.
     let is_valid = |value: &String| {
-        let is_edge = |it: char| it.is_ascii_alphanumeric();
+        let is_edge = |c: char| c.is_ascii_alphanumeric();
         value.len() <= 63 && value.starts_with(is_edge) && value.ends_with(is_edge)
     };
     found.into_iter().filter_map(|(label, value)| Some((label.to_owned(), value.filter(is_valid)?))).collect()

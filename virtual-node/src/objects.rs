@@ -27,7 +27,7 @@ pub(crate) fn has_ended(pod: &Pod) -> bool {
 /// Returns whether a pod accepts connections.
 pub(crate) fn is_ready(pod: &Pod) -> bool {
     let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    let is_ready = conditions.into_iter().any(|it| it.type_ == "Ready" && it.status == "True");
+    let is_ready = conditions.into_iter().any(|condition| condition.type_ == "Ready" && condition.status == "True");
     is_ready && pod.metadata.deletion_timestamp.is_none()
 }
 
@@ -39,6 +39,6 @@ pub(crate) fn timestamp(time: Time) -> Timestamp {
 /// Returns the conditions for the node of a pod.
 pub(crate) fn node_terms(spec: &PodSpec) -> impl Iterator<Item = &NodeSelectorTerm> {
     let affinity = spec.affinity.iter().filter_map(|affinity| affinity.node_affinity.as_ref());
-    let terms = affinity.filter_map(|it| it.required_during_scheduling_ignored_during_execution.as_ref());
-    terms.flat_map(|it| &it.node_selector_terms)
+    let terms = affinity.filter_map(|affinity| affinity.required_during_scheduling_ignored_during_execution.as_ref());
+    terms.flat_map(|selector| &selector.node_selector_terms)
 }

@@ -78,7 +78,7 @@ fn headless_service(service: &Service, pod: &Pod) -> Option<String> {
 /// Returns whether the containers of a pod are ready, so that only readiness gates keep it from being so.
 fn runs(pod: &Pod) -> bool {
     let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    conditions.into_iter().any(|it| it.type_ == "ContainersReady" && it.status == "True")
+    conditions.into_iter().any(|condition| condition.type_ == "ContainersReady" && condition.status == "True")
 }
 
 fn unreachable_gate(gate: &str) -> Option<String> {

@@ -85,7 +85,8 @@ fn standby_order_keeps_its_id_and_domain_when_relays_restart() {
     stand_by(&mut world, C, 2);
     let first = world.standbys[0].0;
     assert_eq!(world.standbys, [(first, domain(ALPHA)); 2]);
-    let is_accepted = |it: &Effect| matches!(it, Effect::Rear(ToRear::Refused { refusal, .. }) if refusal.is_standby());
+    let is_accepted =
+        |effect: &Effect| matches!(effect, Effect::Rear(ToRear::Refused { refusal, .. }) if refusal.is_standby());
     assert_eq!(count(&world, C, is_accepted), 2);
     assert!(world.nodes.iter().all(|node| node.grants.is_empty()));
     assert_eq!(withdraw(&mut world, C), [first]);

@@ -160,7 +160,9 @@ fn relays_count_the_border_once_and_remember_the_partner() {
     world.run(MINUTE);
     end(&mut world, 1);
     assert_eq!([C, SC, SP, P4].map(|node| total(&world, node)), [MINUTE; 4]);
-    let parties = [SC, SP].map(|node| accounts(&world, node)[0]).map(|it| (it.direction, it.peer, it.member, it.user));
+    let parties = [SC, SP]
+        .map(|node| accounts(&world, node)[0])
+        .map(|account| (account.direction, account.peer, account.member, account.user));
     assert_eq!(parties[0], (Direction::Borrowed, Some(id(SP)), Some(id(C)), user));
     assert_eq!(parties[1], (Direction::Lent, Some(id(SC)), None, None));
 

@@ -17,7 +17,7 @@ fn enrol(world: &mut World) {
 }
 
 fn order(world: &mut World, key: u8, mode: Mode, user: Option<&str>) -> Vec<Code> {
-    let user = user.map(|it| it.parse().unwrap());
+    let user = user.map(|user| user.parse().unwrap());
     world.buy(OrderPlan { user, partition: cores(1), ..order_plan(id(SC), key, mode) });
     world.deliver_all();
     world.refusals(key)

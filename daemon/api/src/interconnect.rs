@@ -186,10 +186,10 @@ async fn show_self(state: State, filter: Filter) -> Answer {
     Ok(axum::Json(filter.of(shown)))
 }
 
-fn federator(it: &Federator, address: Option<String>) -> Value {
+fn federator(federator: &Federator, address: Option<String>) -> Value {
     json!({
-        "operatorid": it.operator, "countrycode": it.country, "federationid": it.id, "federationaddr": address,
-        "mcc": it.mcc, "mnc": it.mnc, "locatorendpoint": it.locator,
+        "operatorid": federator.operator, "countrycode": federator.country, "federationid": federator.id, "federationaddr": address,
+        "mcc": federator.mcc, "mnc": federator.mnc, "locatorendpoint": federator.locator,
     })
 }
 

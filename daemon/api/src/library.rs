@@ -52,9 +52,9 @@ pub(crate) async fn list(state: State) -> Result<Page<Vec<Revision>>, Problem> {
                 let revisions = revisions.filter(|(name, revision)| revision.exists() && subject(name).is_none());
                 let library = &library;
                 let name = &name;
-                revisions.map(move |(revision_name, it)| {
-                    let release = it.release().and_then(|release| release.claimed());
-                    let (state, reason) = match &it.state {
+                revisions.map(move |(revision_name, revision)| {
+                    let release = revision.release().and_then(|release| release.claimed());
+                    let (state, reason) = match &revision.state {
                         RevisionState::Draft | RevisionState::Removed => ("Draft", None),
                         RevisionState::Released(_) => ("Released", None),
                         RevisionState::Withdrawn { reason, .. } => ("Withdrawn", Some(reason.clone())),
@@ -64,10 +64,10 @@ pub(crate) async fn list(state: State) -> Result<Page<Vec<Revision>>, Problem> {
                         revision: revision_name.to_string(),
                         state: state.into(),
                         reason,
-                        bytes: it.size(),
-                        present_bytes: library.present(&it.blobs),
-                        digest: it.manifest(),
-                        from: it.from.as_ref().map(name),
+                        bytes: revision.size(),
+                        present_bytes: library.present(&revision.blobs),
+                        digest: revision.manifest(),
+                        from: revision.from.as_ref().map(name),
                         licence: release.map(|release| release.licence.clone()),
                         description: release.map(|release| release.description.clone()),
                         shared_with: shared_with.clone(),
@@ -184,7 +184,8 @@ pub(crate) async fn unshare(state: State, Json(body): Json<ShareItemBody>) -> An
 pub(crate) async fn subscriptions(state: State) -> Result<Page<Vec<LibrarySubscription>>, Problem> {
     let read = |managers: &Managers, now: Time| {
         let names = daemon_views::providers::partner_names(managers, now);
-        let rows: Vec<_> = managers.library.subscriptions().map(|(id, it)| shown(&names, now, id, it)).collect();
+        let rows: Vec<_> =
+            managers.library.subscriptions().map(|(id, subscription)| shown(&names, now, id, subscription)).collect();
         daemon_views::page::small(rows)
     };
     Ok(state.0.reader.table("library-subscriptions", read).await?)
@@ -194,22 +195,22 @@ fn shown(
     names: &BTreeMap<DomainKey, String>,
     now: Time,
     id: SubscriptionId,
-    it: &library::Subscription,
+    subscription: &library::Subscription,
 ) -> LibrarySubscription {
     LibrarySubscription {
         id: id.0,
-        partner: names.get(&it.partner).cloned().unwrap_or_else(|| it.partner.to_string()),
-        pattern: it.pattern.clone(),
-        licences: it.criteria.licences.clone(),
-        kinds: it.criteria.kinds.iter().map(|kind| kind.name().to_owned()).collect(),
-        with_file: it.criteria.with_file.clone(),
-        max_bytes: it.criteria.max_bytes,
-        interval: it.every.to_string(),
-        files: it.copies_files,
-        keep: it.keep,
-        asked_s_ago: it.asked.map(|at| now.since(at).as_secs()),
-        asked_at: it.asked,
-        failure: it.failure.clone(),
+        partner: names.get(&subscription.partner).cloned().unwrap_or_else(|| subscription.partner.to_string()),
+        pattern: subscription.pattern.clone(),
+        licences: subscription.criteria.licences.clone(),
+        kinds: subscription.criteria.kinds.iter().map(|kind| kind.name().to_owned()).collect(),
+        with_file: subscription.criteria.with_file.clone(),
+        max_bytes: subscription.criteria.max_bytes,
+        interval: subscription.every.to_string(),
+        files: subscription.copies_files,
+        keep: subscription.keep,
+        asked_s_ago: subscription.asked.map(|at| now.since(at).as_secs()),
+        asked_at: subscription.asked,
+        failure: subscription.failure.clone(),
     }
 }
 

@@ -172,8 +172,8 @@ pub(crate) async fn release(
     check_deletion(&state, &caller, Some(id), body.delete_data).await?;
     // The data outlasts the contract, by whose id the caller may have named it.
     let sale = move |managers: &agent::Managers, _| {
-        let mut sales = managers.rear.living().filter(|it| matches!(it.role, rear::Role::Node { .. }));
-        sales.find(|it| it.id.0 == id || it.contract.is_some_and(|it| it.0 == id)).map(|it| it.id)
+        let mut sales = managers.rear.living().filter(|sale| matches!(sale.role, rear::Role::Node { .. }));
+        sales.find(|sale| sale.id.0 == id || sale.contract.is_some_and(|contract| contract.0 == id)).map(|sale| sale.id)
     };
     let doomed = if body.delete_data { state.0.agent.read(sale).await? } else { None };
     let evicted = if body.allow_return { None } else { evictions::evict_borrower(&state, id).await? };
@@ -216,16 +216,19 @@ async fn check_deletion(
     is_requested: bool,
 ) -> Result<(), Problem> {
     let deletes = move |managers: &agent::Managers, _| {
-        let is_named =
-            |it: &&rear::Allocation| id.is_none_or(|id| it.id.0 == id || it.contract.is_some_and(|it| it.0 == id));
+        let is_named = |allocation: &&rear::Allocation| {
+            id.is_none_or(|id| allocation.id.0 == id || allocation.contract.is_some_and(|contract| contract.0 == id))
+        };
         let has_data = |id| {
-            managers.vfabric.provider().with_data().any(|it| it.allocation == id)
+            managers.vfabric.provider().with_data().any(|replica| replica.allocation == id)
                 || managers.vfabric.provider().kept_on(id).next().is_some()
         };
         let is_lost = |id| !managers.rear.keeps_data(&id) && has_data(id);
-        let of_others =
-            managers.rear.living().filter(|it| matches!(it.role, rear::Role::Node { .. } | rear::Role::Found { .. }));
-        of_others.filter(is_named).any(|it| is_requested || is_lost(it.id))
+        let of_others = managers
+            .rear
+            .living()
+            .filter(|sale| matches!(sale.role, rear::Role::Node { .. } | rear::Role::Found { .. }));
+        of_others.filter(is_named).any(|sale| is_requested || is_lost(sale.id))
     };
     if caller.scope < Scope::Admin && state.0.agent.read(deletes).await? {
         return Err(caller.forbidden("deleting a borrower's data", Scope::Admin));

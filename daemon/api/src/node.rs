@@ -30,21 +30,22 @@ use super::{
 };
 
 pub(crate) async fn status(state: State) -> Result<Page<[schema::Status; 1]>, Problem> {
-    let backups = state.0.surroundings.as_ref().map(|it| it.backups.warnings()).unwrap_or_default();
+    let backups = state.0.surroundings.as_ref().map(|surroundings| surroundings.backups.warnings()).unwrap_or_default();
     let host = view::Host {
         id: state.0.id,
         domain: state.0.domain,
         starts: state.0.starts,
         refused_requests: state.0.agent.overloaded(),
         warnings: state.repaired().await.into_iter().chain(backups).collect(),
-        cluster: state.0.surroundings.as_ref().and_then(|it| Some(it.cluster.as_ref()?.status())),
+        cluster: state.0.surroundings.as_ref().and_then(|surroundings| Some(surroundings.cluster.as_ref()?.status())),
     };
     let page = state.0.reader.table("status", move |managers, now| view::status(managers, now, &host)).await?;
     Ok(federations::added_to_status(&state, page).await)
 }
 
 pub(crate) async fn peers(state: State) -> Result<Page<Vec<schema::Peer>>, Problem> {
-    let connections = state.0.surroundings.as_ref().map(|it| it.net.connections()).unwrap_or_default();
+    let connections =
+        state.0.surroundings.as_ref().map(|surroundings| surroundings.net.connections()).unwrap_or_default();
     Ok(state.0.reader.table("peers", move |managers, now| view::peers(managers, now, &connections)).await?)
 }
 

@@ -46,7 +46,7 @@ pub(super) async fn create(
         notes.extend(
             Diagnosis::of(&intent, &providers, daemon_host::clock::wall())
                 .filter(Diagnosis::is_permanent)
-                .map(|it| it.to_string()),
+                .map(|diagnosis| diagnosis.to_string()),
         );
     }
     // Of two calls at the same time, the second one must see the name of the first.

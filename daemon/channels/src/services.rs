@@ -338,10 +338,10 @@ impl WorkloadNetwork {
             User::Customer(contract, _) => contract,
             User::Own(Instance { allocation, workload }) => {
                 let services = parts.tunnels.services_of(Placement::Local(allocation), &workload, None).await?;
-                let all = services.services.iter().find(|it| it.name == name)?.all_ports.as_ref()?;
-                let here = |it: &Backend| match it.on {
+                let all = services.services.iter().find(|service| service.name == name)?.all_ports.as_ref()?;
+                let here = |backend: &Backend| match backend.on {
                     Placement::Local(allocation) => {
-                        Some(Instance { allocation, workload: it.workload.clone() }.to_string())
+                        Some(Instance { allocation, workload: backend.workload.clone() }.to_string())
                     }
                     Placement::Remote(_) => None,
                 };
@@ -352,10 +352,10 @@ impl WorkloadNetwork {
         let backends = &known.more.0.get(name)?.all.as_ref()?.backends;
         let mut here = known.here.clone();
         // The list may have arrived before the replica itself.
-        if backends.iter().any(|it| !here.contains_key(&it.token)) {
+        if backends.iter().any(|backend| !here.contains_key(&backend.token)) {
             here.extend(parts.find_here(contract, &known.list, &known.more).await);
         }
-        Some(backends.iter().map(|it| here.remove(&it.token)).collect())
+        Some(backends.iter().map(|backend| here.remove(&backend.token)).collect())
     }
 }
 

@@ -86,7 +86,7 @@ impl DataDir {
         // A damaged note names no configuration, and that of this folder may allow more.
         let named = |bytes| String::from_utf8(bytes).ok().map(PathBuf::from).filter(|path| path.is_absolute());
         fs::read(self.config_path())
-            .map_or_else(|_| self.config(), |it| named(it).unwrap_or_else(|| self.config_path()))
+            .map_or_else(|_| self.config(), |bytes| named(bytes).unwrap_or_else(|| self.config_path()))
     }
 
     /// Notes that a run uses a configuration of another folder, or the one of this folder.

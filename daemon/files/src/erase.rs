@@ -34,7 +34,8 @@ pub fn erase(data: &DataDir) -> Result<Vec<PathBuf>, DataDirError> {
     for path in members(root)? {
         let name = relative(root, &path);
         if SHARED.contains(&name) && path.is_dir() {
-            let (own, other): (Vec<_>, Vec<_>) = members(&path)?.into_iter().partition(|it| is_own(relative(root, it)));
+            let (own, other): (Vec<_>, Vec<_>) =
+                members(&path)?.into_iter().partition(|member| is_own(relative(root, member)));
             own.iter().try_for_each(|path| remove(path))?;
             // It may also be a link or a mount point.
             if fs::remove_dir(&path).is_err() && other.is_empty() {
@@ -68,7 +69,7 @@ fn is_own(path: &str) -> bool {
             name.strip_prefix("tombolo-").is_some_and(is_id) || name.starts_with("tombolo.trial-")
         }
         Some(("compiled", name)) => {
-            is_id(name) || name.strip_suffix(".part").is_some_and(|it| it.parse::<u64>().is_ok())
+            is_id(name) || name.strip_suffix(".part").is_some_and(|number| number.parse::<u64>().is_ok())
         }
         Some((_, name)) => is_id(name),
     }

@@ -127,7 +127,7 @@ fn cores() -> u64 {
 /// Returns a warning if this node's flavours add up to more than the whole machine, busy or not.
 pub fn oversold(flavours: impl IntoIterator<Item = Flavour>) -> Option<String> {
     // Only flavours for workloads use this machine's capacity: a service or a sensor may be anywhere.
-    let is_here = |it: &Flavour| matches!(it.kind, Kind::K8Slice(_)) && !it.properties.is_from_cluster();
+    let is_here = |flavour: &Flavour| matches!(flavour.kind, Kind::K8Slice(_)) && !flavour.properties.is_from_cluster();
     beyond(flavours.into_iter().filter(is_here).map(|flavour| flavour.base), &whole_machine()?)
 }
 
@@ -158,7 +158,7 @@ pub fn oversold_storage(offers: &[Offer], data_dir: &Path) -> Option<String> {
 /// Returns a warning if the offers with containers have more storage than the whole disk of the container engine.
 pub fn oversold_engine(offers: &[Offer], disk_bytes: u64) -> Option<String> {
     let has_containers =
-        |kind: &Kind| matches!(kind, Kind::K8Slice(slice) if slice.runtimes.iter().any(|it| it == RUNTIME));
+        |kind: &Kind| matches!(kind, Kind::K8Slice(slice) if slice.runtimes.iter().any(|runtime| runtime == RUNTIME));
     let storage = offers.iter().filter(|offer| has_containers(&offer.kind)).map(|offer| offer.base.storage);
     let sum = storage.fold(Quantity::ZERO, Quantity::saturating_add);
     (sum > Quantity::bytes(disk_bytes)).then(|| {

@@ -98,18 +98,20 @@ impl Overrides {
         let file = SmallFile::new(data.overrides());
         let stored: Option<Vec<Override>> =
             file.read_json().map_err(|source| ConfigError::Read { path: data.overrides(), source })?;
-        let (all, lapsed): (Vec<_>, Vec<_>) =
-            stored.into_iter().flatten().partition(|it| it.value.current(in_file).as_ref() == Some(&it.replaces));
-        Ok((Self { file, all }, lapsed.iter().map(|it| it.value.name()).collect()))
+        let (all, lapsed): (Vec<_>, Vec<_>) = stored
+            .into_iter()
+            .flatten()
+            .partition(|entry| entry.value.current(in_file).as_ref() == Some(&entry.replaces));
+        Ok((Self { file, all }, lapsed.iter().map(|entry| entry.value.name()).collect()))
     }
 
     pub fn names(&self) -> Vec<&'static str> {
-        self.all.iter().map(|it| it.value.name()).collect()
+        self.all.iter().map(|entry| entry.value.name()).collect()
     }
 
     /// Returns the configuration that the node uses.
     pub fn applied_to(&self, mut in_file: Config) -> Config {
-        self.all.iter().for_each(|it| it.value.apply(&mut in_file));
+        self.all.iter().for_each(|entry| entry.value.apply(&mut in_file));
         in_file
     }
 
@@ -118,14 +120,14 @@ impl Overrides {
         let before = self.remove(&value);
         let replaces = value.current(in_file).filter(|current| *current != value);
         let new = replaces.map(|replaces| Override { value, replaces });
-        let is_changed = before.as_ref() != new.as_ref().map(|it| &it.value);
+        let is_changed = before.as_ref() != new.as_ref().map(|entry| &entry.value);
         self.all.extend(new);
         is_changed
     }
 
     /// Lets the file decide a setting again. Returns the value that it had instead.
     pub fn remove(&mut self, setting: &Setting) -> Option<Setting> {
-        let place = self.all.iter().position(|it| it.value.name() == setting.name())?;
+        let place = self.all.iter().position(|entry| entry.value.name() == setting.name())?;
         Some(self.all.remove(place).value)
     }
 

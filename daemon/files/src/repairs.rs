@@ -125,7 +125,9 @@ impl Repairs {
     /// Returns the digest of a small file.
     fn digest(&self, entry: &Entry) -> Option<Digest> {
         match entry.shape {
-            Shape::File | Shape::Credential => fs::read(self.folder.join(entry.name)).ok().map(|it| Digest::of(&it)),
+            Shape::File | Shape::Credential => {
+                fs::read(self.folder.join(entry.name)).ok().map(|bytes| Digest::of(&bytes))
+            }
             Shape::Unread | Shape::Files | Shape::Digests | Shape::Folders | Shape::Folder | Shape::Own => None,
         }
     }

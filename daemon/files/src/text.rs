@@ -100,8 +100,9 @@ pub fn normalised(mut text: String) -> String {
     }
     // Text that was copied from a web page can have them in the place of spaces: before a line, or after a key.
     let is_indented = |line: &str| line.trim_start_matches([' ', '\t']).starts_with(NO_BREAK_SPACE);
-    let is_space =
-        |line: &str| is_indented(line) || [":\u{a0}", "-\u{a0}", "=\u{a0}"].iter().any(|it| line.contains(it));
+    let is_space = |line: &str| {
+        is_indented(line) || [":\u{a0}", "-\u{a0}", "=\u{a0}"].iter().any(|pattern| line.contains(pattern))
+    };
     if text.contains(NO_BREAK_SPACE) && text.lines().any(is_space) {
         text = text.replace(NO_BREAK_SPACE, " ");
     }

@@ -179,7 +179,8 @@ impl Book {
         let seller = &entry.flavour.owner;
         let is_as_good = |offer: &&Flavour| {
             let mut standards = reserved.kind.data.properties.security_standards.iter();
-            offer.domain.key == entry.domain && standards.all(|it| offer.properties.security_standards.contains(it))
+            offer.domain.key == entry.domain
+                && standards.all(|standard| offer.properties.security_standards.contains(standard))
         };
         let flavour = match bought.known.as_ref().filter(is_as_good) {
             Some(offer) => describe(reserved.id.clone(), offer, &bought.partition, bought.price, seller, bought.start),
@@ -220,7 +221,7 @@ impl Book {
     /// Returns the intents of expired transactions without a contract. FLUIDOS knows nothing of their nodes, which would never end.
     pub(crate) fn abandoned(&self, now: Time, claims: &[NodeClaim]) -> Vec<IntentId> {
         let is_abandoned =
-            |id: &IntentId| self.open.get(id).is_some_and(|it| it.contract.is_none() && it.expires <= now);
+            |id: &IntentId| self.open.get(id).is_some_and(|entry| entry.contract.is_none() && entry.expires <= now);
         claims
             .iter()
             .filter(|claim| claim.phase != ClaimPhase::Ending)

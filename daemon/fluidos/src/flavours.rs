@@ -86,7 +86,8 @@ pub(crate) fn describe(
     let properties = Properties {
         latency: offer.properties.latency_ms,
         security_standards: offer.properties.security_standards.clone(),
-        carbon_footprint: carbon.map(|it| CarbonFootprint { embodied: it.embodied, operational: it.operational }),
+        carbon_footprint: carbon
+            .map(|carbon| CarbonFootprint { embodied: carbon.embodied, operational: carbon.operational }),
     };
     let whole = Partitionable { min: offer.base, step: Resources::default() };
     let Partitionable { min, step } = offer.policies.partitionable.unwrap_or(whole);

@@ -154,11 +154,17 @@ impl Seller {
         let selector = Selector { filters: vec![is(Field::Kind, "K8Slice"), is(Field::Runtime, "oci")] };
         let discover = Command::Discover { selector: selector.clone(), k: MAX_LIST as usize, explain: false };
         let mut offers: Vec<_> = match self.buyer.agent.command(discover).await {
-            Ok(CommandResponse::Discovered(found)) => found.candidates.into_iter().map(|it| it.flavour).collect(),
+            Ok(CommandResponse::Discovered(found)) => {
+                found.candidates.into_iter().map(|candidate| candidate.flavour).collect()
+            }
             Ok(_) | Err(_) => {
                 let known = move |managers: &Managers, now| {
                     let offers = managers.discovery.candidates(now).map(|view| view.flavour);
-                    offers.filter(|it| selector.fit(it, None).is_some()).take(MAX_LIST as usize).cloned().collect()
+                    offers
+                        .filter(|offer| selector.fit(offer, None).is_some())
+                        .take(MAX_LIST as usize)
+                        .cloned()
+                        .collect()
                 };
                 self.buyer.agent.read(known).await?
             }

@@ -99,13 +99,13 @@ impl Shop {
 
     fn list(&mut self, query: &str) -> Vec<Value> {
         let filter = filter(query).unwrap();
-        self.call(|book, seen, number| book.list(seen, &filter, number)).iter().map(|it| json!(it)).collect()
+        self.call(|book, seen, number| book.list(seen, &filter, number)).iter().map(|flavour| json!(flavour)).collect()
     }
 
     fn reserve(&mut self, order: Value) -> Result<Value, Failure> {
         let order = serde_json::from_value(order).unwrap();
         let id = |number: u64| IntentId::derive("test", &[&number.to_le_bytes()]);
-        self.call(|book, seen, number| book.reserve(seen, id(number), order)).map(|it| json!(it))
+        self.call(|book, seen, number| book.reserve(seen, id(number), order)).map(|reservation| json!(reservation))
     }
 
     /// Reserves from the first flavour of a new listing.
@@ -131,7 +131,7 @@ impl Shop {
         let bought = Bought { id: contract, offer: offer.id, known, partition, price, start: self.now };
         self.claims.push(claim(id));
         self.intents.push(intent);
-        self.book.sign(&id, &bought).map(|it| json!(it))
+        self.book.sign(&id, &bought).map(|contract| json!(contract))
     }
 }
 

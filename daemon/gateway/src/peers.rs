@@ -92,8 +92,8 @@ async fn ping(State(Served { agent, gateway }): State<Served>, ConnectInfo(calle
     });
     let (domain, operator) = own.await?;
     let record = json!({
-        "peerId": domain.as_ref().map(|it| it.key.to_string()),
-        "name": domain.map(|it| it.name),
+        "peerId": domain.as_ref().map(|domain| domain.key.to_string()),
+        "name": domain.map(|domain| domain.name),
         "subjectName": gateway.identity.holder(),
         "apiUrl": format!("https://{}", gateway.authority),
         "contact1": operator,

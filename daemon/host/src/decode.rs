@@ -114,7 +114,7 @@ fn verify_request(from: &NodeId, request: &Request, known: &VerifiedCache) -> Re
         Request::Purchase(buy) => open(&buy.purchase, from),
         Request::Renew(renew) => open(&renew.request, from),
         Request::Accept(accept) => verify_who(Some(&accept.credentials), accept.descriptor.as_ref(), known)?,
-        Request::Partners(message) => message.partners.iter().try_for_each(|it| verify_partner(it, known))?,
+        Request::Partners(message) => message.partners.iter().try_for_each(|partner| verify_partner(partner, known))?,
         Request::Advertise(advertise) => verify_offered(&advertise.offers)?,
         Request::Refresh(refresh) => verify_offered(&refresh.offers)?,
         Request::Minutes(message) => verify_minutes(&message.minutes, known)?,
@@ -150,13 +150,13 @@ fn verify_minutes(minutes: &[GovernanceMessage], known: &VerifiedCache) -> Resul
             let Ok(message) = decision.open(&signer) else { return Ok(()) };
             verify_proposal(&message.proposal)?;
             message.votes.iter().try_for_each(verify_vote)?;
-            message.lists.iter().try_for_each(|it| verify_list(it, known))
+            message.lists.iter().try_for_each(|list| verify_list(list, known))
         }
-        GovernanceMessage::Contradicted(it) => {
-            verify_proposal(&it.proposal)?;
-            verify_vote(&it.first)?;
-            verify_vote(&it.second)?;
-            verify_list(&it.list, known)
+        GovernanceMessage::Contradicted(evidence) => {
+            verify_proposal(&evidence.proposal)?;
+            verify_vote(&evidence.first)?;
+            verify_vote(&evidence.second)?;
+            verify_list(&evidence.list, known)
         }
     })
 }
@@ -221,7 +221,7 @@ fn verify_who(
     descriptor: Option<&Signed<Descriptor>>,
     known: &VerifiedCache,
 ) -> Result<(), Refusal> {
-    credentials.map_or(Ok(()), |it| verify_credentials(it, known))?;
+    credentials.map_or(Ok(()), |credentials| verify_credentials(credentials, known))?;
     descriptor.map_or(Ok(()), verify_descriptor)
 }
 

@@ -188,7 +188,7 @@ impl<D: Executor> Host<D> {
                 self.executors.perform_network_action(action);
             }
             if let Some(peers) =
-                self.agent.managers().federation.pool_peers().filter(|it| Some(*it) != pool_peers.as_ref())
+                self.agent.managers().federation.pool_peers().filter(|peers| Some(*peers) != pool_peers.as_ref())
             {
                 self.executors.set_pool_peers(pool_peers.insert(std::sync::Arc::clone(peers)));
             }

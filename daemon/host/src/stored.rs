@@ -46,7 +46,9 @@ impl Prefix {
         let nonce = rand::random();
         let mut bytes = serde_json::to_vec(value)?;
         cipher(signer, key.as_bytes())
-            .and_then(|it| it.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut bytes))
+            .and_then(|cipher| {
+                cipher.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut bytes)
+            })
             .map_err(|_| io::Error::other("cannot encrypt a record for the ledger"))?;
         Ok(Row::put(Table::Starts, key, &Encrypted { nonce, bytes }))
     }
@@ -64,7 +66,7 @@ impl Prefix {
             let name = String::from_utf8_lossy(key);
             let Encrypted { nonce, mut bytes } = record::decode(Table::Starts, value)?;
             let json = cipher(signer, key)
-                .and_then(|it| it.open_in_place(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut bytes))
+                .and_then(|cipher| cipher.open_in_place(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut bytes))
                 .map_err(|_| {
                     anyhow!(
                         "cannot decrypt the row {name} of the ledger: restore the node.key file that was used to \

@@ -5,7 +5,7 @@
 pub fn same(left: &[u8], right: &[u8]) -> bool {
     !left.is_empty()
         && left.len() == right.len()
-        && left.iter().zip(right).fold(0, |differs, (l, r)| differs | (l ^ r)) == 0
+        && left.iter().zip(right).fold(0, |differs, (left, right)| differs | (left ^ right)) == 0
 }
 
 #[cfg(test)]

@@ -220,7 +220,7 @@ impl Writer {
         self.journal = None;
         let folder = self.folder.clone();
         let (missing, ended) =
-            spawn_blocking(move || check::missing(&folder, &ended, suspect).map(|it| (it, ended))).await??;
+            spawn_blocking(move || check::missing(&folder, &ended, suspect).map(|missing| (missing, ended))).await??;
         self.stored.send_modify(|stored| stored.length = self.folder.length());
         let succeeded = ended.into_iter().filter(|(_, failed)| failed.is_none()).map(|(task, _)| task);
         let lost: Vec<_> = succeeded.filter(|task| missing.contains(task)).collect();

@@ -69,7 +69,7 @@ impl Claims {
         let all = bytes(&self.all(wanted));
         if all > bytes(&self.all(&Blobs::new())) {
             if let Some(budget) = by.budget {
-                let needed = bytes(&self.with(wanted, |it| it.budget.is_some_and(|other| other.id == budget.id)));
+                let needed = bytes(&self.with(wanted, |claim| claim.budget.is_some_and(|other| other.id == budget.id)));
                 if needed > budget.limit {
                     let limit = size(budget.limit);
                     return Err(refusal(format!(
@@ -81,8 +81,8 @@ impl Claims {
             let part = room / 100 * u64::from(limits.kept_share.min(50));
             let for_all = room - part;
             let for_one = room - 2 * part;
-            let of_contract = bytes(&self.with(wanted, |it| it.instance.allocation == by.instance.allocation));
-            let of_customer = bytes(&self.with(wanted, |it| it.customer == by.customer));
+            let of_contract = bytes(&self.with(wanted, |claim| claim.instance.allocation == by.instance.allocation));
+            let of_customer = bytes(&self.with(wanted, |claim| claim.customer == by.customer));
             let allowance = by.storage.max(limits.least_allowance);
             if of_customer > for_one {
                 let most = size(for_one);

@@ -158,9 +158,11 @@ impl Library {
                 let there = item.as_ref().strip_prefix(&prefix).filter(|there| library::selects(&pattern, there));
                 let Some(Ok(there)) = there.map(str::parse::<ItemName>) else { continue };
                 // Copies from a registry are drafts.
-                let usable =
-                    known.revisions.values().filter(|it| matches!(it.state, State::Draft | State::Released(_)));
-                let from_partner = usable.filter(|it| it.from == Some(partner));
+                let usable = known
+                    .revisions
+                    .values()
+                    .filter(|revision| matches!(revision.state, State::Draft | State::Released(_)));
+                let from_partner = usable.filter(|revision| revision.from == Some(partner));
                 copies.extend(from_partner.map(|revision| {
                     let licence = revision.release().and_then(|release| Some(release.claimed()?.licence.clone()));
                     KnownCopy { item: there.clone(), licence, blobs: revision.blobs.clone() }

@@ -312,7 +312,7 @@ fn with_contents(store: &Store, mut rest: Vec<Digest>, needed: &mut BTreeSet<Dig
             continue;
         };
         needed.extend(manifest.blobs().into_keys());
-        rest.extend(manifest.manifests.iter().map(|it| it.digest));
+        rest.extend(manifest.manifests.iter().map(|manifest| manifest.digest));
     }
     manifests
 }

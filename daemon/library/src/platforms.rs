@@ -23,7 +23,7 @@ impl Library {
     }
 
     async fn hosts(&self, reference: &str) -> Option<BTreeSet<&'static str>> {
-        let reference: Reference = Some(reference).filter(|it| Reference::is_one(it))?.parse().ok()?;
+        let reference: Reference = Some(reference).filter(|text| Reference::is_one(text))?.parse().ok()?;
         let manifest = self.manifest_of(&reference.item, reference.manifest()?).await.ok()?;
         let Some(Descriptor { digest, size, .. }) = manifest.config else { return Some(index_hosts(&manifest)) };
         let blob = (size <= MAX_BYTES as u64).then_some(Blob { digest, size })?;
@@ -45,7 +45,7 @@ fn index_hosts(index: &Manifest) -> BTreeSet<&'static str> {
 
 /// Returns the Linux images of an index with their architectures. Attestations have the platform `unknown/unknown`.
 fn images(index: &Manifest) -> impl Iterator<Item = (&str, &Descriptor)> {
-    index.manifests.iter().filter_map(|it| Some((it.platform.as_ref()?.strip_prefix("linux/")?, it)))
+    index.manifests.iter().filter_map(|manifest| Some((manifest.platform.as_ref()?.strip_prefix("linux/")?, manifest)))
 }
 
 #[cfg(test)]

@@ -122,8 +122,8 @@ impl Library {
         let listener = daemon_http::last_port::listen((Ipv4Addr::LOCALHOST, 0).into(), &folder.join(PORT)).await?;
         let address = listener.local_addr()?;
         let file = SmallFile::new(folder.join(TOKEN));
-        let token =
-            read_token(&file)?.map_or_else(|| hex::encode(rand::random::<[u8; TOKEN_BYTES]>()), |it| it.to_string());
+        let token = read_token(&file)?
+            .map_or_else(|| hex::encode(rand::random::<[u8; TOKEN_BYTES]>()), |token| token.to_string());
         if !file.path().exists()
             && let Err(error) = file.write(token.as_bytes())
         {

@@ -274,10 +274,15 @@ fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequ
             let deployment = managers.vfabric.consumer().deployment_at(Placement::Remote(*contract), workload);
             let mut references = deployment.into_iter().flat_map(Deployment::library_references);
             if item.as_ref() == tags::ITEM {
-                let tag = references.find(|it| it.manifest() == Some(digest)).and_then(|it| tags::own(managers, &it));
+                let tag = references
+                    .find(|reference| reference.manifest() == Some(digest))
+                    .and_then(|reference| tags::own(managers, &reference));
                 return tag.map_or_else(refused, |tag| Decision::Tag(tag.to_string()));
             }
-            let manifests = references.filter(|it| it.item == *item).filter_map(|it| it.manifest()).collect();
+            let manifests = references
+                .filter(|reference| reference.item == *item)
+                .filter_map(|reference| reference.manifest())
+                .collect();
             let is_own = managers.library.item(item).is_some() || item.as_ref() == JOB_INPUT;
             return Decision::Needed { item: item.clone(), digest, manifests, is_own };
         }

@@ -90,7 +90,7 @@ impl Revision<'_> {
     fn image_config(&self) -> Result<Digest, Refusal> {
         let config = self.manifest.config.as_ref().filter(|_| self.manifest.kind == Kind::Image);
         config
-            .map(|it| it.digest)
+            .map(|config| config.digest)
             .ok_or_else(|| Refusal::new(Code::Malformed, "the library item is not a container image"))
     }
 }
@@ -205,7 +205,9 @@ pub(super) fn mounted_files(manifest: &Manifest) -> Result<BTreeMap<FileName, Di
 /// Leaves out the parts of a job's input that its customer sends to single tasks.
 fn without_scattered(item: &ItemName, mut manifest: Manifest) -> Manifest {
     if item.as_ref() == JOB_INPUT {
-        manifest.layers.retain(|layer| !layer.file.as_ref().is_some_and(|it| it.as_str().ends_with(Worker::SCATTERED)));
+        manifest
+            .layers
+            .retain(|layer| !layer.file.as_ref().is_some_and(|file| file.as_str().ends_with(Worker::SCATTERED)));
     }
     manifest
 }
@@ -304,7 +306,7 @@ impl Parts {
         let blobs = if manifest.kind == Kind::Index { BTreeMap::new() } else { manifest.blobs() };
         self.claim(
             &customer.claimant,
-            blobs.iter().map(|(it, size)| (*it, *size)).chain([(digest, bytes.len() as u64)]).collect(),
+            blobs.iter().map(|(digest, size)| (*digest, *size)).chain([(digest, bytes.len() as u64)]).collect(),
         )
         .await?;
         self.library.make_room(Some(bytes.len() as u64)).await;
@@ -329,7 +331,7 @@ impl Parts {
         let digests: BTreeSet<Digest> = wanted.iter().map(|(digest, _)| *digest).collect();
         let known = self.library.0.agent.read(move |managers, _| {
             let hosted = managers.vfabric.provider().customers_instances().map(|(_, instance)| instance).collect();
-            (hosted, managers.library.blobs().filter(|it| digests.contains(it)).collect::<BTreeSet<_>>())
+            (hosted, managers.library.blobs().filter(|digest| digests.contains(digest)).collect::<BTreeSet<_>>())
         });
         let (hosted, own) = known.await.map_err(|_| Refusal::from(Code::Unavailable))?;
         wanted.retain(|(digest, size)| !own.contains(digest) || store.size(*digest) != Some(*size));
@@ -352,14 +354,14 @@ impl Parts {
     async fn receive(&self, customer: &Customer<'_>, item: &ItemName, blob: Blob) -> Result<(), Refusal> {
         let holder = customer.id.map(|id| (id, blob.digest));
         let was_here = self.library.copy_blob(customer, item, blob).await?;
-        let needs_proof = was_here && !holder.is_some_and(|it| self.holders.lock().contains(&it));
+        let needs_proof = was_here && !holder.is_some_and(|holder| self.holders.lock().contains(&holder));
         if needs_proof && !self.library.has_blob(customer, item, blob).await? {
             return Err(Refusal::new(
                 Code::NotFound,
                 "the borrower's library doesn't have a file that the workload needs",
             ));
         }
-        holder.into_iter().for_each(|it| self.holders.lock().insert(it));
+        holder.into_iter().for_each(|holder| self.holders.lock().insert(holder));
         Ok(())
     }
 

@@ -46,7 +46,7 @@ pub(super) fn sums(managers: &Managers, now: Time) -> Sums {
         all = all.saturating_add(&account.base).saturating_add(&account.taken.saturating_sub(&account.base));
         taken = taken.saturating_add(&account.taken);
     }
-    for allocation in managers.rear.living().filter(|it| it.status == Status::Inactive) {
+    for allocation in managers.rear.living().filter(|allocation| allocation.status == Status::Inactive) {
         if managers.rear.sold(&allocation.id).is_some() {
             held = held.saturating_add(&allocation.resources);
         }
@@ -91,11 +91,13 @@ impl Sums {
         }
         let states = ["free", "held", "allocated"];
         let capacity = |value: fn(&Resources) -> f64| {
-            let rows =
-                states.iter().zip(&self.capacity).map(|(state, it)| (vec![("state", (*state).to_owned())], value(it)));
+            let rows = states
+                .iter()
+                .zip(&self.capacity)
+                .map(|(state, resources)| (vec![("state", (*state).to_owned())], value(resources)));
             family(rows)
         };
-        let cores = capacity(|it| it.cpu.to_millis() as f64 / 1000.0);
+        let cores = capacity(|resources| resources.cpu.to_millis() as f64 / 1000.0);
         to.register(
             "capacity_cpu_cores",
             "Offered CPU cores: `free`, `held` for contracts that are not in use yet, or `allocated`",
@@ -104,12 +106,12 @@ impl Sums {
         to.register(
             "capacity_memory_bytes",
             "Offered memory, by state: `free`, `held` or `allocated`",
-            capacity(|it| it.memory.to_units() as f64),
+            capacity(|resources| resources.memory.to_units() as f64),
         );
         to.register(
             "capacity_gpus",
             "Offered GPUs, by state: `free`, `held` or `allocated`",
-            capacity(|it| it.gpu.to_units() as f64),
+            capacity(|resources| resources.gpu.to_units() as f64),
         );
         super::gpus::add_to(to, &self.gpus);
         let rows = self.contracts.iter().map(|((role, state), count)| {

@@ -93,7 +93,7 @@ pub struct UsageSigned {
 
 impl From<&Hours> for SignedHours {
     fn from(Hours { cores, gib, gpus, cost }: &Hours) -> Self {
-        let [core_hours, gib_hours, gpu_hours] = [cores, gib, gpus].map(|it| *it as f64 / 1e6);
+        let [core_hours, gib_hours, gpu_hours] = [cores, gib, gpus].map(|microhours| *microhours as f64 / 1e6);
         let amounts = cost.iter().map(|(currency, cost)| (currency.to_string(), *cost)).collect();
         Self { core_hours, gib_hours, gpu_hours, amounts }
     }

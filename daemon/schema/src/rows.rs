@@ -26,7 +26,8 @@ pub trait Row {
 
 /// Implements [`Row`]: `Type, |row| "FORM" => (format of the key), short: …, "field" => state;`.
 macro_rules! rows {
-    ($($row:ty, |$it:ident| $form:literal => ($($key:tt)*) $(, short: $short:expr)? $(, $field:literal => $state:expr)?;)*) => {$(
+    ($($row:ty, |$it:ident| $form:literal => ($($key:tt)*) $(,
+        short: $short:expr)? $(, $field:literal => $state:expr)?;)*) => {$(
         impl Row for $row {
             const KEY: &'static str = $form;
             const STATE: Option<&'static str> = rows!(@or_none $(Some($field))?);
@@ -50,54 +51,58 @@ macro_rules! rows {
 }
 
 rows! {
-    Allocation, |it| "id" => ("{}", it.id), "status" => Some(it.status.name());
-    ApplicationBackups, |it| "application" => ("{}", it.application);
-    Candidate, |it| "id/provider" => ("{}/{}", it.seen.flavour.id, it.seen.flavour.provider),
-        short: Some(it.seen.flavour.id.to_string());
-    Contract, |it| "id" => ("{}", it.id), "state" => Some(it.state.name());
-    Eviction, |it| "id" => ("{}", it.id), short: Some(it.name.clone());
-    Federation, |it| "id" => ("{}", it.id), "state" => Some(it.state.name());
-    Flavour, |it| "id" => ("{}", it.id);
-    HostedVolume, |it| "allocation/workload/name" => ("{}/{}/{}", it.allocation, it.workload, it.name),
-        "state" => Some(&it.state);
-    HostedWorkload, |it| "contract/workload" => ("{}/{}", it.contract, it.workload),
-        short: Some(it.contract.to_string()), "status" => it.status.as_deref();
-    Intent, |it| "id" => ("{}", it.id), "phase" => Some(it.phase.name());
-    IntentEvent, |it| "at/kind/workload" => ("{}/{}/{}", it.at.0, it.kind, it.workload.as_deref().unwrap_or_default()),
-        "kind" => Some(&it.kind);
-    IntroducedDomain, |it| "federationId/via" => ("{}/{}", it.federation_id, it.via), short: Some(it.domain.clone());
-    Lending, |it| "customer" => ("{}", it.customer);
-    LibrarySubscription, |it| "id" => ("{}", it.id);
-    ListedPartner, |it| "name" => ("{}", it.partner.name), short: it.partner.domain.clone(),
-        "state" => Some(it.partner.state.name());
-    LoanStatus, |it| "direction/partner/zone" => ("{}/{}/{}", it.direction, it.partner, it.zone),
-        short: Some(it.partner.clone()), "state" => Some(it.state.name());
-    Member, |it| "node" => ("{}", it.node);
-    NodePoint, |it| "at" => ("{}", it.at.0);
-    Obstacle, |it| "what" => ("{}", it.what);
-    PartnershipRequest, |it| "key" => ("{}", it.key), short: Some(it.domain.clone()), "state" => Some(&it.state);
-    Peer, |it| "node" => ("{}", it.node);
-    Pool, |it| "id" => ("{}", it.id), short: Some(it.name.clone());
-    Rating, |it| "peer" => ("{}", it.peer);
-    Reachability, |it| "node" => ("{}", it.node);
-    Receipt, |it| "month/node/signedAt" => ("{}/{}/{}", it.month, it.sides[1].node, it.sides[1].signed_at.0);
-    ReplicaGpu, |it| "workload/number" => ("{}/{}", it.workload, it.number), short: Some(it.workload.clone());
-    Reservation, |it| "id" => ("{}", it.id), "state" => Some(it.state.name());
-    Revision, |it| "item:revision" => ("{}:{}", it.item, it.revision),
-        short: Some(it.digest.map_or_else(|| it.item.clone(), |digest| digest.to_string())), "state" => Some(&it.state);
-    Router, |it| "contract" => ("{}", it.contract);
-    RunningWorkload, |it| "contract/workload" => ("{}/{}", it.scope(), it.workload), short: Some(it.name.clone()),
-        "state" => Some(it.state.name());
-    Status, |it| "id" => ("{}", it.id);
-    StoredWorkload, |it| "id/name" => ("{}/{}", it.id, it.name), short: Some(it.name.clone()),
-        "state" => Some(&it.state);
-    Subscription, |it| "id" => ("{}", it.id);
-    Token, |it| "name" => ("{}", it.name);
-    VirtualNode, |it| "id" => ("{}", it.id), "phase" => Some(&it.phase);
-    UsageSum, |it| "month/day/partner/user/direction/currency" => ("{}/{}/{}",
-        [&it.month, &it.day, &it.partner, &it.user].map(|it| it.as_deref().unwrap_or_default()).join("/"),
-        it.direction, it.currency.map(|it| it.to_string()).unwrap_or_default());
-    User, |it| "name" => ("{}", it.name);
-    Volume, |it| "id" => ("{}", it.id), short: Some(it.name.clone()), "state" => Some(it.state.name());
-    Zone, |it| "owner/zone" => ("{}/{}", it.owner, it.zone), short: Some(it.zone.clone()), "state" => Some(it.state.name());
+    Allocation, |row| "id" => ("{}", row.id), "status" => Some(row.status.name());
+    ApplicationBackups, |row| "application" => ("{}", row.application);
+    Candidate, |row| "id/provider" => ("{}/{}", row.seen.flavour.id, row.seen.flavour.provider),
+        short: Some(row.seen.flavour.id.to_string());
+    Contract, |row| "id" => ("{}", row.id), "state" => Some(row.state.name());
+    Eviction, |row| "id" => ("{}", row.id), short: Some(row.name.clone());
+    Federation, |row| "id" => ("{}", row.id), "state" => Some(row.state.name());
+    Flavour, |row| "id" => ("{}", row.id);
+    HostedVolume, |row| "allocation/workload/name" => ("{}/{}/{}", row.allocation, row.workload, row.name),
+        "state" => Some(&row.state);
+    HostedWorkload, |row| "contract/workload" => ("{}/{}", row.contract, row.workload),
+        short: Some(row.contract.to_string()), "status" => row.status.as_deref();
+    Intent, |row| "id" => ("{}", row.id), "phase" => Some(row.phase.name());
+    IntentEvent, |row| "at/kind/workload" => ("{}/{}/{}",
+        row.at.0, row.kind, row.workload.as_deref().unwrap_or_default()),
+        "kind" => Some(&row.kind);
+    IntroducedDomain, |row| "federationId/via" => ("{}/{}", row.federation_id, row.via),
+        short: Some(row.domain.clone());
+    Lending, |row| "customer" => ("{}", row.customer);
+    LibrarySubscription, |row| "id" => ("{}", row.id);
+    ListedPartner, |row| "name" => ("{}", row.partner.name), short: row.partner.domain.clone(),
+        "state" => Some(row.partner.state.name());
+    LoanStatus, |row| "direction/partner/zone" => ("{}/{}/{}", row.direction, row.partner, row.zone),
+        short: Some(row.partner.clone()), "state" => Some(row.state.name());
+    Member, |row| "node" => ("{}", row.node);
+    NodePoint, |row| "at" => ("{}", row.at.0);
+    Obstacle, |row| "what" => ("{}", row.what);
+    PartnershipRequest, |row| "key" => ("{}", row.key), short: Some(row.domain.clone()), "state" => Some(&row.state);
+    Peer, |row| "node" => ("{}", row.node);
+    Pool, |row| "id" => ("{}", row.id), short: Some(row.name.clone());
+    Rating, |row| "peer" => ("{}", row.peer);
+    Reachability, |row| "node" => ("{}", row.node);
+    Receipt, |row| "month/node/signedAt" => ("{}/{}/{}", row.month, row.sides[1].node, row.sides[1].signed_at.0);
+    ReplicaGpu, |row| "workload/number" => ("{}/{}", row.workload, row.number), short: Some(row.workload.clone());
+    Reservation, |row| "id" => ("{}", row.id), "state" => Some(row.state.name());
+    Revision, |row| "item:revision" => ("{}:{}", row.item, row.revision),
+        short: Some(row.digest.map_or_else(|| row.item.clone(), |digest| digest.to_string())),
+        "state" => Some(&row.state);
+    Router, |row| "contract" => ("{}", row.contract);
+    RunningWorkload, |row| "contract/workload" => ("{}/{}", row.scope(), row.workload), short: Some(row.name.clone()),
+        "state" => Some(row.state.name());
+    Status, |row| "id" => ("{}", row.id);
+    StoredWorkload, |row| "id/name" => ("{}/{}", row.id, row.name), short: Some(row.name.clone()),
+        "state" => Some(&row.state);
+    Subscription, |row| "id" => ("{}", row.id);
+    Token, |row| "name" => ("{}", row.name);
+    VirtualNode, |row| "id" => ("{}", row.id), "phase" => Some(&row.phase);
+    UsageSum, |row| "month/day/partner/user/direction/currency" => ("{}/{}/{}",
+        [&row.month, &row.day, &row.partner, &row.user].map(|part| part.as_deref().unwrap_or_default()).join("/"),
+        row.direction, row.currency.map(|currency| currency.to_string()).unwrap_or_default());
+    User, |row| "name" => ("{}", row.name);
+    Volume, |row| "id" => ("{}", row.id), short: Some(row.name.clone()), "state" => Some(row.state.name());
+    Zone, |row| "owner/zone" => ("{}/{}", row.owner, row.zone), short: Some(row.zone.clone()),
+        "state" => Some(row.state.name());
 }

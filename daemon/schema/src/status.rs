@@ -213,8 +213,8 @@ impl Warning {
 }
 
 impl From<federation::Warning> for Warning {
-    fn from(it: federation::Warning) -> Self {
-        let federation::Warning { kind, text, remedy } = it;
+    fn from(warning: federation::Warning) -> Self {
+        let federation::Warning { kind, text, remedy } = warning;
         Self { kind: kind.name().into(), text, remedy, intents: Vec::new() }
     }
 }

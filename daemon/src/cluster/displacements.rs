@@ -11,7 +11,7 @@ impl Seller {
         let mut displacements = self.provider.cluster.displacements();
         loop {
             let event = |(id, displacement): (&String, &Displacement)| {
-                let allocation = Instance::parse(id).map(|it| it.allocation).or_else(|| id.parse().ok())?;
+                let allocation = Instance::parse(id).map(|instance| instance.allocation).or_else(|| id.parse().ok())?;
                 match displacement {
                     Displacement::Preempted => Some(RuntimeEvent::Preempted { allocation }),
                     Displacement::Overdue => Some(RuntimeEvent::NoRoom { allocation }),

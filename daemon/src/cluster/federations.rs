@@ -31,7 +31,7 @@ impl Seller {
         let follow = async {
             loop {
                 let Ok(Some((domain, known))) = self.agent.read(query).await else { return };
-                let known = known.into_iter().map(|it| object(&domain, it)).collect();
+                let known = known.into_iter().map(|federation| object(&domain, federation)).collect();
                 rows.send_if_modified(|rows| {
                     let is_new = *rows != known;
                     *rows = known;
@@ -47,32 +47,33 @@ impl Seller {
 /// Returns the name and the fields of a federation's object, without those that always change.
 ///
 /// Domains that share a cluster have separate objects, and may use the same name for different federations.
-fn object(domain: &DomainKey, it: Federation) -> (String, Value) {
-    let id = Digest::of(format!("{domain}{}", it.id).as_bytes()).to_string();
-    let conditions = conditions(&it);
-    let name = it.name.unwrap_or_else(|| "federation".to_owned());
-    let members: Vec<_> = it
+fn object(domain: &DomainKey, federation: Federation) -> (String, Value) {
+    let id = Digest::of(format!("{domain}{}", federation.id).as_bytes()).to_string();
+    let conditions = conditions(&federation);
+    let name = federation.name.unwrap_or_else(|| "federation".to_owned());
+    let members: Vec<_> = federation
         .members
         .iter()
         .map(|member| json!({"name": member.domain, "key": member.key, "initiator": member.initiator}))
         .collect();
-    let proposals: Vec<_> = it
+    let proposals: Vec<_> = federation
         .proposals
         .iter()
-        .map(|it| {
+        .map(|proposal| {
             json!({
-                "id": it.id, "purpose": it.purpose, "about": it.about, "by": it.by, "yes": it.yes, "no": it.no,
-                "waitsFor": it.waits_for,
+                "id": proposal.id, "purpose": proposal.purpose, "about": proposal.about, "by": proposal.by, "yes": proposal.yes, "no": proposal.no,
+                "waitsFor": proposal.waits_for,
             })
         })
         .collect();
-    let networks: Vec<_> = it.networks.iter().map(|it| json!({"name": it.name, "members": it.members})).collect();
+    let networks: Vec<_> =
+        federation.networks.iter().map(|network| json!({"name": network.name, "members": network.members})).collect();
     let row = json!({
         "spec": {
-            "id": it.id, "name": name, "description": it.description.unwrap_or_default(),
-            "policy": it.policy.unwrap_or_default(), "closed": it.closed.unwrap_or_default(), "members": members,
+            "id": federation.id, "name": name, "description": federation.description.unwrap_or_default(),
+            "policy": federation.policy.unwrap_or_default(), "closed": federation.closed.unwrap_or_default(), "members": members,
         },
-        "status": {"state": it.state, "networks": networks, "proposals": proposals, "conditions": conditions},
+        "status": {"state": federation.state, "networks": networks, "proposals": proposals, "conditions": conditions},
     });
     (format!("{name}-{}", id.get(..8).unwrap_or_default()), row)
 }
@@ -80,9 +81,9 @@ fn object(domain: &DomainKey, it: Federation) -> (String, Value) {
 /// Returns a condition for each state: `True` for the present one, `Unknown` for those to which an open vote can lead.
 ///
 /// The true one comes first, where earlier versions had their only condition.
-fn conditions(it: &Federation) -> Vec<Value> {
-    let is_in = |state: State| it.state == FederationPhase::from(state);
-    let votes_on_end = it.proposals.iter().any(|proposal| proposal.purpose == ProposalKind::DissolveFederation);
+fn conditions(federation: &Federation) -> Vec<Value> {
+    let is_in = |state: State| federation.state == FederationPhase::from(state);
+    let votes_on_end = federation.proposals.iter().any(|proposal| proposal.purpose == ProposalKind::DissolveFederation);
     let status = |state| match state {
         _ if is_in(state) => "True",
         State::Activated | State::Failed if is_in(State::Pending) => "Unknown",
@@ -147,7 +148,8 @@ mod tests {
         ];
         for (state, purposes, expected) in cases {
             let (_, row) = object(&KEY, islands(state, purposes));
-            let shown = |it: &Value| format!("{}={}", it["type"].as_str().unwrap(), it["status"].as_str().unwrap());
+            let shown =
+                |value: &Value| format!("{}={}", value["type"].as_str().unwrap(), value["status"].as_str().unwrap());
             let conditions: Vec<_> = row["status"]["conditions"].as_array().unwrap().iter().map(shown).collect();
             assert_eq!(conditions.join(" "), expected);
         }

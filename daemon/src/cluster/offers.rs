@@ -91,7 +91,9 @@ impl Seller {
     async fn taken(&self) -> Option<BTreeMap<FlavourId, Resources>> {
         let taken = self.agent.read(|managers, _| {
             let mut taken = BTreeMap::<_, Resources>::new();
-            for (flavour, allocation) in managers.rear.living().filter_map(|it| Some((it.role.flavour()?, it))) {
+            for (flavour, allocation) in
+                managers.rear.living().filter_map(|allocation| Some((allocation.role.flavour()?, allocation)))
+            {
                 let sum = taken.entry(flavour).or_default();
                 *sum = sum.saturating_add(&allocation.resources);
             }
@@ -133,7 +135,7 @@ impl Rules<'_> {
                 let is_described = part.pool.is_some_and(|pool| pool.description.model.is_some());
                 let has_sold_gpus = taken.get(&id).is_some_and(|taken| !taken.gpu.is_zero());
                 if let Some(known) =
-                    sources.get(&id).filter(|it| it.resource().is_some() && has_sold_gpus && !is_described)
+                    sources.get(&id).filter(|source| source.resource().is_some() && has_sold_gpus && !is_described)
                 {
                     source = known.clone();
                 }
@@ -190,10 +192,14 @@ fn offer(machine: &Machine, part: Part<'_>, template: &Offer, is_open: bool) -> 
 /// Returns the template's price times the number of times that its amounts fit. A buyer pays for its largest share of an offer,
 /// so those amounts then cost the template's price on every machine.
 fn whole_price(template: &Offer, base: &Resources) -> Option<Money> {
-    let priced =
-        template.price.priced.iter().filter(|it| !template.base.of(**it).is_zero() && !base.of(**it).is_zero());
-    let amounts =
-        priced.map(|it| Some(Price { priced: vec![*it], ..template.price.clone() }.of(base, &template.base)?.amount));
+    let priced = template
+        .price
+        .priced
+        .iter()
+        .filter(|resource| !template.base.of(**resource).is_zero() && !base.of(**resource).is_zero());
+    let amounts = priced.map(|resource| {
+        Some(Price { priced: vec![*resource], ..template.price.clone() }.of(base, &template.base)?.amount)
+    });
     amounts.min().unwrap_or(Some(Money(0)))
 }
 
@@ -208,7 +214,7 @@ async fn publish(
         managers
             .rear
             .flavours()
-            .filter(|it| it.properties.is_from_cluster())
+            .filter(|flavour| flavour.properties.is_from_cluster())
             .map(|flavour| flavour.id)
             .collect::<Vec<_>>()
     });
@@ -306,8 +312,12 @@ mod tests {
     #[test]
     fn partners_get_a_machine_without_its_time_sliced_gpus() {
         let found = offers(with_gpus(4, Share::TimeSliced), &default_template(), ALL, true);
-        let brief = |it: &Offer| {
-            (it.base.gpu.to_units(), Description::read(&it.kind, &it.properties).share, it.properties.is_domain_only())
+        let brief = |offer: &Offer| {
+            (
+                offer.base.gpu.to_units(),
+                Description::read(&offer.kind, &offer.properties).share,
+                offer.properties.is_domain_only(),
+            )
         };
         assert_eq!(
             found.iter().map(brief).collect::<Vec<_>>(),

@@ -106,7 +106,7 @@ pub(super) fn divide<'a>(machine: &'a Machine, limits: Limits, names: &Names<'_>
         let all = weights.iter().sum::<u128>();
         let shares: Vec<_> = weights.iter().map(|weight| whole.saturating_mul(*weight) / all).collect();
         let share_of =
-            |sale: &Sale<'_>| flavours.iter().zip(&shares).find(|(id, _)| **id == sale.flavour).map(|it| *it.1);
+            |sale: &Sale<'_>| flavours.iter().zip(&shares).find(|(id, _)| **id == sale.flavour).map(|entry| *entry.1);
         let beyond = |sale: &Sale<'_>| sale.taken.of(resource).nanos().saturating_sub(share_of(sale).unwrap_or(0));
         let mut excess: u128 = sales.iter().map(beyond).sum();
         for ((part, id), share) in parts.iter_mut().zip(&flavours).zip(&shares) {
@@ -132,7 +132,7 @@ fn named<'a>(machine: &'a Machine, limits: Limits, names: &Names<'_>, sales: &[S
     let first = names.first(machine);
     let pools = &machine.gpus;
     // Partners may have the other capacity of a machine whose GPUs they may not use.
-    let needs_plain = pools.is_empty() || !machine.is_for_gpus && pools.iter().all(|it| limits.is_domain_only(it));
+    let needs_plain = pools.is_empty() || !machine.is_for_gpus && pools.iter().all(|pool| limits.is_domain_only(pool));
     let sale = sales.iter().find(|sale| sale.flavour == names.flavour(&first) && !sale.taken.gpu.is_zero());
     let of_first = match sale.and_then(|sale| sale.resource) {
         _ if needs_plain => None,
@@ -202,7 +202,7 @@ pub(super) mod tests {
 
     /// Returns the name, the cores and the GPUs of each part.
     fn parts(machine: &Machine, limits: Limits, sales: &[Sale<'_>]) -> Vec<String> {
-        let text = |it: Part<'_>| format!("{} {} {}", it.name, it.base.cpu.to_units(), it.base.gpu.to_units());
+        let text = |part: Part<'_>| format!("{} {} {}", part.name, part.base.cpu.to_units(), part.base.gpu.to_units());
         divide(machine, limits, &NAMES, sales).into_iter().map(text).collect()
     }
 

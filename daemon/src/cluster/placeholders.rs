@@ -37,10 +37,13 @@ impl Places {
     pub(crate) async fn of(&self, allocation: AllocationId, agent: &AgentHandle) -> Place {
         let _ = self.cluster.machines().wait_for(Option::is_some).await;
         let bought = agent.read(move |managers, _| {
-            let flavour =
-                managers.rear.allocations().find(|it| it.id == allocation).and_then(|it| it.role.flavour())?;
-            let offered = managers.rear.flavours().find(|it| it.id == flavour);
-            let architecture = offered.and_then(|it| it.kind.architecture().map(str::to_owned));
+            let flavour = managers
+                .rear
+                .allocations()
+                .find(|candidate| candidate.id == allocation)
+                .and_then(|candidate| candidate.role.flavour())?;
+            let offered = managers.rear.flavours().find(|candidate| candidate.id == flavour);
+            let architecture = offered.and_then(|flavour| flavour.kind.architecture().map(str::to_owned));
             Some((flavour, architecture.unwrap_or_default()))
         });
         let Some((flavour, architecture)) = bought.await.ok().flatten() else { return Place::default() };
@@ -86,14 +89,21 @@ impl Seller {
             changes = changes.resubscribe();
             workloads.mark_unchanged();
             let sold = self.agent.read(|managers, _| {
-                let live = |it: &&Allocation| it.contract.is_some() && it.status != Status::Released;
+                let live =
+                    |allocation: &&Allocation| allocation.contract.is_some() && allocation.status != Status::Released;
                 // Others that may have data keep their namespace, and need no capacity here.
-                let has_data = |it: &&Allocation| !live(it);
-                let kept = managers.rear.living().filter(has_data).map(|it| (it, Resources::default()));
-                let all = managers.rear.living().filter(live).map(|it| (it, it.resources)).chain(kept);
-                let all = all.filter_map(|(it, resources)| Some((it.id, it.role.flavour()?, resources)));
-                let guests = managers.rear.living().filter(|it| it.guest.is_some());
-                (all.collect::<Vec<_>>(), guests.map(|it| it.id.to_string()).collect())
+                let has_data = |allocation: &&Allocation| !live(allocation);
+                let kept = managers.rear.living().filter(has_data).map(|allocation| (allocation, Resources::default()));
+                let all = managers
+                    .rear
+                    .living()
+                    .filter(live)
+                    .map(|allocation| (allocation, allocation.resources))
+                    .chain(kept);
+                let all = all
+                    .filter_map(|(allocation, resources)| Some((allocation.id, allocation.role.flavour()?, resources)));
+                let guests = managers.rear.living().filter(|allocation| allocation.guest.is_some());
+                (all.collect::<Vec<_>>(), guests.map(|allocation| allocation.id.to_string()).collect())
             });
             let Ok((sold, guests)) = sold.await else { return };
             let is_busy = sold.iter().any(|(.., resources)| !resources.is_zero());

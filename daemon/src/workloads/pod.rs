@@ -127,7 +127,7 @@ pub(crate) fn pod(
 fn is_host_name(entry: &str) -> bool {
     let host = entry.rsplit_once(':').map_or(entry, |(host, _)| host);
     let name = host.strip_prefix("*.").unwrap_or(host);
-    host == "*" || name.contains(|it: char| it.is_ascii_alphabetic()) && !name.contains(['*', ':', '['])
+    host == "*" || name.contains(|c: char| c.is_ascii_alphabetic()) && !name.contains(['*', ':', '['])
 }
 
 /// Checks the reference of an image and, for another domain, its registry.
@@ -135,7 +135,7 @@ fn is_host_name(entry: &str) -> bool {
 /// # Errors
 /// A sentence for the customer.
 fn check_image(image: &str, abroad: bool, policy: &Policy) -> Result<(), String> {
-    let is_plain = image.chars().all(|it| it.is_ascii_alphanumeric() || "._-/:@".contains(it));
+    let is_plain = image.chars().all(|c| c.is_ascii_alphanumeric() || "._-/:@".contains(c));
     if !is_plain || image.contains("..") || image.starts_with(['/', '.', '-']) || names_transport(image) {
         return Err("invalid image reference: use [REGISTRY/]NAME[:TAG][@DIGEST]".to_owned());
     }

@@ -75,7 +75,7 @@ impl Report {
         let mut groups = BTreeMap::<_, Sum>::new();
         for ((period, account), sum) in accounts {
             let partner = account.peer.map(name_of);
-            let user = account.user.map(|it| it.to_string()).or_else(|| account.member.map(name_of));
+            let user = account.user.map(|user| user.to_string()).or_else(|| account.member.map(name_of));
             if (self.partner.is_none() || self.partner == partner) && (self.user.is_none() || self.user == user) {
                 let partner = partner.filter(|_| by(Group::Partner));
                 let user = user.filter(|_| by(Group::User));
@@ -83,10 +83,10 @@ impl Report {
             }
         }
         let rows = groups.into_iter().map(|(((month, day), direction, partner, user, currency), sum)| {
-            let [core_hours, gib_hours, gpu_hours] = sum.amounts.microhours().map(|it| it as f64 / 1e6);
+            let [core_hours, gib_hours, gpu_hours] = sum.amounts.microhours().map(|microhours| microhours as f64 / 1e6);
             UsageSum {
-                month: month.map(|it| it.strftime("%Y-%m").to_string()),
-                day: day.map(|it| it.to_string()),
+                month: month.map(|month| month.strftime("%Y-%m").to_string()),
+                day: day.map(|day| day.to_string()),
                 direction: direction.name().into(),
                 partner,
                 user,

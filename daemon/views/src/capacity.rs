@@ -32,7 +32,8 @@ pub fn domain(managers: &Managers, now: Time) -> WholeDomain {
         DomainNode { is_self: true, ..row(own.node, name, own.role.name(), true, Some(now)) }
     });
     let others = managers.federation.members().filter(|member| !member.revoked);
-    let others = others.map(|it| row(it.node, it.name, it.role.name(), it.connected, it.last_heard));
+    let others =
+        others.map(|member| row(member.node, member.name, member.role.name(), member.connected, member.last_heard));
     let nodes: Vec<_> = me.into_iter().chain(others).collect();
     WholeDomain {
         name: own.map(|own| own.domain.name),

@@ -15,7 +15,7 @@ pub fn of_intent(managers: &Managers, now: Time, id: &IntentId) -> Vec<IntentEve
     let shown = |Event { at, replica, change, count }: &Event| {
         let name = replica.as_deref().unwrap_or(&view.name);
         let provider = |node: &NodeId| {
-            let is_there = view.workloads.iter().any(|it| it.name == name && it.node == Some(*node));
+            let is_there = view.workloads.iter().any(|workload| workload.name == name && workload.node == Some(*node));
             let present = providers.names.get(name).filter(|_| is_there).cloned();
             present.or_else(|| names.of(node)).unwrap_or_else(|| node.short().to_string())
         };

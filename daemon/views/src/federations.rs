@@ -33,7 +33,7 @@ pub fn name_of(governance: &GovernanceState, id: &FederationId) -> Option<String
 
 /// Returns name, description and statute from the proposal that was to create a federation.
 fn founding(governance: &GovernanceState, id: &FederationId) -> Option<(String, String, FederationRules)> {
-    let failed = governance.record(id).into_iter().filter_map(|it| it.claimed()?.proposal.claimed());
+    let failed = governance.record(id).into_iter().filter_map(|decision| decision.claimed()?.proposal.claimed());
     let mut all = governance.open(id).map(|(_, proposal, ..)| proposal).chain(failed);
     all.find_map(|proposal| match &proposal.purpose {
         Change::CreateFederation { name, description, statute, .. } => {
@@ -51,7 +51,7 @@ fn founding(governance: &GovernanceState, id: &FederationId) -> Option<(String, 
 
 /// Returns the names of all past and present members of a federation, from its proposals and decisions.
 pub fn names(governance: &GovernanceState, id: &FederationId) -> BTreeMap<DomainKey, String> {
-    let decided = governance.record(id).into_iter().filter_map(|it| it.claimed()?.proposal.claimed());
+    let decided = governance.record(id).into_iter().filter_map(|decision| decision.claimed()?.proposal.claimed());
     let all = decided.chain(governance.open(id).map(|(_, proposal, ..)| proposal));
     let domains = all.flat_map(|proposal| match &proposal.purpose {
         Change::CreateFederation { members, .. } => members.as_slice(),
@@ -89,7 +89,8 @@ pub fn membership<'a>(managers: &'a Managers, id: &FederationId) -> Option<&'a M
 pub fn all_proposals(managers: &Managers) -> Vec<Digest> {
     let Some(governance) = managers.federation.governance() else { return Vec::new() };
     let of = |id: FederationId| -> Vec<Digest> {
-        let decided = governance.record(&id).into_iter().filter_map(|it| Some(it.claimed()?.proposal.digest()));
+        let decided =
+            governance.record(&id).into_iter().filter_map(|decision| Some(decision.claimed()?.proposal.digest()));
         governance.open(&id).map(|(digest, ..)| digest).chain(decided).collect()
     };
     governance.federations().flat_map(|(id, _)| of(id)).collect()
@@ -126,8 +127,12 @@ fn federation(governance: &GovernanceState, now: Time, id: &FederationId, state:
         joined_at: member.joined_at,
     });
     let former_members = known.into_iter().flat_map(|known| &known.former_members);
-    let former_members =
-        former_members.map(|(key, it)| FormerMember { domain: named(key), key: *key, by: it.by, at: it.at });
+    let former_members = former_members.map(|(key, member)| FormerMember {
+        domain: named(key),
+        key: *key,
+        by: member.by,
+        at: member.at,
+    });
     let former_members: Vec<_> = former_members.collect();
     let networks = known.into_iter().flat_map(|known| &known.networks).map(|(id, network)| {
         let mut members: Vec<String> = network.members.iter().map(named).collect();
@@ -149,7 +154,7 @@ fn federation(governance: &GovernanceState, now: Time, id: &FederationId, state:
             yes: cast(true),
             no: cast(false),
             electorate: ballot.electorate.len(),
-            waits_for: ballot.electorate.iter().filter(|it| !votes.contains_key(it)).map(named).collect(),
+            waits_for: ballot.electorate.iter().filter(|elector| !votes.contains_key(elector)).map(named).collect(),
             stalled: governance.is_stalled(&digest),
         }
     });
@@ -160,7 +165,7 @@ fn federation(governance: &GovernanceState, now: Time, id: &FederationId, state:
         state: state.into(),
         policy: statute.as_ref().map(|statute| statute.policy.name().into()),
         closed: statute.as_ref().map(|statute| statute.closed),
-        is_pool: known.is_some_and(|it| it.is_pool),
+        is_pool: known.is_some_and(|federation| federation.is_pool),
         least_term: statute.as_ref().map(|statute| statute.least_term),
         members: members.collect(),
         parted: former_members.clone(),

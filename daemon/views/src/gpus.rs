@@ -11,7 +11,11 @@ use rear_proto::{
 /// Returns the GPUs of this machine.
 pub fn gpus(managers: &Managers) -> Vec<schema::Gpu> {
     let row = |device: &Device| {
-        let allocation = managers.rear.living().find(|it| device.is_among(&it.devices)).map(|it| it.id);
+        let allocation = managers
+            .rear
+            .living()
+            .find(|allocation| device.is_among(&allocation.devices))
+            .map(|allocation| allocation.id);
         let state = match (device.fault, allocation) {
             (Some(_), _) => GpuState::Faulty,
             (None, Some(_)) => GpuState::Allocated,

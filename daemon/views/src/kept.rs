@@ -12,7 +12,7 @@ const LIST: &str = "`tombolo ps --disk`";
 /// Returns the warnings about overdue data, data that the ledger doesn't explain, and too much data.
 pub(crate) fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = Warning> {
     let about = |is_meant: fn(&KeptData) -> bool, problem: &str| {
-        let mut all = managers.rear.kept().filter(|it| it.kept.as_ref().is_some_and(is_meant));
+        let mut all = managers.rear.kept().filter(|allocation| allocation.kept.as_ref().is_some_and(is_meant));
         let first = all.next()?;
         let (more, list) = match all.count() {
             0 => (String::new(), String::new()),
@@ -26,8 +26,10 @@ pub(crate) fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = W
         Some(Warning::new(WarningKind::Data, text, remedy))
     };
     let overdue = about(KeptData::is_overdue, "this node is storing data whose retention period has ended");
-    let unknown =
-        about(|it| it.expiry == Expiry::Never, "this node is storing data in volumes that its ledger has no record of");
+    let unknown = about(
+        |kept| kept.expiry == Expiry::Never,
+        "this node is storing data in volumes that its ledger has no record of",
+    );
     overdue.into_iter().chain(unknown).chain(managers.rear.excesses().map(excess))
 }
 

@@ -39,7 +39,11 @@ pub fn status(managers: &Managers, now: Time, me: NodeId) -> LendingStatus {
 
 /// Returns whether other domains have used this machine. That is all an ordinary member knows of its supernode's loans.
 fn has_hosted_guests(managers: &Managers) -> bool {
-    let own: Vec<_> = managers.rear.flavours().filter(|it| !it.base.cpu.is_zero()).map(|it| it.id).collect();
-    managers.rear.kept().any(|it| it.share().is_some())
-        || managers.contract.contracts().any(|it| own.contains(&it.flavour) && managers.contract.is_abroad(&it.id))
+    let own: Vec<_> =
+        managers.rear.flavours().filter(|flavour| !flavour.base.cpu.is_zero()).map(|flavour| flavour.id).collect();
+    managers.rear.kept().any(|allocation| allocation.share().is_some())
+        || managers
+            .contract
+            .contracts()
+            .any(|contract| own.contains(&contract.flavour) && managers.contract.is_abroad(&contract.id))
 }

@@ -12,7 +12,7 @@ pub fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
     let federation = &managers.federation;
     let partners = federation
         .partners(now)
-        .filter(|it| federation.own_domain().role() == Role::Supernode && it.ban_reason.is_none());
+        .filter(|partner| federation.own_domain().role() == Role::Supernode && partner.ban_reason.is_none());
     let of_partners = partners.filter_map(move |partner| {
         let name = partner.name;
         let link = federation.interconnect().link(&partner.domain.key);
@@ -56,7 +56,12 @@ pub fn suspension(managers: &Managers, now: Time, intent: &IntentId) -> Option<R
 
 /// Returns a warning for each pool that this domain has left, as long as a workload waits. Nothing else would end the warning.
 fn former_pools(managers: &Managers, now: Time) -> impl Iterator<Item = Warning> {
-    let pools = managers.federation.governance().into_iter().flat_map(|it| it.memberships()).filter(|it| it.is_pool);
+    let pools = managers
+        .federation
+        .governance()
+        .into_iter()
+        .flat_map(|governance| governance.memberships())
+        .filter(|membership| membership.is_pool);
     pools.filter_map(move |pool| {
         pool.former_members.get(&managers.federation.status(now)?.domain.key)?;
         managers.orchestrator.waiting(now).next()?;

@@ -16,17 +16,18 @@ pub fn published(managers: &Managers, id: &IntentId, expose: Option<IpAddr>) -> 
     let Some(intent) = managers.orchestrator.definition(id) else { return Vec::new() };
     let addresses = managers.orchestrator.intent(id).map(|view| view.addresses).unwrap_or_default();
     let row = |(service, component, port): (&str, &Component, &Port)| {
-        let found = addresses.iter().find(|it| it.workload == component.workload.name && it.name == port.name);
-        let address = found.and_then(|it| it.url.split('/').nth(2)?.parse::<SocketAddr>().ok());
-        let open_at = expose.or(address.map(|it| it.ip())).filter(|it| !it.is_loopback());
+        let found =
+            addresses.iter().find(|address| address.workload == component.workload.name && address.name == port.name);
+        let address = found.and_then(|endpoint| endpoint.url.split('/').nth(2)?.parse::<SocketAddr>().ok());
+        let open_at = expose.or(address.map(|address| address.ip())).filter(|ip| !ip.is_loopback());
         let is_restricted = component.port_sources.get(&port.name).is_some_and(|source| source.loopback_only);
         PublishedPort {
             service: service.to_owned(),
             name: port.name.clone(),
             port: port.port,
             protocol: if port.protocol.is_tcp() { PortProtocol::Tcp } else { PortProtocol::Udp },
-            address: address.map(|it| it.to_string()),
-            local_port: address.map(|it| it.port()).or(component.local.get(&port.name).copied()),
+            address: address.map(|address| address.to_string()),
+            local_port: address.map(|address| address.port()).or(component.local.get(&port.name).copied()),
             open_at,
             warning: open_at
                 .filter(|_| is_restricted)
@@ -40,7 +41,11 @@ pub fn published(managers: &Managers, id: &IntentId, expose: Option<IpAddr>) -> 
 pub(crate) fn warning(managers: &Managers) -> Option<Warning> {
     managers.orchestrator.ids().find_map(|id| {
         let intent = managers.orchestrator.definition(&id)?;
-        intent.workloads.iter().flat_map(|it| it.port_sources.values()).find(|source| source.loopback_only)?;
+        intent
+            .workloads
+            .iter()
+            .flat_map(|workload| workload.port_sources.values())
+            .find(|source| source.loopback_only)?;
         let port = published(managers, &id, None).into_iter().find(|port| port.warning.is_some())?;
         Some(Warning::new(WarningKind::Ports, overruled(&intent.name, &port.service, port.port), REMEDY))
     })

@@ -26,9 +26,9 @@ pub fn all(managers: &Managers, now: Time) -> Vec<RunningWorkload> {
     rows.extend(forgotten);
     rows.extend(managers.orchestrator.ids().flat_map(|id| elsewhere(managers, &names, &me, id)));
     // The length puts replica 10 after replica 9.
-    rows.sort_by_cached_key(|it| {
-        let stem = it.name.trim_end_matches(|letter: char| letter.is_ascii_digit()).to_owned();
-        (it.own, it.owner.clone(), stem, it.name.len(), it.name.clone())
+    rows.sort_by_cached_key(|row| {
+        let stem = row.name.trim_end_matches(|letter: char| letter.is_ascii_digit()).to_owned();
+        (row.own, row.owner.clone(), stem, row.name.len(), row.name.clone())
     });
     rows
 }
@@ -73,13 +73,13 @@ pub fn stored(managers: &Managers, now: Time) -> Vec<StoredWorkload> {
             name: name(application.as_ref().map(ApplicationName::as_str), &instance.workload),
             owner: user(managers, &instance).or_else(|| owner(managers, &names, allocation.id)).filter(|_| is_known),
             own: allocation.is_local(),
-            state: kept.map_or("active", |it| if it.is_overdue() { "overdue" } else { "kept" }).into(),
+            state: kept.map_or("active", |kept| if kept.is_overdue() { "overdue" } else { "kept" }).into(),
             bytes,
-            expires_in_s: kept.filter(|it| it.expiry == rear::Expiry::Deletion).map(|it| it.left.as_secs()),
+            expires_in_s: kept.filter(|kept| kept.expiry == rear::Expiry::Deletion).map(|kept| kept.left.as_secs()),
         })
     });
     let mut rows: Vec<_> = rows.collect();
-    rows.sort_by_cached_key(|it| (it.own, it.owner.clone(), Reverse(it.bytes), it.name.clone()));
+    rows.sort_by_cached_key(|row| (row.own, row.owner.clone(), Reverse(row.bytes), row.name.clone()));
     rows
 }
 
@@ -88,24 +88,26 @@ pub fn stored(managers: &Managers, now: Time) -> Vec<StoredWorkload> {
 fn forgotten(managers: &Managers, names: &Names<'_>, known: &[RunningWorkload]) -> Vec<RunningWorkload> {
     let peered = managers.vfabric.peerings().map(|peering| peering.allocation);
     let known: BTreeSet<_> = known.iter().filter_map(|row| row.allocation).chain(peered).collect();
-    let sold = managers.rear.living().filter(|it| {
-        matches!(it.role, rear::Role::Node { .. }) && it.status == rear::Status::Inactive && it.contract.is_some()
+    let sold = managers.rear.living().filter(|sale| {
+        matches!(sale.role, rear::Role::Node { .. }) && sale.status == rear::Status::Inactive && sale.contract.is_some()
     });
-    let rows = sold.filter(|it| !known.contains(&it.id) && !it.resources.cpu.is_zero()).map(|it| RunningWorkload {
-        owner: owner(managers, names, it.id).unwrap_or_default(),
-        allocation: Some(it.id),
-        contract: it.contract,
-        state: RunState::Unknown,
-        reserved: Amounts(it.resources),
-        ..RunningWorkload::default()
-    });
+    let rows =
+        sold.filter(|sale| !known.contains(&sale.id) && !sale.resources.cpu.is_zero()).map(|sale| RunningWorkload {
+            owner: owner(managers, names, sale.id).unwrap_or_default(),
+            allocation: Some(sale.id),
+            contract: sale.contract,
+            state: RunState::Unknown,
+            reserved: Amounts(sale.resources),
+            ..RunningWorkload::default()
+        });
     rows.collect()
 }
 
 /// Returns the replicas of an intent that run on other nodes.
 fn elsewhere(managers: &Managers, names: &Names<'_>, me: &str, id: IntentId) -> Vec<RunningWorkload> {
     let orchestrator = &managers.orchestrator;
-    let deployed: BTreeMap<_, _> = orchestrator.deployed(&id).map(|it| (it.0.name.as_str(), it)).collect();
+    let deployed: BTreeMap<_, _> =
+        orchestrator.deployed(&id).map(|deployment| (deployment.0.name.as_str(), deployment)).collect();
     if deployed.is_empty() {
         return Vec::new();
     }

@@ -27,14 +27,15 @@ pub fn others(managers: &Managers, now: Time) -> Vec<Provider> {
     let named = |name| Provider { name, ..Provider::default() };
     let partners = crate::providers::partner_names(managers, now).into_iter();
     let mut all: BTreeMap<_, _> = partners.map(|(key, name)| (Seller::Domain(key), named(name))).collect();
-    all.extend(federation.partners(now).map(|it| (Seller::Domain(it.domain.key), partner(managers, it))));
+    all.extend(federation.partners(now).map(|view| (Seller::Domain(view.domain.key), partner(managers, view))));
     for member in federation.members().filter(|member| !member.revoked && member.role != Role::Catalogue) {
         let access = if member.connected { Access::Open } else { Access::Offline };
         let name = member.name.unwrap_or_else(|| member.node.short());
         all.insert(Seller::Member(member.node), Provider { access, ..named(name) });
     }
     let own = federation.status(now).map(|own| own.domain.key);
-    let down: BTreeSet<_> = discovery.endpoints().filter(|it| !it.up).map(|it| it.node).collect();
+    let down: BTreeSet<_> =
+        discovery.endpoints().filter(|endpoint| !endpoint.up).map(|endpoint| endpoint.node).collect();
     for view in discovery.candidates(now) {
         let Flavour { id, owner, provider, domain, .. } = view.flavour;
         if !runs_workloads(view.flavour) || down.contains(&provider.node) {
@@ -53,7 +54,9 @@ pub fn others(managers: &Managers, now: Time) -> Vec<Provider> {
             seller.offers.push(Offer { flavour: view.flavour.clone(), round_trip_ms: view.round_trip_ms, limit });
         }
     }
-    all.into_iter().map(|(seller, it)| Provider { is_of_domain: matches!(seller, Seller::Member(_)), ..it }).collect()
+    all.into_iter()
+        .map(|(seller, provider)| Provider { is_of_domain: matches!(seller, Seller::Member(_)), ..provider })
+        .collect()
 }
 
 fn this_node(managers: &Managers) -> Option<Provider> {

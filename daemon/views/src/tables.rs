@@ -88,7 +88,11 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         intents: managers.orchestrator.count(),
         states: states(managers),
         kept: managers.rear.kept().count(),
-        kept_bytes: managers.rear.kept().filter_map(|it| it.kept).fold(0, |sum, it| it.bytes.saturating_add(sum)),
+        kept_bytes: managers
+            .rear
+            .kept()
+            .filter_map(|allocation| allocation.kept)
+            .fold(0, |sum, kept| kept.bytes.saturating_add(sum)),
         gpus: crate::gpus::gpus(managers),
         engine,
         isolation,
@@ -220,9 +224,9 @@ pub fn peers(managers: &Managers, now: Time, connections: &Connections) -> Rende
         });
     let connected = |peer: schema::Peer| {
         let connection = connections.with(&peer.node);
-        let through = connection.as_ref().and_then(|it| it.relay).and_then(|relay| {
+        let through = connection.as_ref().and_then(|connection| connection.relay).and_then(|relay| {
             let mut partners = managers.federation.partners(now);
-            Some(partners.find(|it| it.supernodes.iter().any(|(party, _)| party.node == relay))?.name)
+            Some(partners.find(|partner| partner.supernodes.iter().any(|(party, _)| party.node == relay))?.name)
         });
         schema::Peer { connection, through, ..peer }
     };
@@ -268,8 +272,8 @@ fn ruled_out(out: &Candidate, why: &Why, now: Time) -> schema::ExcludedOffer {
     };
     schema::ExcludedOffer {
         candidate: seen(out, now),
-        filter: mismatch.map(|it| it.wanted.clone()),
-        has: mismatch.map(|it| it.has.clone()),
+        filter: mismatch.map(|mismatch| mismatch.wanted.clone()),
+        has: mismatch.map(|mismatch| mismatch.has.clone()),
         disbelieved: rejected.clone(),
         rejected,
     }
@@ -281,10 +285,10 @@ fn ranked(managers: &Managers, now: Time, all: Vec<Candidate>) -> impl FnOnce() 
     let ranked = managers.rear.rank(&Selector::default(), all.clone());
     move || {
         let usable: BTreeSet<_> = ranked.iter().map(|ranked| name(&ranked.candidate)).collect();
-        let first = (1..).zip(&ranked).map(|(rank, it)| schema::Candidate {
-            seen: seen(&it.candidate, now),
+        let first = (1..).zip(&ranked).map(|(rank, offer)| schema::Candidate {
+            seen: seen(&offer.candidate, now),
             rank: Some(rank),
-            why: it.why.to_string(),
+            why: offer.why.to_string(),
         });
         let others = all.iter().filter(|other| !usable.contains(&name(other))).map(|other| schema::Candidate {
             seen: seen(other, now),
@@ -502,12 +506,12 @@ pub fn intent(view: &IntentView, version: u64, now: Time) -> schema::Intent {
 
 /// Returns schedules with their next runs.
 pub fn schedules(timetables: &[orchestrator::view::Timetable], now: Time) -> Vec<schema::Schedule> {
-    let schedules = timetables.iter().map(|it| schema::Schedule {
-        name: it.name.clone(),
-        times: it.times.clone(),
-        time_zone: it.time_zone.as_deref().unwrap_or("UTC").to_owned(),
-        suspended: it.suspended,
-        next_run: it.next_run(now),
+    let schedules = timetables.iter().map(|timetable| schema::Schedule {
+        name: timetable.name.clone(),
+        times: timetable.times.clone(),
+        time_zone: timetable.time_zone.as_deref().unwrap_or("UTC").to_owned(),
+        suspended: timetable.suspended,
+        next_run: timetable.next_run(now),
     });
     schedules.collect()
 }

@@ -47,7 +47,8 @@ fn row(view: &VolumeView, application: &str) -> Volume {
         VolumeUse::Unused => VolumeState::Unused,
         VolumeUse::Missing => VolumeState::Missing,
     };
-    let mounts = view.mounts.iter().map(|it| VolumeMount { service: it.service.clone(), path: it.path.clone() });
+    let mounts =
+        view.mounts.iter().map(|mount| VolumeMount { service: mount.service.clone(), path: mount.path.clone() });
     Volume {
         id: id(view),
         name: format!("{application}/{}", view.name),
@@ -68,10 +69,11 @@ fn row(view: &VolumeView, application: &str) -> Volume {
 /// Returns the volumes that this node stores.
 pub fn hosted(managers: &Managers, now: Time) -> Vec<HostedVolume> {
     let allocations: BTreeMap<_, _> =
-        managers.rear.living().chain(managers.rear.kept()).map(|it| (it.id, it)).collect();
+        managers.rear.living().chain(managers.rear.kept()).map(|allocation| (allocation.id, allocation)).collect();
     let rows = managers.vfabric.provider().volumes().map(|volume| {
         let allocation = allocations.get(&volume.instance.allocation);
-        let is_overdue = allocation.and_then(|it| it.kept.as_ref()).is_some_and(rear::KeptData::is_overdue);
+        let is_overdue =
+            allocation.and_then(|allocation| allocation.kept.as_ref()).is_some_and(rear::KeptData::is_overdue);
         let state = match (volume.is_in_use, is_overdue) {
             (true, _) => "InUse",
             (false, false) => "Kept",
@@ -79,7 +81,7 @@ pub fn hosted(managers: &Managers, now: Time) -> Vec<HostedVolume> {
         };
         HostedVolume {
             allocation: volume.instance.allocation,
-            customer: allocation.and_then(|it| crate::kept::customer(managers, now, it)),
+            customer: allocation.and_then(|allocation| crate::kept::customer(managers, now, allocation)),
             workload: volume.instance.workload,
             name: volume.key,
             state: state.into(),
@@ -92,12 +94,12 @@ pub fn hosted(managers: &Managers, now: Time) -> Vec<HostedVolume> {
 /// Returns a warning about the fullest volume, if it is nearly full.
 pub(crate) fn warning(managers: &Managers) -> Option<Warning> {
     let mut full = own(&managers.orchestrator.volumes());
-    full.retain(|it| {
-        matches!(it.state, VolumeState::InUse | VolumeState::Idle) && it.used_percent() >= Some(WARNING_PERCENT)
+    full.retain(|volume| {
+        matches!(volume.state, VolumeState::InUse | VolumeState::Idle) && volume.used_percent() >= Some(WARNING_PERCENT)
     });
     // The volume of an image can't be resized, so its provider warns about it with another remedy.
-    full.retain(|it| it.size_bytes.is_some());
-    let fullest = full.iter().max_by_key(|it| it.used_percent())?;
+    full.retain(|volume| volume.size_bytes.is_some());
+    let fullest = full.iter().max_by_key(|volume| volume.used_percent())?;
     let more = match full.len() {
         1 => String::new(),
         count => format!(", and a total of {count} volumes are nearly full (`tombolo volume list`)"),

@@ -77,7 +77,7 @@ fn data_at_risk(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
         ),
     ];
     risks.into_iter().filter_map(move |(risk, text, remedy)| {
-        let intents = managers.orchestrator.data_at_risk(now).filter(|(_, it)| *it == risk);
+        let intents = managers.orchestrator.data_at_risk(now).filter(|(_, found)| *found == risk);
         let names: Vec<_> = intents.map(|(id, _)| name(managers, &id)).collect();
         (!names.is_empty())
             .then(|| Warning::new(WarningKind::Data, format!("the data of {} {text}", listed(&names)), remedy))
@@ -90,7 +90,9 @@ fn supernode(managers: &Managers, now: Time) -> Option<Warning> {
     let supernodes: Vec<_> = members.collect();
     let is_lost = managers.federation.own_domain().role() == Role::Node
         && !supernodes.is_empty()
-        && supernodes.iter().all(|it| !it.connected && it.last_heard.is_some_and(|at| now.since(at) >= PATIENCE));
+        && supernodes
+            .iter()
+            .all(|supernode| !supernode.connected && supernode.last_heard.is_some_and(|at| now.since(at) >= PATIENCE));
     let text = "this node is not connected to any of its domain's supernodes";
     is_lost.then(|| {
         Warning::new(WarningKind::Supernodes, text, "start one of them; `tombolo peers` lists their addresses")
@@ -102,8 +104,8 @@ fn partners(managers: &Managers, now: Time) -> Option<Warning> {
     let partners =
         managers.federation.partners(now).filter(|_| managers.federation.own_domain().role() == Role::Supernode);
     let is_silent = |at: Option<Time>| at.is_some_and(|at| now.since(at) >= PATIENCE);
-    let lost = partners.filter(|it| it.state == PartnerState::On && is_silent(it.last_heard));
-    let lost = lost.filter(|it| it.supernodes.iter().all(|(_, is_connected)| !is_connected));
+    let lost = partners.filter(|partner| partner.state == PartnerState::On && is_silent(partner.last_heard));
+    let lost = lost.filter(|partner| partner.supernodes.iter().all(|(_, is_connected)| !is_connected));
     let names: Vec<_> = lost.map(|partner| partner.name).collect();
     let text = match &names[..] {
         [] => return None,

@@ -280,7 +280,7 @@ pub fn claims(managers: &Managers, now: Time) -> Vec<NodeClaim> {
             _ => ClaimPhase::Pending,
         };
         let mut peerings = managers.vfabric.peerings();
-        let is_open = peerings.any(|it| Some(it.contract) == contract && it.state == PeeringState::Open);
+        let is_open = peerings.any(|peering| Some(peering.contract) == contract && peering.state == PeeringState::Open);
         let is_silent = contract.is_some_and(|contract| managers.contract.misses_keepalives(now, &contract));
         let bought = managers.contract.contracts().find(|known| Some(known.id) == contract);
         let mut offers = managers.discovery.candidates(now).map(|view| view.flavour);
@@ -322,7 +322,7 @@ fn labels(place: &Constraints, bought: Option<&ContractView>, offer: Option<&Fla
 /// Returns a text as the value of a label.
 fn label(text: &str) -> String {
     let plain: String =
-        text.chars().map(|it| if it.is_ascii_alphanumeric() || "-_.".contains(it) { it } else { '_' }).collect();
+        text.chars().map(|c| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '_' }).collect();
     let longest: String = plain.trim_start_matches(['-', '_', '.']).chars().take(63).collect();
     longest.trim_end_matches(['-', '_', '.']).to_owned()
 }

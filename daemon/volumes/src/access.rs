@@ -96,7 +96,7 @@ impl Providers {
         let listing = Volumes::connect(stream).list().await.map_err(refusal)?;
         let keys = self.keys_beside(volume, &listing).await?;
         let key = |id: VolumeId| keys.get(&id).cloned().unwrap_or_else(|| id.to_string());
-        let used = listing.volumes.iter().map(|it| (key(it.id), it.bytes)).collect();
+        let used = listing.volumes.iter().map(|volume| (key(volume.id), volume.bytes)).collect();
         self.control(volume.intent, ExecutorReport::VolumeUse { place: volume.place, used }).await
     }
 
@@ -109,7 +109,11 @@ impl Providers {
         let intent = volume.intent;
         let all =
             self.agent.read(move |managers, _| managers.orchestrator.volumes_of(&intent)).await.map_err(failed)?;
-        Ok(all.into_iter().filter(|it| it.place == volume.place).map(|it| (id_in(listing, &it.key), it.key)).collect())
+        Ok(all
+            .into_iter()
+            .filter(|other| other.place == volume.place)
+            .map(|other| (id_in(listing, &other.key), other.key))
+            .collect())
     }
 
     async fn control(&self, intent: IntentId, control: ExecutorReport) -> Result<(), Refusal> {
@@ -119,7 +123,7 @@ impl Providers {
 
 /// Returns the id of the volume with this key. A provider that doesn't know a volume's key reports its id instead.
 pub fn id_in(listing: &Listing, key: &str) -> VolumeId {
-    listing.volumes.iter().map(|it| it.id).find(|id| id.to_string() == key).unwrap_or_else(|| VolumeId::of(key))
+    listing.volumes.iter().map(|volume| volume.id).find(|id| id.to_string() == key).unwrap_or_else(|| VolumeId::of(key))
 }
 
 pub(crate) fn failed(error: impl ToString) -> Refusal {

@@ -72,12 +72,12 @@ impl Backups {
                 Some(Attempt::Failed(reason, _)) => (None, Some(reason.clone())),
                 None => (None, None),
             };
-            let backups = history.backups.iter().map(|it| schema::Backup {
-                number: it.number,
-                at: it.at,
-                volumes: it.volumes.keys().cloned().collect(),
-                bytes: it.bytes,
-                scheduled: history.trigger_of(it) == Trigger::Schedule,
+            let backups = history.backups.iter().map(|backup| schema::Backup {
+                number: backup.number,
+                at: backup.at,
+                volumes: backup.volumes.keys().cloned().collect(),
+                bytes: backup.bytes,
+                scheduled: history.trigger_of(backup) == Trigger::Schedule,
             });
             let History { every, keep, .. } = *history;
             ApplicationBackups {
@@ -94,7 +94,7 @@ impl Backups {
 
     /// Returns a warning for each schedule whose last backup has failed.
     pub fn warnings(&self) -> Vec<Warning> {
-        let scheduled = self.list().into_iter().filter(|it| it.every.is_some());
+        let scheduled = self.list().into_iter().filter(|entry| entry.every.is_some());
         let warning = |ApplicationBackups { application, failure, .. }| {
             let text = format!("the scheduled backup of {application} has failed ({})", failure?);
             let remedy = format!("this node keeps trying; to retry now, run `tombolo volume backup {application}`");
@@ -120,7 +120,7 @@ impl Backups {
                         Err(refusal) if refusal.code() == Code::NotFound => {
                             self.attempts
                                 .lock()
-                                .retain(|name, it| *name != application || matches!(it, Attempt::Running(_)));
+                                .retain(|name, attempt| *name != application || matches!(attempt, Attempt::Running(_)));
                         }
                         _ if is_ready => self.spawn(application, Trigger::Schedule),
                         _ => {}
@@ -155,7 +155,7 @@ impl Backups {
     pub async fn delete(self: &Arc<Self>, application: &str, number: u64) -> Result<(), Refusal> {
         self.find(application, number)?;
         let store = self.store(application)?;
-        self.change(application, move |history| history.backups.retain(|it| it.number != number)).await?;
+        self.change(application, move |history| history.backups.retain(|backup| backup.number != number)).await?;
         self.prune(application, store).await
     }
 
@@ -207,7 +207,7 @@ impl Backups {
         let mut places = Vec::new();
         for together in all.chunk_by(|one, other| one.place == other.place) {
             let (access, stream) =
-                self.providers.open(&together[0], false).await.map_err(|it| about(&together[0], &it))?;
+                self.providers.open(&together[0], false).await.map_err(|error| about(&together[0], &error))?;
             let source = Volumes::connect(stream);
             let listing = source.list().await.map_err(refusal)?;
             for volume in together {
@@ -217,10 +217,11 @@ impl Backups {
         }
         for (together, _access, ref source, listing) in places {
             let sink = &store.sink(&backup.snapshot(together[0].place.0));
-            let mut ids: Vec<_> = together.iter().map(|it| (VolumeId::of(&it.key), VolumeId::of(&it.name))).collect();
+            let mut ids: Vec<_> =
+                together.iter().map(|volume| (VolumeId::of(&volume.key), VolumeId::of(&volume.name))).collect();
             // A volume that the provider hasn't reported yet is saved under its id.
             let known = self.providers.keys_beside(&together[0], &listing).await?;
-            for id in listing.volumes.iter().map(|it| it.id).filter(|id| !known.contains_key(id)) {
+            for id in listing.volumes.iter().map(|volume| volume.id).filter(|id| !known.contains_key(id)) {
                 backup.volumes.insert(id.to_string(), together[0].place.0);
                 backup.origins.insert(id.to_string(), together[0].origin.beside(id.to_string()));
                 ids.push((id, VolumeId::of(&id.to_string())));
@@ -234,12 +235,14 @@ impl Backups {
     /// Returns the volumes that the services of an application mount.
     async fn volumes_of(&self, application: &str) -> Result<Vec<VolumeView>, Refusal> {
         let mut all = self.providers.agent.read(|managers, _| managers.orchestrator.volumes()).await.map_err(failed)?;
-        all.retain(|it| it.application == application && !it.is_deleted && it.state != VolumeUse::Unused);
+        all.retain(|volume| {
+            volume.application == application && !volume.is_deleted && volume.state != VolumeUse::Unused
+        });
         let Some(first) = all.first() else {
             let text = format!("no workload named '{application}' uses a volume: see `tombolo volume list`");
             return Err(Refusal::new(Code::NotFound, text));
         };
-        if all.iter().any(|it| it.intent != first.intent) {
+        if all.iter().any(|volume| volume.intent != first.intent) {
             let text = format!(
                 "several workloads are named '{application}': save each volume with `tombolo volume export` instead"
             );
@@ -253,7 +256,7 @@ impl Backups {
     }
 
     fn find(&self, application: &str, number: u64) -> Result<Backup, Refusal> {
-        let found = self.history(application)?.backups.into_iter().find(|it| it.number == number);
+        let found = self.history(application)?.backups.into_iter().find(|backup| backup.number == number);
         found.ok_or_else(|| not_found(format!("'{application}' has no backup {number}")))
     }
 

@@ -357,7 +357,7 @@ impl World {
             [Effect::Rear(ToRear::Found { request: RequestId(1), candidates })] => {
                 // Each path to an offer is a candidate.
                 let mut offers = candidates.clone();
-                offers.dedup_by_key(|it| (it.flavour.owner, it.flavour.id));
+                offers.dedup_by_key(|offer| (offer.flavour.owner, offer.flavour.id));
                 ids(&offers)
             }
             other => panic!("{other:?}"),

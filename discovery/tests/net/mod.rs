@@ -129,7 +129,7 @@ impl Net {
     }
 
     fn links_of(&self, n: usize) -> Vec<(usize, usize)> {
-        self.links.iter().copied().filter(|(a, b)| *a == n || *b == n).collect()
+        self.links.iter().copied().filter(|(left, right)| *left == n || *right == n).collect()
     }
 
     /// Restarts a node with its rows, before the other nodes notice that its old connections are gone.
@@ -424,7 +424,11 @@ impl Net {
 
     /// Returns the names of the requests sent from one node to another since the log was cleared.
     pub fn sent(&self, from: usize, to: usize) -> Vec<&'static str> {
-        self.log.iter().filter(|(f, t, _)| (*f, *t) == (from, to)).map(|(_, _, request)| request.name()).collect()
+        self.log
+            .iter()
+            .filter(|(sender, receiver, _)| (*sender, *receiver) == (from, to))
+            .map(|(_, _, request)| request.name())
+            .collect()
     }
 
     /// Starts a discovery at a node, as its operator would.

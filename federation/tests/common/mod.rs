@@ -233,7 +233,7 @@ impl Net {
         let mut out = Vec::new();
         self.nodes.get_mut(&n).unwrap().manager.handle(self.now, input, &mut out);
         // A response may wait for the sums.
-        if let Some(place) = out.iter().position(|it| matches!(it, Effect::Contract(ToContract::SumUsage))) {
+        if let Some(place) = out.iter().position(|effect| matches!(effect, Effect::Contract(ToContract::SumUsage))) {
             out.remove(place);
             out.extend(self.sum_usage(n));
         }
@@ -316,7 +316,9 @@ impl Net {
                 Effect::Partners(partners) => self.nodes.get_mut(&n).unwrap().partners = partners.to_vec(),
                 Effect::Discovery(ToDiscovery::Secret(secret)) => self.nodes.get_mut(&n).unwrap().secret = Some(secret),
                 Effect::Discovery(ToDiscovery::Zones(zones)) => self.nodes.get_mut(&n).unwrap().zones = zones.to_vec(),
-                Effect::Contract(ToContract::SumUsage) => queue.extend(self.sum_usage(n).into_iter().map(|it| (n, it))),
+                Effect::Contract(ToContract::SumUsage) => {
+                    queue.extend(self.sum_usage(n).into_iter().map(|effect| (n, effect)))
+                }
                 Effect::Contract(ToContract::Lineages(lineages)) => drop(self.lineages.insert(n, lineages)),
                 Effect::Rear(manager_messages::ToRear::EndSale { contract }) => self.ended.push((n, contract)),
                 Effect::Rear(_)

@@ -86,7 +86,7 @@ proptest! {
         prop_assert!(seen.iter().all(|one| *one == seen[0]));
         // Removed domains know that they were removed.
         for n in 0..6 {
-            let knows = world.domains[n].governance.chronicle(&id).map(|it| it.is_member(&world.key(n))).unwrap_or(false);
+            let knows = world.domains[n].governance.chronicle(&id).map(|chronicle| chronicle.is_member(&world.key(n))).unwrap_or(false);
             prop_assert_eq!(knows, members.contains(&world.key(n)), "domain {}", n);
         }
     }

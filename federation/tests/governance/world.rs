@@ -270,7 +270,7 @@ impl World {
 
     pub(super) fn members(&self, n: usize, id: FederationId) -> BTreeSet<DomainKey> {
         let log = self.domains[n].governance.chronicle(&id).ok();
-        log.into_iter().flat_map(|it| it.membership().members.keys().copied()).collect()
+        log.into_iter().flat_map(|chronicle| chronicle.membership().members.keys().copied()).collect()
     }
 
     pub(super) fn add(&self, n: usize) -> Change {

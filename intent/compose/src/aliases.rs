@@ -22,11 +22,11 @@ pub(crate) fn apply(groups: &[Group<'_>], services: &[Service<'_>], workloads: &
         owners.extend(replicas.chain([component.workload.name.clone()]).map(|name| (name, Some(number))));
     }
     let members =
-        || groups.iter().enumerate().flat_map(|(at, group)| group.members.iter().map(move |(_, it)| (at, *it)));
+        || groups.iter().enumerate().flat_map(|(at, group)| group.members.iter().map(move |(_, member)| (at, *member)));
     // The names of services win over all others.
     let own = members().map(|(at, service)| (at, service.name, service.field.clone()));
-    let further =
-        members().flat_map(|(at, it)| further(it, services).into_iter().map(move |(name, field)| (at, name, field)));
+    let further = members()
+        .flat_map(|(at, member)| further(member, services).into_iter().map(move |(name, field)| (at, name, field)));
     for (at, name, field) in own.chain(further) {
         let name = name.to_lowercase();
         let aliases = &mut workloads[at].aliases;

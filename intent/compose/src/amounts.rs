@@ -27,7 +27,7 @@ pub(crate) fn seconds(field: &Field<'_>) -> Option<u32> {
         let mut seconds = 0.0;
         while !rest.is_empty() && text != "0" {
             let (number, after) = split_number(rest);
-            let (unit, after) = after.split_at(after.find(|it: char| !it.is_alphabetic()).unwrap_or(after.len()));
+            let (unit, after) = after.split_at(after.find(|c: char| !c.is_alphabetic()).unwrap_or(after.len()));
             let units = [("h", 3600.0), ("m", 60.0), ("s", 1.0), ("ms", 1e-3), ("us", 1e-6), ("ns", 1e-9)];
             seconds += number.parse::<f64>().ok()? * units.iter().find(|(name, _)| *name == unit)?.1;
             rest = after;

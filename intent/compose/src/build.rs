@@ -117,7 +117,10 @@ impl Build {
         }
         for (host, address) in field.map("extra_hosts") {
             // Without an address, the entry has the form `HOST:ADDRESS`.
-            self.add("add-host", address.item.text().map_or_else(|| host.to_owned(), |it| format!("{host}:{it}")));
+            self.add(
+                "add-host",
+                address.item.text().map_or_else(|| host.to_owned(), |address| format!("{host}:{address}")),
+            );
         }
         for key in ["target", "network"] {
             field.word(key).inspect(|value| self.add(key, value));
@@ -165,9 +168,9 @@ pub(crate) fn check_sources(field: &Field<'_>) -> Result<(), String> {
 fn check_keys(field: &Field<'_>) {
     field.check_keys(&[READ, NOTED, REFUSED].join(" "));
     let present = |keys: &'static str| keys.split(' ').filter_map(|key| field.get(key)).filter(keys::has_effect);
-    present(NOTED).for_each(|it| it.note("left out: the build uses your engine's default"));
-    present(REFUSED).for_each(|it| {
-        it.refuse("privileged builds aren't supported: build the image yourself, and replace 'build' with 'image'")
+    present(NOTED).for_each(|field| field.note("left out: the build uses your engine's default"));
+    present(REFUSED).for_each(|field| {
+        field.refuse("privileged builds aren't supported: build the image yourself, and replace 'build' with 'image'")
     });
 }
 

@@ -94,8 +94,10 @@ fn probe(check: &Field<'_>) -> Option<Probe> {
         shell(test.text()?)
     };
     // Zero stands for the default.
-    let seconds = |key| check.get(key).and_then(|it| amounts::seconds(&it)).filter(|it| *it > 0).unwrap_or(INTERVAL);
-    let failures = check.get("retries").and_then(|it| it.number()).filter(|it| *it > 0).unwrap_or(RETRIES);
+    let seconds = |key| {
+        check.get(key).and_then(|field| amounts::seconds(&field)).filter(|seconds| *seconds > 0).unwrap_or(INTERVAL)
+    };
+    let failures = check.get("retries").and_then(|field| field.number()).filter(|count| *count > 0).unwrap_or(RETRIES);
     let period = seconds("interval");
     let timeout = seconds("timeout");
     Some(Probe { check: Check::Command(command), delay: 0, period, timeout, failures, successes: 1 })

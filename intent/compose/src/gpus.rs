@@ -35,10 +35,10 @@ pub(crate) fn read(name: &str, service: &Field<'_>, environment: &BTreeMap<Strin
         requests.reduce(|one, other| Request { count: one.count.max(other.count), vendor: other.vendor })
     };
     let request = reserved(service).or_else(implied);
-    if let Some(field) = service.get("runtime").filter(|it| keys::has_effect(it) && runtime(service).is_none()) {
+    if let Some(field) = service.get("runtime").filter(|field| keys::has_effect(field) && runtime(service).is_none()) {
         field.note("left out: the provider controls this setting");
     }
-    if request.is_none() && environment.get(VISIBLE_DEVICES).is_some_and(|it| !selects_none(&it.text)) {
+    if request.is_none() && environment.get(VISIBLE_DEVICES).is_some_and(|variable| !selects_none(&variable.text)) {
         service.note(format!("{VISIBLE_DEVICES} alone doesn't request a GPU: add 'gpus: all'"));
     }
     request.unwrap_or_default()
@@ -50,7 +50,7 @@ pub(crate) fn restrict(top: &Field<'_>, requests: impl Iterator<Item = Request>,
     let test = match vendors[..] {
         [] => return,
         // Offers of earlier versions name no vendor.
-        [Vendor::Nvidia] => WordTest::NotIn([Vendor::Amd, Vendor::Intel].map(|it| it.name().to_owned()).into()),
+        [Vendor::Nvidia] => WordTest::NotIn([Vendor::Amd, Vendor::Intel].map(|vendor| vendor.name().to_owned()).into()),
         [vendor] => WordTest::Is(vendor.name().to_owned()),
         [_, _, ..] => {
             return top
@@ -69,7 +69,8 @@ pub(crate) fn restrict(top: &Field<'_>, requests: impl Iterator<Item = Request>,
 
 /// Reads `gpus` and the reservations under `deploy`.
 fn reserved(service: &Field<'_>) -> Option<Request> {
-    let listed = |key| service.at(&["deploy", "resources", "reservations", key]).map_or(Vec::new(), |it| it.items());
+    let listed =
+        |key| service.at(&["deploy", "resources", "reservations", key]).map_or(Vec::new(), |field| field.items());
     let vendor = |entry: &Field<'_>| match entry.word("driver")? {
         "nvidia" => Some(Vendor::Nvidia),
         "cdi" => device(entry.list("device_ids").first()?.text()?)?.vendor,
@@ -90,9 +91,9 @@ fn reserved(service: &Field<'_>) -> Option<Request> {
     }
     if entries.is_empty() {
         // Swarm's form.
-        let generic = listed("generic_resources").into_iter().filter_map(|it| it.get("discrete_resource_spec"));
-        let gpus = generic.filter(|it| it.word("kind").is_some_and(|kind| kind.to_lowercase().contains("gpu")));
-        entries.extend(gpus.filter_map(|it| it.get("value")));
+        let generic = listed("generic_resources").into_iter().filter_map(|field| field.get("discrete_resource_spec"));
+        let gpus = generic.filter(|field| field.word("kind").is_some_and(|kind| kind.to_lowercase().contains("gpu")));
+        entries.extend(gpus.filter_map(|field| field.get("value")));
     }
     let count = entries.iter().filter_map(count).map(u64::from).sum();
     (!entries.is_empty()).then(|| Request { count, vendor: entries.iter().find_map(vendor) })
@@ -133,7 +134,7 @@ fn device(source: &str) -> Option<Device<'_>> {
         let vendor = VENDORS.into_iter().find(|vendor| kind.strip_suffix(".com/gpu") == Some(vendor.name()))?;
         return Some(Device { vendor: Some(vendor), kind: (id != "all").then_some(kind) });
     }
-    let stem = source.strip_prefix("/dev/")?.trim_end_matches(|it: char| it.is_ascii_digit() || it == '/');
+    let stem = source.strip_prefix("/dev/")?.trim_end_matches(|c: char| c.is_ascii_digit() || c == '/');
     let vendor = match stem.split('/').next()? {
         "kfd" => Some(Vendor::Amd),
         "dri" | "dxg" => None,

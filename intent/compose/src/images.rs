@@ -97,7 +97,10 @@ impl<'a> Planner<'a, '_> {
             bases.insert(base, entry.ok(self.visit(base, true).ok_or_else(invalid))?);
         }
         let architecture = self.top.at(&["x-tombolo", "where"]).and_then(|place| place.word("architecture"));
-        let platform = service.word("platform").map(str::to_owned).or(architecture.map(|it| format!("linux/{it}")));
+        let platform = service
+            .word("platform")
+            .map(str::to_owned)
+            .or(architecture.map(|architecture| format!("linux/{architecture}")));
         let default = || format!("{}-{}", self.project, names::label(name));
         let image = service.word("image").map_or_else(default, str::to_owned);
         let build =

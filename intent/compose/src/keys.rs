@@ -64,7 +64,7 @@ pub(crate) fn check(name: &str, service: &Field<'_>) {
         field.note("left out: the provider chooses the security profile");
     }
     if let Some(labels) =
-        service.get("labels").filter(|it| it.entries().iter().any(|(key, _)| key.starts_with("traefik.")))
+        service.get("labels").filter(|field| field.entries().iter().any(|(key, _)| key.starts_with("traefik.")))
     {
         labels.note("left out: Traefik labels have no effect here, and published ports are reachable without a proxy");
     }
@@ -72,7 +72,9 @@ pub(crate) fn check(name: &str, service: &Field<'_>) {
         deploy.check_keys(
             "endpoint_mode labels mode placement replicas resources restart_policy rollback_config update_config",
         );
-        deploy.get("placement").inspect(|it| it.note("left out: use 'where' in 'x-tombolo' to control placement"));
+        deploy
+            .get("placement")
+            .inspect(|field| field.note("left out: use 'where' in 'x-tombolo' to control placement"));
     }
 }
 
@@ -111,7 +113,8 @@ fn check_network(name: &str, service: &Field<'_>) {
         addresses.for_each(|field| field.note("left out: services reach each other by their names"));
     }
     if let Some(hosts) = service.get("extra_hosts").filter(has_effect) {
-        let all = if hosts.is_list() { hosts.items() } else { hosts.entries().into_iter().map(|(_, it)| it).collect() };
+        let all =
+            if hosts.is_list() { hosts.items() } else { hosts.entries().into_iter().map(|(_, field)| field).collect() };
         let is_own = all.iter().any(|host| host.item.text().is_some_and(|text| text.contains("host-gateway")));
         hosts.note(if is_own {
             "left out: host-gateway refers to your machine, which containers cannot reach"

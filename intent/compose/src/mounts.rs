@@ -227,7 +227,8 @@ fn bind(name: &str, entry: &Entry<'_>, field: &Field<'_>, size: Option<u64>) -> 
     if written.starts_with('/') {
         check(&plain(Path::new(written)))?;
     }
-    let path = field.path(field.ok(Some(written).filter(|it| !it.is_empty()).ok_or("'source' is missing: add it"))?)?;
+    let path =
+        field.path(field.ok(Some(written).filter(|text| !text.is_empty()).ok_or("'source' is missing: add it"))?)?;
     let Some(found) = field.ok(cx.find(&path))? else {
         let is_file =
             path.extension().is_some_and(|ending| FILE_ENDINGS.split_whitespace().any(|known| ending == known));

@@ -78,7 +78,8 @@ impl<'a> Service<'a> {
 fn replicas(service: &Field<'_>) -> u16 {
     let field = service.at(&["deploy", "replicas"]).or_else(|| service.get("scale"));
     let wanted = format!("a number from 0 to {MAX_REPLICAS}");
-    let count = field.and_then(|it| it.parse(&wanted, |text| text.parse().ok().filter(|count| *count <= MAX_REPLICAS)));
+    let count =
+        field.and_then(|field| field.parse(&wanted, |text| text.parse().ok().filter(|count| *count <= MAX_REPLICAS)));
     count.unwrap_or(1)
 }
 

@@ -43,7 +43,8 @@ pub(crate) fn size(places: &[&Field<'_>]) -> Option<u64> {
 
 /// Returns the rules for the files that a service writes outside of its volumes.
 pub(crate) fn data<'a>(service: &Field<'a>, top: &Field<'a>) -> DataRules {
-    let disk = setting(&[service, top], "disk").and_then(|it| it.parse("a size such as 20Gi", amounts::parse_bytes));
+    let disk =
+        setting(&[service, top], "disk").and_then(|field| field.parse("a size such as 20Gi", amounts::parse_bytes));
     let is_ephemeral = [service, top].iter().find_map(|place| place.get(KEY)?.flag("ephemeral")) == Some(true);
     DataRules {
         lifetimes: if is_ephemeral { Lifetimes::Kubernetes } else { Lifetimes::Docker },

@@ -24,7 +24,8 @@ pub(crate) fn resolve(services: &mut [Service<'_>]) {
     for (service, inherited) in services.iter_mut().zip(inherited) {
         // The last mount of each path counts.
         let all = inherited.into_iter().chain(std::mem::take(&mut service.mounts));
-        service.mounts = all.map(|it| (it.target.clone(), it)).collect::<BTreeMap<_, _>>().into_values().collect();
+        service.mounts =
+            all.map(|mount| (mount.target.clone(), mount)).collect::<BTreeMap<_, _>>().into_values().collect();
     }
     let all = services.iter().flat_map(|service| &service.mounts);
     let written: BTreeSet<_> = all.filter(|mount| !mount.read_only).filter_map(store).cloned().collect();
@@ -97,7 +98,7 @@ fn shown(field: &Field<'_>, path: &Path) -> String {
 /// Adds the paths of inner mounts to read-only folders: an engine cannot create them there, and empty folders don't travel.
 fn add_mount_points(mounts: &mut [Mounted<'_>]) {
     let is_file = |mount: &Mounted<'_>| matches!(mount.source, Source::File(..));
-    let points: Vec<_> = mounts.iter().take(MAX_VOLUMES).map(|it| (it.target.clone(), is_file(it))).collect();
+    let points: Vec<_> = mounts.iter().take(MAX_VOLUMES).map(|mount| (mount.target.clone(), is_file(mount))).collect();
     for Mounted { target, source, .. } in mounts {
         let Source::Folder(_, files) = source else { continue };
         for (point, is_file) in &points {
@@ -123,11 +124,11 @@ fn inherited<'a>(service: &Service<'a>, services: &[Service<'a>]) -> Vec<Mounted
             continue;
         };
         let shared = other.mounts.iter().filter(|mount| !matches!(mount.source, Source::Memory(_)));
-        let size = |mount| size_of::<Mounted<'_>>() + files(mount).iter().map(|it| it.bytes.len()).sum::<usize>();
+        let size = |mount| size_of::<Mounted<'_>>() + files(mount).iter().map(|file| file.bytes.len()).sum::<usize>();
         if field.ok(field.cx.grow(shared.clone().map(size).sum())).is_none() {
             break;
         }
-        mounts.extend(shared.map(|it| Mounted { read_only: it.read_only || mode == "ro", ..it.clone() }));
+        mounts.extend(shared.map(|mount| Mounted { read_only: mount.read_only || mode == "ro", ..mount.clone() }));
         field.note(format!(
             "this service gets the mounts that {name} lists, but not the volumes declared in that service's image"
         ));
@@ -159,7 +160,11 @@ impl Volumes {
     pub(crate) fn mount(&mut self, mounted: &Mounted<'_>, contents: &mut Contents) -> Mount {
         let Mounted { field, target, read_only, source } = mounted;
         let mut files = |files: &[Content]| {
-            let file = |it: &Content| File { path: it.path.clone(), content: contents.add(&it.bytes), mode: it.mode };
+            let file = |content: &Content| File {
+                path: content.path.clone(),
+                content: contents.add(&content.bytes),
+                mode: content.mode,
+            };
             files.iter().map(file).collect()
         };
         let mut mount = Mount { path: target.clone(), read_only: *read_only, ..Mount::default() };
@@ -169,7 +174,7 @@ impl Volumes {
         let identity = identity(mounted);
         // Each mount of a read-only folder has its own places for inner mounts.
         let shared = identity.as_ref().filter(|_| !matches!(source, Source::Folder(..)));
-        if let Some((known, _)) = self.identities.iter().find(|(_, it)| Some(*it) == shared) {
+        if let Some((known, _)) = self.identities.iter().find(|(_, identity)| Some(*identity) == shared) {
             return Mount { volume: known.clone(), ..mount };
         }
         if self.volumes.len() == MAX_VOLUMES {

@@ -46,7 +46,7 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
             container.readiness_probe.is_some() || container.image_check || volumes::names_resolver(service);
         if role == Role::Main
             && service.restart != Restart::Always
-            && let Some(Service { name, .. }) = members().find(|it| it.restart == Restart::Always)
+            && let Some(Service { name, .. }) = members().find(|member| member.restart == Restart::Always)
         {
             service.field.note(format!(
                 "this service restarts whenever it exits, because it shares a workload with {name}. If it should only run once, \
@@ -68,7 +68,7 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
     let mut component = Component::new(workload, group.first.replicas);
     component.volume_names = volume_names;
     component.burstable =
-        members().filter(|it| it.resources.is_burstable).map(|it| it.container.name.clone()).collect();
+        members().filter(|member| member.resources.is_burstable).map(|member| member.container.name.clone()).collect();
     let restarts = [Restart::Always, Restart::OnFailure].into_iter();
     let mut wanted = restarts.filter(|restart| members().any(|service| service.restart == *restart));
     component.workload.restart = wanted.next().unwrap_or(Restart::Never);

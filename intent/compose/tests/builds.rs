@@ -53,8 +53,8 @@ fn published_images_are_only_built_on_request() {
   c: { build: ., image: me/c, pull_policy: build }
   d: { build: ., image: d, pull_policy: always }";
     assert_eq!(built(&project(text)), ["b", "me/c"]);
-    assert_eq!(built(&project(text).with(|it| it.building = Building::Always)).len(), 4);
-    assert!(built(&project(text).with(|it| it.building = Building::Never)).is_empty());
+    assert_eq!(built(&project(text).with(|options| options.building = Building::Always)).len(), 4);
+    assert!(built(&project(text).with(|options| options.building = Building::Never)).is_empty());
     project("a: { build: gone, image: a }").runs().has_note("gone doesn't exist");
 }
 
@@ -73,7 +73,7 @@ fn paths_are_relative_to_the_file_that_has_them() {
     let text = "web: { extends: { file: api/c.yaml, service: api }, build: { args: [A=1] } }\ninclude: [api/c.yaml]";
     let other = "services: { api: { build: . }, saved: { image: ./a.tar } }";
     let app = project(text).file("api/c.yaml", other).file("api/a.tar", "").runs();
-    assert_eq!(Vec::from_iter(app.0.sent.builds.iter().map(|it| &it.context)), ["/home/ada/My_Shop/api"; 2]);
+    assert_eq!(Vec::from_iter(app.0.sent.builds.iter().map(|build| &build.context)), ["/home/ada/My_Shop/api"; 2]);
     assert_eq!(app.container("saved").image, "docker-archive:api/a.tar");
 }
 
@@ -90,9 +90,11 @@ fn files_outside_the_project_need_permission() {
         let text = format!("web: {{ {keys} }}\nsecrets: {{ a: {{ file: /srv/Dockerfile }} }}");
         let project = project(&text).file("/srv/Dockerfile", "");
         project.is_refused(&["--allow /srv"]);
-        project.with(|it| it.allowed = vec!["/srv".into()]).runs();
+        project.with(|options| options.allowed = vec!["/srv".into()]).runs();
     }
     project("web: { build: . }").shell("HOME", "/home/ada/My_Shop").is_refused(&["home folder"]);
     project("web: { build: { ssh: { 'a=/srv/key': null } } }").is_refused(&["misread"]);
-    project("web: { build: 'https://git.test/a.git' }").with(|it| it.folder = None).is_refused(&["submit FOLDER"]);
+    project("web: { build: 'https://git.test/a.git' }")
+        .with(|options| options.folder = None)
+        .is_refused(&["submit FOLDER"]);
 }

@@ -55,7 +55,7 @@ fn identity_of_a_volume_depends_only_on_its_source() {
 fn single_file_is_writable_without_needing_more_of_its_provider() {
     let app = web("volumes: ['./a:/a', './a:/b:ro', './c:/c:ro'], scale: 2").file("a", "").file("c", "").runs();
     let pod = app.pod("web");
-    let mounts: Vec<_> = pod.containers[0].mounts.iter().map(|it| (&*it.volume, it.read_only)).collect();
+    let mounts: Vec<_> = pod.containers[0].mounts.iter().map(|mount| (&*mount.volume, mount.read_only)).collect();
     assert_eq!(mounts, [("a", false), ("a", true), ("c", true)]);
     assert!(!pod.needs_compose());
 }
@@ -76,13 +76,13 @@ fn files_outside_of_the_folder_travel_only_with_consent() {
         web("volumes: ['../.ssh/key:/key:ro']"),
         web("env_file: /home/ada/.ssh/key"),
         sample(secret),
-        sample(secret).with(|it| it.folder = Some("/home/ada".into())),
+        sample(secret).with(|options| options.folder = Some("/home/ada".into())),
         sample("include: [{ path: b.yaml, env_file: ../.ssh/key }]").file("b.yaml", "services: { b: { image: a } }"),
     ];
     for project in projects {
         let project = project.file("/home/ada/.ssh/key", "KEY=1");
         project.is_refused(&["outside the project", "--allow /home/ada/.ssh"]);
-        project.with(|it| it.allowed = vec!["/home/ada/.ssh".into()]).runs();
+        project.with(|options| options.allowed = vec!["/home/ada/.ssh".into()]).runs();
     }
 }
 
@@ -92,7 +92,7 @@ fn compose_files_outside_of_the_folder_travel_only_with_consent() {
     for project in [web("extends: { file: ../compose.yaml, service: db }"), sample("include: [../compose.yaml]")] {
         let project = project.file(other.0, other.1);
         project.is_refused(&["--allow /home/ada/compose.yaml"]);
-        let app = project.with(|it| it.allowed = vec![other.0.into()]).runs();
+        let app = project.with(|options| options.allowed = vec![other.0.into()]).runs();
         assert_eq!(app.0.sent.files.keys().collect::<Vec<_>>(), [other.0]);
     }
     for listed in ["../compose.yaml:compose.yaml", "compose.yaml:${HOME}/compose.yaml"] {
@@ -134,7 +134,7 @@ fn references_cannot_multiply_the_work() {
 fn the_machine_itself_cannot_be_mounted() {
     let mounts = "volumes: ['/var/run/docker.sock:/s', '/:/host:ro', '/sys/fs:/sys', '/tmp/../proc:/p']";
     let errors = web(mounts)
-        .with(|it| it.allowed = vec!["/".into()])
+        .with(|options| options.allowed = vec!["/".into()])
         .is_refused(&["web: volumes[0]: the host's container engine"]);
     assert_eq!(errors.matches("--without web").count(), 4, "{errors}");
     let clock = web("volumes: ['/etc/localtime:/etc/localtime:ro']").shell("TZ", "Europe/Rome").runs();
@@ -145,9 +145,11 @@ fn the_machine_itself_cannot_be_mounted() {
 fn large_folders_belong_into_the_library() {
     let project = || web("volumes: ['./www:/www:ro']");
     (0..1025)
-        .fold(project(), |it, at| it.file(&format!("www/{at}"), ""))
+        .fold(project(), |sample, at| sample.file(&format!("www/{at}"), ""))
         .is_refused(&["1024 files", "library publish"]);
-    (0..999).fold(project(), |it, at| it.file(&format!("www/{at:040}"), "")).is_refused(&["64 KiB", "library publish"]);
+    (0..999)
+        .fold(project(), |sample, at| sample.file(&format!("www/{at:040}"), ""))
+        .is_refused(&["64 KiB", "library publish"]);
     project().file("www/a", &"x".repeat(9 << 20)).is_refused(&["8 MiB", "library publish"]);
     let app = web("volumes: [{ type: image, source: 'library.internal/www:1', target: /www }]").runs();
     assert!(matches!(app.mounted("web", "/www"), VolumeSource::Library { .. }));
@@ -172,7 +174,7 @@ configs: { c: { content: 'port $PORT' } }";
 fn a_text_without_a_folder_can_use_no_files() {
     let posted = |keys: &str| {
         let file = ("text".into(), format!("services: {{ web: {{ image: a, {keys} }} }}"));
-        web("").file(".env", "A=1").with(|it| (it.files, it.folder) = (vec![file], None))
+        web("").file(".env", "A=1").with(|options| (options.files, options.folder) = (vec![file], None))
     };
     let app = posted("volumes: [/data], environment: [A]").runs();
     assert_eq!((&*app.0.intent.name, app.env("web").len()), ("web", 0));
@@ -189,7 +191,10 @@ fn every_service_is_found_by_its_name() {
   db: { image: a, ports: ['127.0.0.1:5432:5432'] }";
     let app = sample(text).runs();
     let find = |name| {
-        app.0.intent.find_service(name).map(|it| format!("{}/{}", it.workload, it.container.unwrap_or_default()))
+        app.0
+            .intent
+            .find_service(name)
+            .map(|service| format!("{}/{}", service.workload, service.container.unwrap_or_default()))
     };
     assert_eq!(
         ["web", "My_VPN", "my-vpn-2", "db"].map(|name| find(name).unwrap()),

@@ -66,7 +66,7 @@ fn the_variable_chooses_the_files_and_a_named_file_stands_alone() {
     let app = listed.file("more/b.yml", "services: { b: { image: a, volumes: ['./page:/page'] } }").runs();
     assert_eq!((app.names(), app.contents("b", "/page")), (vec!["web", "b"], vec!["top".to_owned()]));
     let file = ("/home/ada/My_Shop/compose.yaml".into(), "services: { web: { image: a } }".to_owned());
-    let alone = project().with(|it| it.files = vec![file]).runs();
+    let alone = project().with(|options| options.files = vec![file]).runs();
     assert_eq!(alone.names(), ["web"]);
     alone.has_note("compose.override.yaml: left out");
 }
@@ -120,7 +120,7 @@ fn services_of_other_profiles_are_ignored_with_their_errors() {
   debug: { build: ., profiles: [debug], command: '${KEY:?}' }";
     assert_eq!(sample(text).runs().names(), ["web"]);
     assert_eq!(sample(text).file(".env", "COMPOSE_PROFILES=x,tools").runs().names(), ["web", "tools"]);
-    sample(text).with(|it| it.profiles = vec!["debug".into()]).is_refused(&["debug: build", "KEY"]);
+    sample(text).with(|options| options.profiles = vec!["debug".into()]).is_refused(&["debug: build", "KEY"]);
     sample(&text.replace("false", "true")).is_refused(&["web: depends_on.tools", "--profile"]);
 }
 

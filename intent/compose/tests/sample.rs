@@ -95,7 +95,11 @@ impl Converted {
 
     /// Returns the variables of a service as `NAME=value`.
     pub(crate) fn env(&self, name: &str) -> Vec<String> {
-        self.container(name).env.iter().map(|it| format!("{}={}", it.name, self.value(name, &it.value))).collect()
+        self.container(name)
+            .env
+            .iter()
+            .map(|variable| format!("{}={}", variable.name, self.value(name, &variable.value)))
+            .collect()
     }
 
     /// Returns the source of the volume at a path.

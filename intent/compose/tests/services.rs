@@ -19,7 +19,7 @@ fn ports_are_read_in_all_forms() {
         "ports[1]",
         "ports[2]: the local and container port ranges",
     ]);
-    let app = web("ports: ['80:80', '8443:443']").with(|it| it.may_listen = |port| port >= 1024).runs();
+    let app = web("ports: ['80:80', '8443:443']").with(|options| options.may_listen = |port| port >= 1024).runs();
     assert_eq!(app.local_ports("web"), [(None, 80), (Some(8443), 443)]);
     app.has_note("doesn't have permission to listen on port 80");
 }
@@ -58,8 +58,8 @@ fn users_restarts_and_health_checks_become_fields_of_the_pod() {
         [(Some(0), None, None), (Some(5), Some(6), None), (None, None, None)]
     );
     assert_eq!(user("5:staff"), (None, None, Some("5:staff".to_owned())));
-    let restarts =
-        ["", "restart: no", "restart: unless-stopped"].map(|it| web(it).runs().component("web").workload.restart);
+    let restarts = ["", "restart: no", "restart: unless-stopped"]
+        .map(|setting| web(setting).runs().component("web").workload.restart);
     assert_eq!(restarts, [Restart::OnFailure, Restart::Never, Restart::Always]);
     let app = web("healthcheck: { test: 'echo $$(id)', interval: 1m30s, timeout: 500ms }").runs();
     let probe = app.container("web").readiness_probe.clone().unwrap();
@@ -146,7 +146,11 @@ fn workloads_wait_for_health_and_success() {
 fn references_to_other_services_imply_dependencies() {
     for key in ["links: ['db:sql', db]", "volumes_from: ['db:ro']", "network_mode: 'service:db'"] {
         let app = sample(&format!("services: {{ db: {{ image: a }}, web: {{ image: a, {key} }} }}")).runs();
-        assert_eq!(app.0.intent.workloads.iter().find_map(|it| it.depends_on.get("web")).unwrap(), &["db"], "{key}");
+        assert_eq!(
+            app.0.intent.workloads.iter().find_map(|workload| workload.depends_on.get("web")).unwrap(),
+            &["db"],
+            "{key}"
+        );
     }
 }
 
@@ -154,7 +158,8 @@ fn references_to_other_services_imply_dependencies() {
 fn containers_of_one_pod_keep_their_order() {
     let changes = "services: { migrate: { network_mode: 'service:web' }, db: { network_mode: 'service:web' } }";
     let app = sample(ORDERED).file("compose.override.yaml", changes).runs();
-    let first: Vec<_> = app.pod("web").init_containers.iter().map(|it| (&*it.name, it.sidecar)).collect();
+    let first: Vec<_> =
+        app.pod("web").init_containers.iter().map(|container| (&*container.name, container.sidecar)).collect();
     assert_eq!((first, app.names()), (vec![("db", true), ("migrate", false)], vec!["web", "cache"]));
     assert!(app.component("web").after.is_empty());
     app.has_note("don't wait for the image's health check");
@@ -182,10 +187,10 @@ fn all_refusals_come_at_once_and_services_can_be_left_out() {
         "api: build: Dockerfile doesn't exist",
     ]);
     assert_eq!(errors.lines().count(), 6, "{errors}");
-    let app = sample(text).with(|it| it.without = vec!["watch".into(), "api".into()]).runs();
+    let app = sample(text).with(|options| options.without = vec!["watch".into(), "api".into()]).runs();
     assert_eq!(app.names(), ["web"]);
     app.has_note("web: ulimits: left out");
-    web("").with(|it| it.without = vec!["wbe".into()]).is_refused(&["there is no service 'wbe'"]);
+    web("").with(|options| options.without = vec!["wbe".into()]).is_refused(&["there is no service 'wbe'"]);
 }
 
 #[test]

@@ -87,5 +87,5 @@ fn the_name_comes_from_the_user_the_variable_the_file_or_the_folder() {
     assert_eq!(named().runs().container("web").args, ["small-shop"]);
     let with_variable = || named().file(".env", "COMPOSE_PROJECT_NAME=store");
     assert_eq!(with_variable().runs().0.intent.name, "store");
-    assert_eq!(with_variable().with(|it| it.name = Some("mine".into())).runs().0.intent.name, "mine");
+    assert_eq!(with_variable().with(|options| options.name = Some("mine".into())).runs().0.intent.name, "mine");
 }

@@ -77,8 +77,12 @@ pub fn is_gpu_resource(name: &str) -> bool {
 #[must_use]
 pub fn gpu_resource(spec: &PodSpec) -> Option<&str> {
     let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
-    let amounts = containers.flat_map(|it| &it.resources).flat_map(|it| it.limits.iter().chain(&it.requests)).flatten();
-    let mut asked = amounts.filter(|(_, amount)| amount.0.trim().parse::<Quantity>().is_ok_and(|it| !it.is_zero()));
+    let amounts = containers
+        .flat_map(|container| &container.resources)
+        .flat_map(|resources| resources.limits.iter().chain(&resources.requests))
+        .flatten();
+    let mut asked =
+        amounts.filter(|(_, amount)| amount.0.trim().parse::<Quantity>().is_ok_and(|quantity| !quantity.is_zero()));
     asked.find(|(name, _)| is_gpu_resource(name)).map(|(name, _)| name.as_str())
 }
 

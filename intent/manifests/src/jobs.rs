@@ -75,8 +75,11 @@ struct Obstacle {
 
 /// Gives tasks to one Job of an application: the first of those that need them, or else the first that can have them.
 pub(crate) fn choose_tasks(templates: &mut [Template]) {
-    let mut batches: Vec<_> =
-        templates.iter_mut().enumerate().filter_map(|(index, it)| Some((index, it.batch.take()?))).collect();
+    let mut batches: Vec<_> = templates
+        .iter_mut()
+        .enumerate()
+        .filter_map(|(index, template)| Some((index, template.batch.take()?)))
+        .collect();
     batches.sort_by_key(|(_, batch)| !batch.needs_tasks());
     for (index, batch) in batches {
         match obstacle(&templates[index], templates) {
@@ -94,7 +97,8 @@ fn obstacle(job: &Template, all: &[Template]) -> Option<Obstacle> {
     // Slots and tasks add numbers to the name.
     let is_namesake = |other: &Template| {
         let is_number = |rest: &str| rest.strip_prefix('-').is_some_and(|rest| rest.parse::<u32>().is_ok());
-        !std::ptr::eq(other, job) && other.name.strip_prefix(&job.name).is_some_and(|it| it.is_empty() || is_number(it))
+        !std::ptr::eq(other, job)
+            && other.name.strip_prefix(&job.name).is_some_and(|suffix| suffix.is_empty() || is_number(suffix))
     };
     let (why, remedy) = if job.schedule.is_some() {
         ("it has a schedule", "submit it as a Job")

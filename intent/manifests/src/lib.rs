@@ -223,7 +223,10 @@ fn convert_objects(
             ports::make_udp_optional(&mut component.workload.ports, owner);
         }
         for (schedule, owner) in schedules.iter_mut().zip(&schedule_owners) {
-            schedule.workloads.iter_mut().for_each(|it| ports::make_udp_optional(&mut it.workload.ports, owner));
+            schedule
+                .workloads
+                .iter_mut()
+                .for_each(|workload| ports::make_udp_optional(&mut workload.workload.ports, owner));
         }
     }
     conditions.finish_gpus();

@@ -39,7 +39,7 @@ pub(crate) fn read(template: &Template, has_gpus: bool) -> Vec<String> {
 pub fn is_entry(entry: &str) -> bool {
     let (host, port) = entry.split_once(':').unwrap_or((entry, "80"));
     let name = host.strip_prefix("*.").unwrap_or(host);
-    let is_plain = name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
-    let is_name = is_plain && name.contains(|it: char| it.is_ascii_alphabetic()) && name != NO_HOSTS;
+    let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
+    let is_name = is_plain && name.contains(|c: char| c.is_ascii_alphabetic()) && name != NO_HOSTS;
     (host == "*" || is_name) && port.parse::<u16>().is_ok_and(|port| port > 0)
 }

@@ -23,8 +23,10 @@ fn intent() -> Intent {
 #[test]
 fn conditions_and_the_price_for_each_gpu_apply_to_workloads_with_gpus() {
     let intent = intent();
-    let selectors =
-        intent.workloads.iter().map(|it| selector(&it.workload.clone().into(), &intent.place, &[]).to_string());
+    let selectors = intent
+        .workloads
+        .iter()
+        .map(|workload| selector(&workload.workload.clone().into(), &intent.place, &[]).to_string());
     let has_conditions = |text: String| text.contains("gpu-memory>=24Gi, gpu-model=L4");
     assert_eq!(selectors.map(has_conditions).collect::<Vec<_>>(), [true, false]);
     let ceilings = [0, 2, 3].map(|gpus| intent.ceiling_with(Quantity::units(gpus)).unwrap().to_string());

@@ -74,7 +74,8 @@ fn every_field_is_read() {
     assert_eq!(intent.ceiling.unwrap().to_string(), "0.1EUR/h");
     assert_eq!(intent.term.to_string(), "1h30m");
     assert_eq!(intent.wait, Some(Span::secs(300)));
-    let uses = intent.uses.iter().map(|it| (&*it.name, &*it.service, it.ceiling.map(|rate| rate.to_string())));
+    let uses =
+        intent.uses.iter().map(|usage| (&*usage.name, &*usage.service, usage.ceiling.map(|rate| rate.to_string())));
     assert_eq!(uses.collect::<Vec<_>>(), [("store", "postgres", Some("0.01EUR/h".to_owned())), ("model", "gpt", None)]);
     assert_eq!((web.local.len(), &db.local), (0, &BTreeMap::from([("http".to_owned(), 8080)])));
     let place = &intent.place;
@@ -177,8 +178,11 @@ fn json_is_read_as_well() {
 #[test]
 fn several_documents_are_several_intents() {
     let second = LEAST.replacen("hello", "other", 1);
-    let names: Vec<_> =
-        parse_many(&format!("{LEAST}---\n{second}---\n")).unwrap().iter().map(|p| p.name().to_owned()).collect();
+    let names: Vec<_> = parse_many(&format!("{LEAST}---\n{second}---\n"))
+        .unwrap()
+        .iter()
+        .map(|intent| intent.name().to_owned())
+        .collect();
     assert_eq!(names, ["hello", "other"]);
     let error = parse(&format!("{LEAST}---\n{second}")).unwrap_err();
     assert_eq!(error.to_string(), "expected a single intent, but the text contains 2 intents");
@@ -500,6 +504,6 @@ fn wrong_tasks_are_refused() {
 fn memory_without_its_unit_is_refused() {
     for amount in ["1e9", "64", "512m"] {
         let error = parse(&WHOLE.replace("64Mi", amount)).err().map(|error| error.to_string());
-        assert_eq!(error.is_some_and(|it| it.contains("such as Mi")), amount != "1e9", "{amount}");
+        assert_eq!(error.is_some_and(|error| error.contains("such as Mi")), amount != "1e9", "{amount}");
     }
 }

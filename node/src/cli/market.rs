@@ -182,9 +182,9 @@ pub(crate) async fn renew(global: &Global, contract: &str) -> anyhow::Result<()>
 pub(crate) async fn release(global: &Global, body: ReleaseBody) -> anyhow::Result<()> {
     let response = Client::find(global)?.post("/v1/release", &body).await?;
     if let Ok(Deal::Released { evicted, .. }) = super::client::response::read(&response) {
-        evicted
-            .iter()
-            .for_each(|it| terminal::eprint_line(&format!("note: {}", super::lending::evict::outcome(global, it))));
+        evicted.iter().for_each(|eviction| {
+            terminal::eprint_line(&format!("note: {}", super::lending::evict::outcome(global, eviction)))
+        });
     }
     print_response(global, &response, |_: Value| format!("released {}", terminal::escape_controls(&body.id)))
 }

@@ -318,7 +318,8 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
     let repairs = recreate(&data, config.is_none())?;
     let control =
         ProcessControl::new(local_daemon::this_process(&data, detached, role.is_some() || configured.is_some()));
-    let [stop, late_stop] = [signal, late_signal].map(|it| select(it.boxed(), control.stop_requested().boxed()));
+    let [stop, late_stop] =
+        [signal, late_signal].map(|signal| select(signal.boxed(), control.stop_requested().boxed()));
     let restart = select(restart.boxed(), control.restart_requested().boxed()).map(drop).boxed().shared();
     // A node also starts on a full disk.
     if let Err(error) = data.use_config(config.as_deref()) {

@@ -31,7 +31,8 @@ pub(crate) fn init(needs_docker: bool) -> anyhow::Result<()> {
     let mut command = Command::new("runuser");
     command.args(["-u", USER]);
     if needs_docker {
-        let has_group = Command::new("getent").args(["group", "docker"]).output().is_ok_and(|it| it.status.success());
+        let has_group =
+            Command::new("getent").args(["group", "docker"]).output().is_ok_and(|output| output.status.success());
         ensure!(has_group, "there is no group 'docker': install Docker first");
         fs::create_dir_all(Path::new(WITH_DOCKER).parent().unwrap_or(Path::new("/")))?;
         fs::write(WITH_DOCKER, "[Service]\nSupplementaryGroups=docker\n").context("cannot change the service")?;

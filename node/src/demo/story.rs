@@ -154,7 +154,9 @@ impl Story<'_> {
             let [buyer, seller] = hop else { continue };
             let ours = live_contract(buyer, buyer.id(), seller.id()).await?;
             let theirs = live_contract(seller, buyer.id(), seller.id()).await?;
-            let terms = |it: &Contract| (it.id, it.digest, it.partition, it.price.clone(), it.backed_by);
+            let terms = |contract: &Contract| {
+                (contract.id, contract.digest, contract.partition, contract.price.clone(), contract.backed_by)
+            };
             ensure!(
                 terms(&ours) == terms(&theirs),
                 "buyer and seller have different contracts: {ours:?} and {theirs:?}"
@@ -223,14 +225,20 @@ impl Story<'_> {
         }
         let mut remaining = 0;
         for node in self.parties() {
-            remaining += node.rows("/v1/contracts").await?.iter().filter(|it: &&Contract| it.is_live()).count();
+            remaining +=
+                node.rows("/v1/contracts").await?.iter().filter(|contract: &&Contract| contract.is_live()).count();
             remaining += node
                 .rows("/v1/reservations")
                 .await?
                 .iter()
-                .filter(|it: &&Reservation| it.state == ReservationState::Held)
+                .filter(|reservation: &&Reservation| reservation.state == ReservationState::Held)
                 .count();
-            remaining += node.rows("/v1/allocations").await?.iter().filter(|it: &&Allocation| it.is_live()).count();
+            remaining += node
+                .rows("/v1/allocations")
+                .await?
+                .iter()
+                .filter(|allocation: &&Allocation| allocation.is_live())
+                .count();
             remaining += node.rows::<Router>("/v1/routers").await?.len();
         }
         let what = if remaining == 0 {

@@ -79,9 +79,10 @@ pub(crate) fn lines(heading: &[&str], rows: &[Vec<String>], narrowings: &[Narrow
             *width = width.saturating_sub(excess).max(column.least_width());
         }
     }
-    let mut lines = vec![format!("{HEADING}{}{HEADING:#}", line(columns.iter().map(|it| it.heading), &widths))];
-    lines.extend((0..rows.len()).map(|row| line(columns.iter().map(|it| it.cells[row].as_str()), &widths)));
-    let hidden: Vec<_> = heading.iter().copied().filter(|name| columns.iter().all(|it| it.heading != *name)).collect();
+    let mut lines = vec![format!("{HEADING}{}{HEADING:#}", line(columns.iter().map(|column| column.heading), &widths))];
+    lines.extend((0..rows.len()).map(|row| line(columns.iter().map(|column| column.cells[row].as_str()), &widths)));
+    let hidden: Vec<_> =
+        heading.iter().copied().filter(|name| columns.iter().all(|column| column.heading != *name)).collect();
     if !hidden.is_empty() {
         lines.push(format!("{DIM}`-o wide` also shows {}{DIM:#}", hidden.join(", ")));
     }
@@ -92,19 +93,24 @@ impl Narrowing {
     fn apply(self, columns: &mut Vec<Column<'_>>) {
         match self {
             Self::Shorten(name) => {
-                let cells = columns.iter_mut().filter(|it| it.heading == name).flat_map(|it| &mut it.cells);
+                let cells =
+                    columns.iter_mut().filter(|column| column.heading == name).flat_map(|column| &mut column.cells);
                 cells.for_each(|id| *id = id.chars().take(SHORT_ID).collect());
             }
             Self::Abbreviate(name, short) => {
-                let cells = columns.iter_mut().filter(|it| it.heading == name).flat_map(|it| &mut it.cells);
+                let cells =
+                    columns.iter_mut().filter(|column| column.heading == name).flat_map(|column| &mut column.cells);
                 cells.for_each(|text| *text = short(text));
             }
             Self::Cut(name, least) => {
-                columns.iter_mut().filter(|it| it.heading == name).for_each(|it| it.least = Some(least));
+                columns
+                    .iter_mut()
+                    .filter(|column| column.heading == name)
+                    .for_each(|column| column.least = Some(least));
             }
-            Self::Hide(name) => columns.retain(|it| it.heading != name),
+            Self::Hide(name) => columns.retain(|column| column.heading != name),
             Self::HideUsual(name, usual) => {
-                columns.retain(|it| it.heading != name || it.cells.iter().any(|cell| cell != usual));
+                columns.retain(|column| column.heading != name || column.cells.iter().any(|cell| cell != usual));
             }
         }
     }

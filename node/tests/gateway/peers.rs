@@ -47,7 +47,7 @@ async fn a_stranger_asks_and_is_served_after_the_approval() {
     assert_eq!(["name", "subjectName", "statusCode"].map(|field| text(&own, field)), ["alpha", "alpha.example", "AC"]);
     for name in ["open", "private"] {
         let has_statement = |table: &serde_json::Value| {
-            rows(table).iter().any(|it| it["name"] == name && it["registered"] == "Registered")
+            rows(table).iter().any(|row| row["name"] == name && row["registered"] == "Registered")
         };
         alpha.until("/v1/partners", has_statement).await.unwrap();
     }

@@ -79,7 +79,7 @@ async fn replaced_and_foreign_certificates_are_refused_and_the_operator_sees_why
     tells(&beta, &alpha, "201").await;
     restart(&mut alpha).await;
 
-    let expired = ca.issue_with("beta", |it| it.not_after = rcgen::date_time_ymd(2001, 1, 1));
+    let expired = ca.issue_with("beta", |params| params.not_after = rcgen::date_time_ymd(2001, 1, 1));
     for (certificate, why) in [
         (old, "has already been replaced"),
         (expired, "the new certificate has expired"),
@@ -130,7 +130,7 @@ async fn with_renewals_off_only_the_pinned_certificate_counts_even_after_its_end
     let ca = Authority::new();
     let alpha = domain(&sandbox, "alpha", &ca.issue("alpha"), "renewals = false").await;
     std::fs::write(alpha.dir().join("authorities.pem"), ca.certificate.pem()).unwrap();
-    let expired = ca.issue_with("gamma", |it| it.not_after = rcgen::date_time_ymd(2001, 1, 1));
+    let expired = ca.issue_with("gamma", |params| params.not_after = rcgen::date_time_ymd(2001, 1, 1));
     super::plan(&alpha, &format!("https://gamma.example#{}", expired.fingerprint)).await;
     assert_eq!(expired.call(&alpha, &ca, "GET /ping", "").await.0, 200);
     assert_eq!(ca.issue_chain("gamma").call(&alpha, &ca, "GET /ping", "").await.0, 403);

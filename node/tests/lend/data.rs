@@ -24,14 +24,14 @@ async fn lender_deletes_the_data_of_one_workload_or_of_one_borrower() {
     }
 
     let running = ben.0.json(&["ps"]).await.unwrap();
-    let one = rows(&running).iter().find(|it| it["name"] == "one").unwrap();
+    let one = rows(&running).iter().find(|row| row["name"] == "one").unwrap();
     ben.run(&["release", text(one, "contract"), "--delete-data"]).await;
     let kept = ben.0.json(&["allocations", "--state", "kept"]).await.unwrap();
     assert!(rows(&kept).is_empty(), "{kept}");
 
     let stored = async || {
         let all = ben.0.json(&["ps", "--disk"]).await.unwrap();
-        Vec::from_iter(rows(&all).iter().map(|it| ["owner", "name", "state"].map(|field| text(it, field)).join(" ")))
+        Vec::from_iter(rows(&all).iter().map(|row| ["owner", "name", "state"].map(|field| text(row, field)).join(" ")))
     };
     let ended = ben.run(&["lend", "--stop", "--to", "mira"]).await;
     assert!(ended.contains("--to mira --delete-data"), "{ended}");

@@ -90,7 +90,7 @@ async fn storage_limit_on_a_member_covers_images_and_files_and_deletes_nothing()
     ask_until(|| async { leftovers(&id).is_empty().then_some(()) }).await;
     // The next run would take the image for the machine's own.
     let images = docker(&["images", "--format", "{{.Repository}}:{{.Tag}}"]).unwrap();
-    for image in images.lines().filter(|it| it.starts_with("library.internal/") && it.contains("limited")) {
+    for image in images.lines().filter(|line| line.starts_with("library.internal/") && line.contains("limited")) {
         docker(&["rmi", image]);
     }
 }

@@ -24,7 +24,7 @@ async fn campus(sandbox: &Sandbox) -> [Machine; 3] {
 
 async fn loans(machine: &Machine) -> Vec<String> {
     let all = machine.0.json(&["loans"]).await.unwrap();
-    rows(&all).iter().map(|it| ["direction", "partner", "state"].map(|field| text(it, field)).join(" ")).collect()
+    rows(&all).iter().map(|row| ["direction", "partner", "state"].map(|field| text(row, field)).join(" ")).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]

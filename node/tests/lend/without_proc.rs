@@ -17,7 +17,7 @@ fn without_proc(usual: &Sandbox) -> Option<Sandbox> {
     let script = usual.path().join("without-proc");
     symlink(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lend/without-proc"), &script).unwrap();
     symlink(env!("CARGO_BIN_EXE_tombolo"), usual.path().join("tombolo")).unwrap();
-    if !Command::new(&script).arg("--version").output().is_ok_and(|it| it.status.success()) {
+    if !Command::new(&script).arg("--version").output().is_ok_and(|output| output.status.success()) {
         support::skip("only root can hide /proc");
         return None;
     }

@@ -331,7 +331,7 @@ fn selector_contains_no_price() {
     let out =
         harness.handle(Input::Submit { ticket: Ticket(1), id: ID, intent: intent(&[("web", 1)]), contract: None });
     let Some(Effect::Rear(ToRear::LookUp { selector, origin, .. })) =
-        out.iter().find(|e| matches!(e, Effect::Rear(ToRear::LookUp { .. })))
+        out.iter().find(|effect| matches!(effect, Effect::Rear(ToRear::LookUp { .. })))
     else {
         panic!("expected a LookUp")
     };

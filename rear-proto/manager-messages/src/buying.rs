@@ -54,7 +54,7 @@ pub enum Site {
 impl SearchOptions {
     /// Returns whether a machine is reserved for another intent.
     pub fn avoids(&self, site: Site) -> bool {
-        self.reservation.is_some_and(|it| it.site == site)
+        self.reservation.is_some_and(|reservation| reservation.site == site)
     }
 }
 

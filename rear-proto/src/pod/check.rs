@@ -60,7 +60,7 @@ impl Pod {
 impl Container {
     fn check(&self, pod: &Pod) -> Checked {
         label("name", &self.name)?;
-        let is_known = |it: char| it.is_ascii_alphanumeric() || "._-/:@".contains(it);
+        let is_known = |c: char| c.is_ascii_alphanumeric() || "._-/:@".contains(c);
         if self.image.is_empty() || self.image.len() > MAX_WORD || !self.image.chars().all(is_known) {
             return Err("invalid image reference: use [REGISTRY/]NAME[:TAG][@DIGEST]".to_owned());
         }
@@ -96,7 +96,7 @@ impl Container {
 
     fn check_user(&self) -> Checked {
         let Some(user) = &self.user_name else { return Ok(()) };
-        let is_known = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
+        let is_known = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
         let is_name = |name: &str| (1..=MAX_LABEL).contains(&name.len()) && name.chars().all(is_known);
         if !user.splitn(2, ':').all(is_name) {
             return Err(format!("invalid user '{}': use USER or USER:GROUP", user.escape_debug()));
@@ -113,7 +113,8 @@ impl Container {
 
 impl Seed {
     fn check(&self, pod: &Pod) -> Checked {
-        let is_meant = |it: &Volume| it.name == self.volume && matches!(it.source, VolumeSource::Kept { .. });
+        let is_meant =
+            |volume: &Volume| volume.name == self.volume && matches!(volume.source, VolumeSource::Kept { .. });
         if !pod.volumes.iter().any(is_meant) {
             return Err(format!(
                 "there is no persistent volume '{}' to copy the initial files to",

@@ -141,24 +141,24 @@ pub struct Rate {
 }
 
 impl From<workload::Workload> for Workload {
-    fn from(it: workload::Workload) -> Self {
-        let workload::Workload { name, image, resources, ports, args, env, restart, wall, reach } = it;
+    fn from(workload: workload::Workload) -> Self {
+        let workload::Workload { name, image, resources, ports, args, env, restart, wall, reach } = workload;
         let ports = ports.into_iter().map(|workload::Port { name, port }| Port { name, port }).collect();
         Self { name, image: image.into(), resources: resources.into(), ports, args, env, restart, wall, reach }
     }
 }
 
 impl From<Workload> for workload::Workload {
-    fn from(it: Workload) -> Self {
-        let Workload { name, image, resources, ports, args, env, restart, wall, reach } = it;
+    fn from(workload: Workload) -> Self {
+        let Workload { name, image, resources, ports, args, env, restart, wall, reach } = workload;
         let ports = ports.into_iter().map(|Port { name, port }| workload::Port { name, port }).collect();
         Self { name, image: image.into(), resources: resources.into(), ports, args, env, restart, wall, reach }
     }
 }
 
 impl From<workload::Image> for Image {
-    fn from(it: workload::Image) -> Self {
-        match it {
+    fn from(image: workload::Image) -> Self {
+        match image {
             workload::Image::Wasm { digest, size } => Self::Wasm { digest, size },
             workload::Image::Oci(reference) => Self::Oci(reference),
             workload::Image::Pod(text) => Self::Pod(text),
@@ -171,8 +171,8 @@ impl From<workload::Image> for Image {
 }
 
 impl From<Image> for workload::Image {
-    fn from(it: Image) -> Self {
-        match it {
+    fn from(image: Image) -> Self {
+        match image {
             Image::Wasm { digest, size } => Self::Wasm { digest, size },
             Image::Oci(reference) => Self::Oci(reference),
             Image::Pod(text) => Self::Pod(text),
@@ -187,22 +187,22 @@ impl From<Image> for workload::Image {
 }
 
 impl From<kernel::Resources> for Resources {
-    fn from(it: kernel::Resources) -> Self {
-        let kernel::Resources { cpu, memory, pods, storage, gpu } = it;
+    fn from(resources: kernel::Resources) -> Self {
+        let kernel::Resources { cpu, memory, pods, storage, gpu } = resources;
         Self { cpu, memory, pods, storage, gpu }
     }
 }
 
 impl From<Resources> for kernel::Resources {
-    fn from(it: Resources) -> Self {
-        let Resources { cpu, memory, pods, storage, gpu } = it;
+    fn from(resources: Resources) -> Self {
+        let Resources { cpu, memory, pods, storage, gpu } = resources;
         Self { cpu, memory, pods, storage, gpu }
     }
 }
 
 impl From<workload::Status> for Status {
-    fn from(it: workload::Status) -> Self {
-        match it {
+    fn from(status: workload::Status) -> Self {
+        match status {
             workload::Status::Starting => Self::Starting,
             workload::Status::Running => Self::Running,
             workload::Status::Succeeded => Self::Succeeded,
@@ -214,8 +214,8 @@ impl From<workload::Status> for Status {
 }
 
 impl From<Status> for workload::Status {
-    fn from(it: Status) -> Self {
-        match it {
+    fn from(status: Status) -> Self {
+        match status {
             Status::Starting => Self::Starting,
             Status::Running => Self::Running,
             Status::Succeeded => Self::Succeeded,
@@ -227,29 +227,29 @@ impl From<Status> for workload::Status {
 }
 
 impl From<workload::LogLine> for LogLine {
-    fn from(it: workload::LogLine) -> Self {
-        let workload::LogLine { seq, stderr, text } = it;
+    fn from(line: workload::LogLine) -> Self {
+        let workload::LogLine { seq, stderr, text } = line;
         Self { seq, stderr, text }
     }
 }
 
 impl From<LogLine> for workload::LogLine {
-    fn from(it: LogLine) -> Self {
-        let LogLine { seq, stderr, text } = it;
+    fn from(line: LogLine) -> Self {
+        let LogLine { seq, stderr, text } = line;
         Self { seq, stderr, text }
     }
 }
 
 impl From<price::Rate> for Rate {
-    fn from(it: price::Rate) -> Self {
-        let price::Rate { amount, currency, period } = it;
+    fn from(rate: price::Rate) -> Self {
+        let price::Rate { amount, currency, period } = rate;
         Self { amount, currency, period }
     }
 }
 
 impl From<Rate> for price::Rate {
-    fn from(it: Rate) -> Self {
-        let Rate { amount, currency, period } = it;
+    fn from(rate: Rate) -> Self {
+        let Rate { amount, currency, period } = rate;
         Self { amount, currency, period }
     }
 }

@@ -37,26 +37,32 @@ fn missing_fields_get_defaults() {
 
 #[test]
 fn invalid_offers_are_refused_with_a_reason() {
-    refused(|o| o["characteristics"] = json!({}), "offer 'edge' is empty: every resource is zero");
-    refused(|o| o["characteristics"]["cpu"] = json!("-1"), "negative");
-    refused(|o| o["characteristics"]["cpus"] = json!("1"), "unknown field `cpus`");
-    refused(|o| o["characteristics"]["os"] = json!("linux"), "offer 'edge' is of kind K8Slice, which has no 'os'");
-    refused(|o| o["characteristics"]["runtimes"] = json!([]), "offer 'edge' doesn't specify a runtime");
-    refused(|o| o["policies"]["partitionable"]["min"]["cpu"] = json!(5), "cpu 5, which exceeds its total of 4");
-    refused(|o| o["policies"]["partitionable"]["step"]["gpu"] = json!(1), "gpu 1, which exceeds its total of 0");
+    refused(|offer| offer["characteristics"] = json!({}), "offer 'edge' is empty: every resource is zero");
+    refused(|offer| offer["characteristics"]["cpu"] = json!("-1"), "negative");
+    refused(|offer| offer["characteristics"]["cpus"] = json!("1"), "unknown field `cpus`");
     refused(
-        |o| o["policies"]["aggregatable"] = json!({"minCount": 3, "maxCount": 2}),
+        |offer| offer["characteristics"]["os"] = json!("linux"),
+        "offer 'edge' is of kind K8Slice, which has no 'os'",
+    );
+    refused(|offer| offer["characteristics"]["runtimes"] = json!([]), "offer 'edge' doesn't specify a runtime");
+    refused(|offer| offer["policies"]["partitionable"]["min"]["cpu"] = json!(5), "cpu 5, which exceeds its total of 4");
+    refused(
+        |offer| offer["policies"]["partitionable"]["step"]["gpu"] = json!(1),
+        "gpu 1, which exceeds its total of 0",
+    );
+    refused(
+        |offer| offer["policies"]["aggregatable"] = json!({"minCount": 3, "maxCount": 2}),
         "combine between 3 and 2 instances",
     );
-    refused(|o| o["price"]["currency"] = json!("euro"), "three capital letters");
-    refused(|o| o["price"]["amount"] = json!(-1), "amount of money");
-    refused(|o| o["price"]["priced"] = json!(["gpu"]), "none of the resources listed in 'priced'");
-    refused(|o| drop(o.as_object_mut().unwrap().remove("price")), "missing field `price`");
-    refused(|o| o["name"] = json!(""), "needs a name");
-    refused(|o| o["expiresIn"] = json!("0s"), "expires in 0s");
-    refused(|o| o["location"]["latitude"] = json!("95"), "not a number from -90 to 90");
-    refused(|o| o["surprise"] = json!(1), "unknown field `surprise`");
-    refused(|o| o["kind"] = json!("Service"), "which has no 'architecture'");
+    refused(|offer| offer["price"]["currency"] = json!("euro"), "three capital letters");
+    refused(|offer| offer["price"]["amount"] = json!(-1), "amount of money");
+    refused(|offer| offer["price"]["priced"] = json!(["gpu"]), "none of the resources listed in 'priced'");
+    refused(|offer| drop(offer.as_object_mut().unwrap().remove("price")), "missing field `price`");
+    refused(|offer| offer["name"] = json!(""), "needs a name");
+    refused(|offer| offer["expiresIn"] = json!("0s"), "expires in 0s");
+    refused(|offer| offer["location"]["latitude"] = json!("95"), "not a number from -90 to 90");
+    refused(|offer| offer["surprise"] = json!(1), "unknown field `surprise`");
+    refused(|offer| offer["kind"] = json!("Service"), "which has no 'architecture'");
 }
 
 #[test]
@@ -132,18 +138,18 @@ fn invalid_services_are_refused_with_a_reason() {
         let error = serde_json::from_value::<Offer>(text).unwrap_err().to_string();
         assert!(error.contains(sentence), "{error}");
     };
-    refused(|o| o["endpoints"] = json!([]), "needs 1 to 16 'endpoints'");
-    refused(|o| o["endpoints"][0]["port"] = json!(0), "invalid name or port in 'endpoints[0]'");
-    refused(|o| o["endpoints"][0]["to"] = json!("localhost"), "such as 127.0.0.1:5432");
+    refused(|offer| offer["endpoints"] = json!([]), "needs 1 to 16 'endpoints'");
+    refused(|offer| offer["endpoints"][0]["port"] = json!(0), "invalid name or port in 'endpoints[0]'");
+    refused(|offer| offer["endpoints"][0]["to"] = json!("localhost"), "such as 127.0.0.1:5432");
     refused(
-        |o| {
-            let again = o["endpoints"][0].clone();
-            o["endpoints"].as_array_mut().unwrap().push(again);
+        |offer| {
+            let again = offer["endpoints"][0].clone();
+            offer["endpoints"].as_array_mut().unwrap().push(again);
         },
         "repeats a name or port in 'endpoints[1]'",
     );
-    refused(|o| o["account"]["file"] = json!("shared.env"), "either 'create' or 'file' in 'account'");
-    refused(|o| o["account"]["create"] = json!(""), "invalid path in 'account'");
-    refused(|o| o["characteristics"]["seats"] = json!(0), "every resource is zero");
-    refused(|o| o["kind"] = json!("Sensor"), "which has no");
+    refused(|offer| offer["account"]["file"] = json!("shared.env"), "either 'create' or 'file' in 'account'");
+    refused(|offer| offer["account"]["create"] = json!(""), "invalid path in 'account'");
+    refused(|offer| offer["characteristics"]["seats"] = json!(0), "every resource is zero");
+    refused(|offer| offer["kind"] = json!("Sensor"), "which has no");
 }

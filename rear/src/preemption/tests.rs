@@ -45,7 +45,7 @@ prop_compose! {
 
 /// Splits the guests into those who leave for a cause, and all others.
 fn split(scene: &Scene, plan: &Plan, cause: NoticeCause) -> (Vec<Occupant>, Vec<Occupant>) {
-    scene.guests.iter().partition(|it| plan.notices.contains(&(it.id, cause)))
+    scene.guests.iter().partition(|guest| plan.notices.contains(&(guest.id, cause)))
 }
 
 proptest! {
@@ -55,7 +55,7 @@ proptest! {
         let (victims, others) = split(&scene, &plan, NoticeCause::Owner);
         let wanted = sum(scene.owners.iter().filter(|(id, _)| !plan.refused.contains(id)).map(|(_, part)| *part));
         let left = scene.room.checked_sub(&total(&others).saturating_add(&wanted))?;
-        prop_assert!(victims.iter().all(|it| left.holds(&it.part).is_err()));
+        prop_assert!(victims.iter().all(|victim| left.holds(&victim.part).is_err()));
         for (_, part) in scene.owners.iter().filter(|(id, _)| plan.refused.contains(id)) {
             prop_assert!(scene.room.holds(&wanted.saturating_add(part)).is_err());
         }
@@ -64,7 +64,7 @@ proptest! {
     #[test]
     fn a_repeated_plan_changes_nothing(mut scene in scene()) {
         let plan = scene.clone().plan();
-        scene.guests.retain(|it| plan.notices.iter().all(|(id, _)| *id != it.id));
+        scene.guests.retain(|guest| plan.notices.iter().all(|(id, _)| *id != guest.id));
         prop_assert_eq!(scene.plan(), Plan { notices: Vec::new(), ..plan });
     }
 
@@ -86,7 +86,7 @@ proptest! {
     #[test]
     fn slots_never_yield_in_vain(mut scene in scene()) {
         let yielding = scene.clone().plan().yielding;
-        for slot in scene.guests.iter_mut().filter(|it| yielding.contains(&it.id)) {
+        for slot in scene.guests.iter_mut().filter(|guest| yielding.contains(&guest.id)) {
             slot.activity = Activity::BetweenTasks;
         }
         prop_assert!(yielding.is_empty() || scene.plan().is_turn_settled);

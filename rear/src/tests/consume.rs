@@ -384,7 +384,8 @@ fn removed_node_gets_no_orders() {
     let key = placed_order(&n.handle(found(vec![candidate(2), candidate(3), candidate(4)]))).key;
     let search = n.manager.buyer().requests().get(&request(1)).unwrap().search.as_ref().unwrap();
     let first = search.current.as_ref().unwrap().seller.node;
-    let [gone, left] = [node(2), node(3), node(4)].into_iter().filter(|it| *it != first).collect::<Vec<_>>()[..] else {
+    let [gone, left] = [node(2), node(3), node(4)].into_iter().filter(|other| *other != first).collect::<Vec<_>>()[..]
+    else {
         panic!("expected two other candidates")
     };
     n.handle(Input::Manager(ToRear::MemberGone { node: gone, removed: true }));
@@ -556,6 +557,6 @@ fn a_search_that_others_will_follow_prefers_machines_and_names_its_cluster() {
     assert_eq!(first.seller.node, node(3));
     let key = placed_order(&n.handle(refused(first.key, Code::Unavailable, "full"))).key;
     n.handle(signed(key, 1));
-    let is_named = |it: &Effect| matches!(it, Effect::Orchestrator(ToOrchestrator::InCluster { cluster: named, .. }) if *named == cluster);
+    let is_named = |effect: &Effect| matches!(effect, Effect::Orchestrator(ToOrchestrator::InCluster { cluster: named, .. }) if *named == cluster);
     assert!(n.handle(peered(1)).iter().any(is_named));
 }

@@ -152,7 +152,7 @@ fn wanted_data_becomes_overdue_in_the_own_domain_and_under_a_free_loan() {
             cleared(&mut n, allocation(1), 1, is_wanted);
             let stays = is_told && is_wanted;
             assert_eq!(expiry(&mut n, WEEK.times(9)), (!stays).then_some(WEEK), "{customer:?}");
-            assert_eq!(n.manager.kept().any(|it| it.kept.unwrap().is_overdue()), stays);
+            assert_eq!(n.manager.kept().any(|allocation| allocation.kept.unwrap().is_overdue()), stays);
         }
     }
 }
@@ -252,14 +252,14 @@ fn without_an_offer_only_the_owner_of_data_gets_a_contract_and_no_storage() {
             Some(input) => n.handle(input),
             None => n.restart(),
         };
-        assert!(
-            out.iter().any(|it| matches!(it, Effect::Discovery(ToDiscovery::OwnChanged(it)) if Stub::of(it).is_some()))
-        );
+        assert!(out.iter().any(
+            |effect| matches!(effect, Effect::Discovery(ToDiscovery::OwnChanged(effect)) if Stub::of(effect).is_some())
+        ));
         check(&order(&mut n, allocation(1), &Customer::Foreign, part("1Gi")), "Denied(NotFound)");
         check(&order(&mut n, allocation(2), &Customer::Foreign, Resources::default()), "Denied(NotFound)");
         visit(&mut n);
         assert_eq!(n.manager.storage_limit(&allocation(1)), 0);
-        assert!(n.manager.living().all(|it| it.share().is_some()));
+        assert!(n.manager.living().all(|allocation| allocation.share().is_some()));
         close(&mut n, allocation(1), EndReason::Released);
         check(&n.handle(Input::Manager(ToRear::Cleared { allocation: allocation(1), left: None })), "OwnGone Freed");
     }
@@ -290,7 +290,7 @@ fn overdue_data_stays_so_until_its_owner_gives_it_up() {
         assert_eq!(visit(&mut n), WEEK);
         close(&mut n, allocation(1), EndReason::Released);
         cleared(&mut n, allocation(1), 1, is_wanted);
-        assert_eq!(n.manager.kept().any(|it| it.kept.unwrap().is_overdue()), is_wanted);
+        assert_eq!(n.manager.kept().any(|allocation| allocation.kept.unwrap().is_overdue()), is_wanted);
     }
     assert_eq!(expiry(&mut n, WEEK), Some(WEEK));
 }

@@ -79,8 +79,7 @@ fn the_only_device_passes_from_an_unused_sale_to_the_next_order() {
     n.sell(2, "0");
     assert_eq!(n.devices(1), "a", "an order that fits beside it displaces nothing");
     let out = n.handle(reserve(3, part("1"), "9EUR/h"));
-    let ends_first =
-        |it: &Effect| matches!(it, Effect::Contract(ToContract::Evict { allocation: of }) if *of == allocation(1));
+    let ends_first = |effect: &Effect| matches!(effect, Effect::Contract(ToContract::Evict { allocation: of }) if *of == allocation(1));
     assert!(out.iter().any(ends_first), "{out:?}");
     assert_eq!([n.devices(1), n.devices(3)], ["", "a"]);
 }
@@ -142,8 +141,7 @@ fn two_configured_offers_never_sell_one_device_twice() {
     n.config.offers.push(with_gpus("twin", &json!({})));
     n.restart();
     let out = n.handle(reserve(1, part("2"), "9EUR/h"));
-    let sold_out =
-        |it: &&Effect| matches!(it, Effect::Discovery(ToDiscovery::OwnChanged(it)) if it.available.gpu.is_zero());
+    let sold_out = |effect: &&Effect| matches!(effect, Effect::Discovery(ToDiscovery::OwnChanged(effect)) if effect.available.gpu.is_zero());
     assert_eq!(out.iter().filter(sold_out).count(), 2);
 }
 
@@ -156,10 +154,9 @@ fn memory_errors_end_the_contract_of_that_gpu_at_once() {
     devices[1].fault = Some(Fault::MemoryErrors);
     let out = n.handle(Input::Gpus(devices));
     check(&out, "Evict");
-    assert!(
-        out.iter()
-            .any(|it| matches!(it, Effect::Contract(ToContract::Evict { allocation: id }) if *id == allocation(2)))
-    );
+    assert!(out.iter().any(
+        |effect| matches!(effect, Effect::Contract(ToContract::Evict { allocation: id }) if *id == allocation(2))
+    ));
     n.handle(Input::Manager(ToRear::Close { allocation: allocation(2), reason: EndReason::Released }));
     assert_eq!(n.flavour().available.gpu, Quantity::ZERO);
     n.handle(Input::Gpus(two_cards()));
@@ -208,7 +205,8 @@ fn price_of_gpus_comes_on_top_and_survives_a_margin() {
 #[test]
 fn selectors_choose_by_the_facts_of_the_machine() {
     let flavour = machine(two_cards()).flavour();
-    let check = |text: &str| text.parse::<Selector>().unwrap().check(&flavour, None).err().map(|it| it.to_string());
+    let check =
+        |text: &str| text.parse::<Selector>().unwrap().check(&flavour, None).err().map(|mismatch| mismatch.to_string());
     assert_eq!(check("gpu>=1, gpu-memory>=24GB, gpu-model=l4, gpu-vendor=nvidia, gpu-share=whole"), None);
     assert_eq!(check("gpu-memory>=40Gi").unwrap(), "gpu-memory>=40Gi: it has 23034Mi");
     assert_eq!(check("gpu-compute>=8.0").unwrap(), "gpu-compute>=8.0: it has GPUs without a known gpu-compute");
@@ -241,7 +239,8 @@ fn renamed_device_is_not_sold_a_second_time() {
 fn unchecked_gpu_keeps_its_workloads_and_gets_no_others() {
     let mut n = machine(two_cards());
     n.sell(1, "1");
-    let unchecked: Vec<_> = two_cards().into_iter().map(|it| Device { fault: Some(Fault::Unchecked), ..it }).collect();
+    let unchecked: Vec<_> =
+        two_cards().into_iter().map(|card| Device { fault: Some(Fault::Unchecked), ..card }).collect();
     (0..5).for_each(|_| check(&n.handle(Input::Gpus(unchecked.clone())), ""));
     assert_eq!(n.flavour().available.gpu, Quantity::ZERO);
 }

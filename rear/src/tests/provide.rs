@@ -19,8 +19,9 @@ fn granted_capacity_is_subtracted_and_returned_exactly() {
     let out = n.handle(reserve(1, resources("1", "1Gi"), "0.2EUR/h"));
     check(&out, "FlavourReduced ReservedAtSeller Granted(0.2EUR/h)");
     assert_eq!(n.available(), "cpu 3, memory 7Gi");
-    let announced =
-        out.iter().any(|e| matches!(e, Effect::Discovery(ToDiscovery::OwnChanged(f)) if f.epoch > before.epoch));
+    let announced = out
+        .iter()
+        .any(|effect| matches!(effect, Effect::Discovery(ToDiscovery::OwnChanged(f)) if f.epoch > before.epoch));
     assert!(announced, "{out:?}");
     check(&n.handle(bind(1)), "");
     check(
@@ -99,7 +100,9 @@ fn repeats_change_nothing() {
     check(&again, "Granted(0.2EUR/h)");
     let epoch = |out: &[Effect]| {
         out.iter()
-            .find_map(|e| if let Effect::Contract(ToContract::Granted { epoch, .. }) = e { Some(*epoch) } else { None })
+            .find_map(|effect| {
+                if let Effect::Contract(ToContract::Granted { epoch, .. }) = effect { Some(*epoch) } else { None }
+            })
             .unwrap()
     };
     assert_eq!(epoch(&first), epoch(&again));
@@ -228,7 +231,10 @@ fn freed_allocations_are_shown_for_a_while() {
         n.handle(reserve(number, resources("1", "1Gi"), "1EUR/h"));
         n.handle(close(number));
     }
-    assert_eq!(n.manager.allocations().map(|a| a.id).collect::<Vec<_>>(), [allocation(4), allocation(5)]);
+    assert_eq!(
+        n.manager.allocations().map(|allocation| allocation.id).collect::<Vec<_>>(),
+        [allocation(4), allocation(5)]
+    );
 }
 
 #[test]

@@ -36,7 +36,12 @@ fn step() -> impl Strategy<Value = Step> {
 
 /// Reports that the workloads of all local allocations are gone.
 fn locals_gone(n: &mut Node) {
-    let locals: Vec<_> = n.manager.living().filter(|a| a.role.name() == "Local").map(|a| a.id).collect();
+    let locals: Vec<_> = n
+        .manager
+        .living()
+        .filter(|allocation| allocation.role.name() == "Local")
+        .map(|allocation| allocation.id)
+        .collect();
     for allocation in locals {
         n.handle(Input::Manager(ToRear::Cleared { allocation, left: None }));
     }

@@ -24,11 +24,19 @@ fn fit_price_latency_and_rating_all_count() {
     let mut n = Node::new(Config::default());
     for number in [2, 3] {
         let other = 5 - number;
-        first(&n, vec![with(other, |f| f.policies.partitionable = None), candidate(number)], number);
-        first(&n, vec![with(number, |f| f.price.amount = "0.4".parse().unwrap()), candidate(other)], number);
+        first(&n, vec![with(other, |flavour| flavour.policies.partitionable = None), candidate(number)], number);
+        first(
+            &n,
+            vec![with(number, |flavour| flavour.price.amount = "0.4".parse().unwrap()), candidate(other)],
+            number,
+        );
         // The same amount of money per day instead of per hour.
-        first(&n, vec![with(number, |f| f.price.period = rear_proto::price::Period::Day), candidate(other)], number);
-        first(&n, vec![with(number, |f| f.properties.latency_ms = Some(1)), candidate(other)], number);
+        first(
+            &n,
+            vec![with(number, |flavour| flavour.price.period = rear_proto::price::Period::Day), candidate(other)],
+            number,
+        );
+        first(&n, vec![with(number, |flavour| flavour.properties.latency_ms = Some(1)), candidate(other)], number);
     }
     n.handle(Input::Manager(ToRear::PeerObserved { peer: node(3), outcome: PeerOutcome::Failed }));
     first(&n, vec![candidate(2), candidate(3)], 2);
@@ -65,11 +73,13 @@ fn equal_candidates_are_ordered_differently_by_each_node() {
 fn paths_to_the_same_capacity_are_ranked_together() {
     let n = Node::new(Config::default());
     let origin = FlavourId([42; 16]);
-    let path = |number, amount: &str| with(number, |f| (f.origin, f.price.amount) = (origin, amount.parse().unwrap()));
-    let middle = with(4, |f| f.price.amount = "0.41".parse().unwrap());
+    let path = |number, amount: &str| {
+        with(number, |flavour| (flavour.origin, flavour.price.amount) = (origin, amount.parse().unwrap()))
+    };
+    let middle = with(4, |flavour| flavour.price.amount = "0.41".parse().unwrap());
     assert_eq!(ranked(&n, vec![path(2, "0.42"), middle.clone(), path(3, "0.4"), path(5, "0.44")]), [3, 2, 5, 4]);
     // With different origins, each is ranked on its own.
-    let alone = |number, amount: &str| with(number, |f| f.price.amount = amount.parse().unwrap());
+    let alone = |number, amount: &str| with(number, |flavour| flavour.price.amount = amount.parse().unwrap());
     assert_eq!(ranked(&n, vec![alone(2, "0.42"), middle, alone(3, "0.4"), alone(5, "0.44")]), [3, 4, 2, 5]);
 }
 
@@ -77,8 +87,10 @@ fn paths_to_the_same_capacity_are_ranked_together() {
 fn cheap_decoy_does_not_lift_an_expensive_offer() {
     let n = Node::new(Config::default());
     let origin = FlavourId([42; 16]);
-    let path = |number, amount: &str| with(number, |f| (f.origin, f.price.amount) = (origin, amount.parse().unwrap()));
-    let honest = with(4, |f| f.price.amount = "0.5".parse().unwrap());
+    let path = |number, amount: &str| {
+        with(number, |flavour| (flavour.origin, flavour.price.amount) = (origin, amount.parse().unwrap()))
+    };
+    let honest = with(4, |flavour| flavour.price.amount = "0.5".parse().unwrap());
     assert_eq!(ranked(&n, vec![path(2, "0.8"), path(5, "0.81"), honest, path(3, "0.1")]), [3, 4, 2, 5]);
 }
 
@@ -86,9 +98,9 @@ fn cheap_decoy_does_not_lift_an_expensive_offer() {
 fn own_capacity_shown_by_others_is_no_candidate() {
     let n = Node::offering();
     let own = n.manager.flavours().next().unwrap().origin;
-    assert!(ranked(&n, vec![with(2, |f| f.origin = own)]).is_empty());
-    assert!(ranked(&n, vec![with(2, |f| f.owner = ME)]).is_empty());
-    assert!(ranked(&n, vec![with(2, |f| f.provider.node = ME)]).is_empty());
+    assert!(ranked(&n, vec![with(2, |flavour| flavour.origin = own)]).is_empty());
+    assert!(ranked(&n, vec![with(2, |flavour| flavour.owner = ME)]).is_empty());
+    assert!(ranked(&n, vec![with(2, |flavour| flavour.provider.node = ME)]).is_empty());
 }
 
 #[test]
@@ -97,7 +109,7 @@ fn domain_filter_accepts_name_and_key() {
     let beta = DomainKey([8; 32]);
     let all = || {
         let beta = rear_proto::flavour::Domain { key: beta, name: "beta".to_owned() };
-        vec![candidate(2), with(3, |f| f.domain = beta)]
+        vec![candidate(2), with(3, |flavour| flavour.domain = beta)]
     };
     let wanted = |filter: &str| {
         let ranked = n.manager.rank(&format!("cpu>=1, {filter}").parse().unwrap(), all());
@@ -113,7 +125,7 @@ fn domain_filter_accepts_name_and_key() {
 #[test]
 fn candidates_without_a_match_are_left_out() {
     let n = Node::new(Config::default());
-    let full = with(2, |f| f.available = Resources::default());
+    let full = with(2, |flavour| flavour.available = Resources::default());
     assert!(ranked(&n, vec![full]).is_empty());
 }
 

@@ -77,7 +77,7 @@ fn repeats_change_nothing() {
     assert!(n.handle(forwarding(3)).is_empty());
     assert!(n.handle(forward(3)).is_empty());
     assert_eq!(
-        n.manager.living().map(|a| (a.role.name(), a.status)).collect::<Vec<_>>(),
+        n.manager.living().map(|allocation| (allocation.role.name(), allocation.status)).collect::<Vec<_>>(),
         [("Node", crate::Status::Inactive)]
     );
 }
@@ -125,7 +125,7 @@ fn operator_can_evict_a_relayed_contract() {
         n.handle(Input::Manager(ToRear::Bind { allocation: allocation(1), contract: contract(2) }));
         let out = n.handle(Input::OperatorRelease { ticket: Ticket(4), id, deletes_data: false });
         assert!(
-            matches!(out[..], [Effect::Contract(ToContract::Evict { allocation: it })] if it == allocation(1)),
+            matches!(out[..], [Effect::Contract(ToContract::Evict { allocation: evicted })] if evicted == allocation(1)),
             "{out:?}"
         );
         check(&n.handle(close(1)), "Freed Ok(Released)");

@@ -34,7 +34,9 @@ fn granted_capacity_stays_allocated_after_a_restart() {
     n.handle(Input::Manager(ToRear::Peered { allocation: allocation(1), trace: Trace::None, data: None }));
     let epoch = n.manager.flavours().next().unwrap().epoch;
     let out = n.restart();
-    assert!(out.iter().any(|e| matches!(e, Effect::Discovery(ToDiscovery::OwnChanged(f)) if f.epoch > epoch)));
+    assert!(
+        out.iter().any(|effect| matches!(effect, Effect::Discovery(ToDiscovery::OwnChanged(f)) if f.epoch > epoch))
+    );
     assert_eq!((n.statuses(), n.available().as_str()), (vec!["Node Inactive".to_owned()], "cpu 3, memory 7Gi"));
     check(
         &n.handle(Input::Manager(ToRear::Peered { allocation: allocation(1), trace: Trace::Served(1), data: None })),

@@ -159,7 +159,7 @@ fn a_deletion_that_finds_no_room_orders_an_empty_partition() {
 fn budgets(n: &mut Node, message: ToRear) -> Vec<(u8, Option<(u64, u64)>)> {
     let budget = |effect| match effect {
         Effect::Vfabric(ToVfabric::Budget { allocation, budget }) => {
-            Some((allocation.0[0], budget.map(|it| (it.limit / GIB, it.stopped / GIB))))
+            Some((allocation.0[0], budget.map(|budget| (budget.limit / GIB, budget.stopped / GIB))))
         }
         _ => None,
     };

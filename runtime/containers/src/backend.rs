@@ -143,7 +143,12 @@ impl Backend for Containers {
 
     async fn with_data(&self) -> Result<BTreeSet<String>, BackendError> {
         let mut admission = self.engine.admission.subscribe();
-        drop(self.reports.closing.run_until_cancelled(admission.wait_for(|it| *it > Admission::None)).await);
+        drop(
+            self.reports
+                .closing
+                .run_until_cancelled(admission.wait_for(|admission| *admission > Admission::None))
+                .await,
+        );
         let pods = self.engine.pods().await.map_err(failure)?;
         Ok(pods.into_iter().filter(|(_, parts)| parts.has_data()).map(|(id, _)| id).collect())
     }

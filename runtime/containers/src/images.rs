@@ -356,7 +356,8 @@ impl Images {
         // Until a pull has ended, the list doesn't know the owner of its image.
         let is_arriving = customer.is_none() && self.turn_of(image).await.try_lock().is_err();
         let pulled = self.pulled.lock().await;
-        let is_stale = pulled.get(&listed_name(image)).is_some_and(|it| it.is_stale && it.ids.contains(&found.id));
+        let is_stale =
+            pulled.get(&listed_name(image)).is_some_and(|image| image.is_stale && image.ids.contains(&found.id));
         Ok((!is_arriving && !is_stale && retention::permits(&pulled, &found.id, customer)).then_some(found))
     }
 
@@ -498,9 +499,13 @@ impl From<ImageInspect> for Image {
             architecture: found.architecture.unwrap_or_default(),
             is_root,
             user,
-            check: config.healthcheck.and_then(|it| {
-                let check =
-                    HealthCheck { test: it.test, interval: it.interval, timeout: it.timeout, retries: it.retries };
+            check: config.healthcheck.and_then(|healthcheck| {
+                let check = HealthCheck {
+                    test: healthcheck.test,
+                    interval: healthcheck.interval,
+                    timeout: healthcheck.timeout,
+                    retries: healthcheck.retries,
+                };
                 check.probe(config.shell)
             }),
             volumes: BTreeSet::from_iter(config.volumes.unwrap_or_default()),

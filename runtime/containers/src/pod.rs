@@ -165,7 +165,11 @@ impl Workload {
 
     /// Returns the names of these volumes in the engine.
     pub(super) fn volume_names(&self, is_wanted: impl Fn(&PlannedVolume) -> bool) -> Vec<String> {
-        self.planned().iter().filter(|it| is_wanted(it)).map(|it| self.engine.volume(&self.spec.id, it)).collect()
+        self.planned()
+            .iter()
+            .filter(|volume| is_wanted(volume))
+            .map(|volume| self.engine.volume(&self.spec.id, volume))
+            .collect()
     }
 
     /// Returns what it has in the engine. A volume that has once been persistent stays so.

@@ -164,7 +164,8 @@ impl Trial {
 async fn clean(driver: &Containers, workspace: &Workspace) -> Result<(), Error> {
     let _ = driver.stop(&workspace.id, Duration::ZERO, ContainerFiles::Remove).await;
     let abandoned = workspace.abandoned();
-    let is_over = |id: &str| id == workspace.id || abandoned.iter().any(|it| it.id == id) || workspace.has_outlived(id);
+    let is_over =
+        |id: &str| id == workspace.id || abandoned.iter().any(|other| other.id == id) || workspace.has_outlived(id);
     driver.engine.remove_leftovers(is_over).await?;
     abandoned.into_iter().for_each(Workspace::remove);
     Ok(())

@@ -35,7 +35,7 @@ impl Engine {
             .inspect(name)
             .await
             .ok()
-            .filter(|it| it.state.as_ref().is_some_and(|it| it.running == Some(true)))?
+            .filter(|container| container.state.as_ref().is_some_and(|state| state.running == Some(true)))?
             .id?;
         tokio::task::spawn_blocking(move || cgroups::usage(&id)).await.ok()?
     }

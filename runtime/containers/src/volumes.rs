@@ -269,8 +269,8 @@ impl Volumes {
 
     /// Returns the paths, contents and permissions of files, within the limit for all volumes.
     fn read(&self, spec: &PodSpec, files: &[File]) -> Result<Files, String> {
-        let prepared = self.0.iter().flat_map(|volume| &volume.preparation).flat_map(|it| &it.files);
-        let seeds = self.0.iter().flat_map(|volume| &volume.seed).flat_map(|it| &it.files);
+        let prepared = self.0.iter().flat_map(|volume| &volume.preparation).flat_map(|preparation| &preparation.files);
+        let seeds = self.0.iter().flat_map(|volume| &volume.seed).flat_map(|seed| &seed.files);
         let mut bytes: usize = prepared.chain(seeds).map(|(_, content, _)| content.len()).sum();
         let mut read = Vec::new();
         for file in files {

@@ -72,7 +72,7 @@ pub fn outside_name(entry: &str) -> Option<Name> {
         Some((host, port)) => (host, Some(port.parse().ok()?)),
         None => (entry, None),
     };
-    let is_name = host.contains(|it: char| it.is_ascii_alphabetic()) && !host.contains(['*', ':', '[']);
+    let is_name = host.contains(|c: char| c.is_ascii_alphabetic()) && !host.contains(['*', ':', '[']);
     let ports = port.map_or_else(|| WEB_PORTS.to_vec(), |port| vec![port]);
     let ports = ports.into_iter().map(|port| NamedPort { port, is_ready: true }).collect();
     (is_name || is_pattern(host)).then(|| Name { forms: vec![host.trim_end_matches('.').to_owned()], ports })
@@ -183,7 +183,7 @@ mod tests {
     #[test]
     fn only_names_and_patterns_of_hosts_get_an_address() {
         let ports =
-            |entry: &str| outside_name(entry).map(|name| name.ports.iter().map(|it| it.port).collect::<Vec<_>>());
+            |entry: &str| outside_name(entry).map(|name| name.ports.iter().map(|port| port.port).collect::<Vec<_>>());
         assert_eq!(ports("example.org"), Some(vec![80, 443]));
         assert_eq!(ports("example.org:5432"), Some(vec![5432]));
         assert_eq!((ports("*.example.org"), ports("*:443")), (Some(vec![80, 443]), Some(vec![443])));

@@ -30,7 +30,7 @@ pub fn is_name(text: &str) -> bool {
         !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
     };
     let last = text.rsplit('.').next().unwrap_or_default();
-    text.len() <= MAX_NAME && text.split('.').all(is_label) && last.starts_with(|it: char| it.is_ascii_alphabetic())
+    text.len() <= MAX_NAME && text.split('.').all(is_label) && last.starts_with(|c: char| c.is_ascii_alphabetic())
 }
 
 /// Returns whether a text in small letters can name a host of the internet.

@@ -124,7 +124,10 @@ pub(crate) fn read(folders: &[PathBuf]) -> (Vec<NamedGpu>, Vec<Problem>) {
                 continue;
             }
         };
-        for path in paths.iter().filter(|path| path.extension().is_some_and(|it| it == "yaml" || it == "json")) {
+        for path in paths
+            .iter()
+            .filter(|path| path.extension().is_some_and(|extension| extension == "yaml" || extension == "json"))
+        {
             match parse(path) {
                 Ok(file) if file.vendor().is_some() && file.devices.is_empty() => {
                     unreadable(path, "it lists no devices".to_owned())
@@ -139,7 +142,7 @@ pub(crate) fn read(folders: &[PathBuf]) -> (Vec<NamedGpu>, Vec<Problem>) {
 
 fn parse(path: &Path) -> Result<File, String> {
     let text = fs::read_to_string(path).map_err(|error| error.to_string())?;
-    if path.extension().is_some_and(|it| it == "json") {
+    if path.extension().is_some_and(|extension| extension == "json") {
         return serde_json::from_str(&text).map_err(|error| error.to_string());
     }
     serde_saphyr::from_str(&text).map_err(|error| error.to_string().lines().next().unwrap_or_default().to_owned())

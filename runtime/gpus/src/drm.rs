@@ -60,7 +60,7 @@ fn card(number: u32, folder: &Path) -> Option<Card> {
         usage: GpuUsage {
             busy_percent: value(&folder.join("gpu_busy_percent")),
             memory_used: value(&folder.join("mem_info_vram_used")),
-            celsius: millidegrees.and_then(|it| u16::try_from(it / 1000).ok()),
+            celsius: millidegrees.and_then(|millidegrees| u16::try_from(millidegrees / 1000).ok()),
         },
     })
 }

@@ -68,7 +68,7 @@ impl Sources {
         }
         let found = smi::processes(&self.nvidia_smi).await.unwrap_or_default();
         let on_device = |(names, id, memory): ([String; 3], _, _)| {
-            Some(Process { device: devices.iter().find(|it| it.is_among(&names))?.name.clone(), id, memory })
+            Some(Process { device: devices.iter().find(|device| device.is_among(&names))?.name.clone(), id, memory })
         };
         found.into_iter().filter_map(on_device).collect()
     }
@@ -77,14 +77,15 @@ impl Sources {
     pub fn survey(&self) -> BoxFuture<'_, Survey> {
         Box::pin(async move {
             let (named, mut problems) = cdi::read(&self.cdi);
-            let (of_nvidia, others): (Vec<_>, Vec<_>) = named.iter().partition(|it| it.vendor == Vendor::Nvidia);
+            let (of_nvidia, others): (Vec<_>, Vec<_>) =
+                named.iter().partition(|device| device.vendor == Vendor::Nvidia);
             let mut devices = nvidia::devices(self, &of_nvidia).await;
             let cards = drm::cards(&self.root);
             devices.extend(others.into_iter().map(|named| drm::device(named, &cards)));
             let present = cards.iter().filter(|card| !card.is_integrated).map(|card| card.vendor);
             let present: BTreeSet<_> =
                 present.chain(nvidia::has_driver(&self.root).then_some(Vendor::Nvidia)).collect();
-            let unnamed = present.into_iter().filter(|vendor| named.iter().all(|it| it.vendor != *vendor));
+            let unnamed = present.into_iter().filter(|vendor| named.iter().all(|device| device.vendor != *vendor));
             problems.extend(unnamed.map(Problem::NoCdiFile));
             Survey { devices, problems }
         })
@@ -95,7 +96,7 @@ impl Survey {
     /// Fills gaps from an earlier survey: a driver that no longer answers changes no card, and heals none.
     pub fn remember(&mut self, earlier: &[Device]) {
         for Device { name, description: now, usage, fault, .. } in &mut self.devices {
-            let Some(known) = earlier.iter().find(|it| it.name == *name) else { continue };
+            let Some(known) = earlier.iter().find(|device| device.name == *name) else { continue };
             let before = known.description.clone();
             if now.memory.is_none() && before.memory.is_some() {
                 *fault = fault.or(known.fault).or(Some(Fault::Unchecked));
@@ -112,7 +113,8 @@ impl Survey {
 
 /// Returns the groups that a container's user needs to open these devices of the CDI files in `folders`.
 pub fn groups(folders: &[PathBuf], devices: &[String]) -> BTreeSet<u32> {
-    let is_meant = |gpu: &cdi::NamedGpu| gpu.aliases.iter().chain([&gpu.full_name()]).any(|it| devices.contains(it));
+    let is_meant =
+        |gpu: &cdi::NamedGpu| gpu.aliases.iter().chain([&gpu.full_name()]).any(|alias| devices.contains(alias));
     cdi::read(folders).0.into_iter().filter(is_meant).flat_map(|gpu| gpu.groups).collect()
 }
 

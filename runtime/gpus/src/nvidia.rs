@@ -48,7 +48,7 @@ pub(crate) async fn devices(sources: &Sources, named: &[&NamedGpu]) -> Vec<Devic
         uuids.extend(named.iter().map(|gpu| gpu.name.as_str()).filter(|name| name.starts_with("GPU-")));
     }
     let program =
-        Some(sources.root.join(WSL_PROGRAM)).filter(|it| it.exists()).unwrap_or_else(|| sources.nvidia_smi.clone());
+        Some(sources.root.join(WSL_PROGRAM)).filter(|path| path.exists()).unwrap_or_else(|| sources.nvidia_smi.clone());
     let mut working = smi::cards(&program, &uuids).await;
     for card in working.iter_mut().flatten().filter(|card| card.shares_memory) {
         card.description.memory = machine_memory(&sources.root);

@@ -73,7 +73,7 @@ impl Machine {
 }
 
 fn lines(survey: &Survey) -> Vec<String> {
-    survey.devices.iter().map(|it| format!("{}: {}", it.name, it.description.counted(1))).collect()
+    survey.devices.iter().map(|device| format!("{}: {}", device.name, device.description.counted(1))).collect()
 }
 
 #[tokio::test]
@@ -165,7 +165,7 @@ devices:
         "nvidia.com/gpu=0:1: 1 × NVIDIA A100-SXM4-40GB MIG 1g.5gb, 5 GiB",
     ];
     assert_eq!(lines(&survey), expected);
-    assert!(survey.devices.iter().all(|it| it.description.share == Share::Mig && it.fault.is_none()));
+    assert!(survey.devices.iter().all(|device| device.description.share == Share::Mig && device.fault.is_none()));
 }
 
 #[tokio::test]

@@ -50,7 +50,10 @@ pub(super) struct Request {
 impl Request {
     /// Returns the requests that count, given the uids of Liqo's pods that contracts cover.
     fn beside(&self, sold: &BTreeSet<String>) -> &Self {
-        self.if_sold.as_deref().filter(|it| it.sold.as_ref().is_some_and(|uid| sold.contains(uid))).unwrap_or(self)
+        self.if_sold
+            .as_deref()
+            .filter(|machine| machine.sold.as_ref().is_some_and(|uid| sold.contains(uid)))
+            .unwrap_or(self)
     }
 }
 
@@ -108,7 +111,8 @@ pub(super) async fn follow(cluster: Arc<Cluster>, mut devices: watch::Receiver<O
         }
         if let Some(devices) = devices.borrow().as_ref().filter(|_| has_pods && has_nodes) {
             let liqo = liqo.borrow();
-            let free = free(&known, requests.values().map(|it| it.beside(&liqo.sold)), &cluster.overhead, devices);
+            let free =
+                free(&known, requests.values().map(|request| request.beside(&liqo.sold)), &cluster.overhead, devices);
             cluster.machines.send_if_modified(|last| {
                 let is_new = last.as_ref() != Some(&free);
                 *last = Some(free);

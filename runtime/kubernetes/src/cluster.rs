@@ -340,10 +340,10 @@ async fn overhead(client: &Client, name: &str) -> Result<Resources, String> {
 /// Returns a name that the cluster accepts. Different names stay different.
 fn object_name(name: &str) -> String {
     let plain: String =
-        name.chars().map(|it| if it.is_ascii_alphanumeric() { it.to_ascii_lowercase() } else { '-' }).collect();
+        name.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' }).collect();
     let plain = plain.trim_matches('-');
     // Names of Services, which append to it, must not start with a digit.
-    let has_letter = plain.starts_with(|it: char| it.is_ascii_lowercase());
+    let has_letter = plain.starts_with(|c: char| c.is_ascii_lowercase());
     if plain == name && has_letter && name.len() <= MAX_NAME {
         return name.to_owned();
     }
@@ -361,8 +361,8 @@ mod tests {
         let changed = ["Web_1", "web_1", "-", "3scale", &"x".repeat(80)].map(object_name);
         for name in &changed {
             assert!(name.len() <= MAX_NAME, "{name}");
-            assert!(name.starts_with(|it: char| it.is_ascii_lowercase()), "{name}");
-            assert!(name.chars().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '-'), "{name}");
+            assert!(name.starts_with(|c: char| c.is_ascii_lowercase()), "{name}");
+            assert!(name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-'), "{name}");
         }
         assert_ne!(changed[0], changed[1]);
     }

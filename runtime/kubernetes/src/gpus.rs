@@ -89,7 +89,7 @@ pub(super) fn of_machine(status: &NodeStatus, labels: &BTreeMap<String, String>)
     };
     let mut pools: Vec<_> = names.iter().map(pool).collect();
     pools.sort_by_key(|pool| !pool.resource.ends_with("/gpu"));
-    let has_pool = |found: &UnusableGpus| pools.iter().any(|it| it.description.vendor == found.description.vendor);
+    let has_pool = |found: &UnusableGpus| pools.iter().any(|pool| pool.description.vendor == found.description.vendor);
     let unusable = labels.announced().filter(|found| !has_pool(found)).collect();
     (pools, unusable)
 }

@@ -53,7 +53,7 @@ impl Objects {
         let mut objects = Self::default();
         let mut values = BTreeMap::new();
         let mut containers = |list: &[Container]| {
-            let made = list.iter().map(|it| container(spec, (it, images.of(it)), name, version, &mut values));
+            let made = list.iter().map(|asked| container(spec, (asked, images.of(asked)), name, version, &mut values));
             made.collect::<Result<Vec<_>, _>>()
         };
         let mut init = containers(&spec.pod.init_containers)?;
@@ -80,7 +80,10 @@ impl Objects {
                     .limits
                     .wall
                     .map(|wall| i64::try_from(wall.as_secs()).unwrap_or(i64::MAX).max(1)),
-                termination_grace_period_seconds: spec.pod.grace().and_then(|it| it.to_std().as_secs().try_into().ok()),
+                termination_grace_period_seconds: spec
+                    .pod
+                    .grace()
+                    .and_then(|grace| grace.to_std().as_secs().try_into().ok()),
                 hostname: Some(spec.hostname()),
                 share_process_namespace: spec.pod.share_processes.then_some(true),
                 host_aliases: Some(resolution.hosts).filter(|hosts| !hosts.is_empty()),
@@ -118,7 +121,7 @@ impl Objects {
             docker_resolver::add(pod, spec, image, &resolution.name_server);
         }
         let disk = spec.storage_share().max(LEAST_DISK).saturating_add(program::install(pod, program)?);
-        if let Some(first) = pod.containers.first_mut().and_then(|it| it.resources.as_mut()) {
+        if let Some(first) = pod.containers.first_mut().and_then(|container| container.resources.as_mut()) {
             // The kubelet adds the limits of all containers up to that of the pod.
             first.limits.get_or_insert_default().insert("ephemeral-storage".to_owned(), quantity(disk));
         }
@@ -146,7 +149,9 @@ pub(super) fn shorten_grace(pod: &mut PodObjectSpec, seconds: i64) {
         if seconds == 0 {
             container.lifecycle = None;
         }
-        if let Some(sleep) = container.lifecycle.as_mut().and_then(|it| it.pre_stop.as_mut()?.sleep.as_mut()) {
+        if let Some(sleep) =
+            container.lifecycle.as_mut().and_then(|lifecycle| lifecycle.pre_stop.as_mut()?.sleep.as_mut())
+        {
             sleep.seconds = sleep.seconds.min(seconds);
         }
     }

@@ -91,7 +91,7 @@ impl ApiServer {
         let others = self.list(&format!("{NAMESPACES}/{namespace}/{kind}"));
         for quota in self.list(&format!("{NAMESPACES}/{namespace}/resourcequotas")) {
             for (resource, most) in quota["spec"]["hard"].as_object().into_iter().flatten() {
-                let all = others.iter().chain([object]).map(|it| usage(it, resource));
+                let all = others.iter().chain([object]).map(|other| usage(other, resource));
                 if all.fold(Quantity::ZERO, Quantity::saturating_add) > amount(most) {
                     return Err(Refusal(403, format!("exceeded quota: {namespace}, limited: {resource}={most}")));
                 }
@@ -127,11 +127,11 @@ pub(crate) fn total(pod: &Value, part: &str, resource: &str) -> Quantity {
 /// Returns whether an object of a kind may have a name.
 fn is_valid(kind: &str, name: &str) -> bool {
     let is_label = |text: &str| {
-        let has_letters = text.chars().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '-');
+        let has_letters = text.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
         has_letters && !text.is_empty() && text.trim_matches('-') == text
     };
     match kind {
-        "services" => is_label(name) && name.len() <= 63 && name.starts_with(|it: char| it.is_ascii_lowercase()),
+        "services" => is_label(name) && name.len() <= 63 && name.starts_with(|c: char| c.is_ascii_lowercase()),
         "namespaces" => is_label(name) && name.len() <= 63,
         _ => name.split('.').all(is_label) && name.len() <= 253,
     }

@@ -159,7 +159,7 @@ impl ApiServer {
         let (head, body) = request.into_parts();
         let method = head.method.clone();
         let path = head.uri.path().to_owned();
-        let kind = head.headers.get(CONTENT_TYPE).map(|it| it.to_str().unwrap().to_owned()).unwrap_or_default();
+        let kind = head.headers.get(CONTENT_TYPE).map(|header| header.to_str().unwrap().to_owned()).unwrap_or_default();
         self.calls.send_modify(|calls| calls.push(format!("{method} {}", head.uri)));
         let fault = self.faults.lock()(&format!("{method} {path}"));
         match fault {

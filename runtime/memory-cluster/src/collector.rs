@@ -18,14 +18,15 @@ pub async fn run(api: Arc<ApiServer>) {
         for (path, object) in &all {
             let is_deleted = !object["metadata"]["deletionTimestamp"].is_null();
             let namespace = names(path).0.and_then(|name| all.get(&format!("{NAMESPACES}/{name}")));
-            let is_evicted = namespace.is_some_and(|it| !it["metadata"]["deletionTimestamp"].is_null());
+            let is_evicted = namespace.is_some_and(|namespace| !namespace["metadata"]["deletionTimestamp"].is_null());
             let owners: Vec<_> = items(&object["metadata"]["ownerReferences"]).map(|owner| &owner["uid"]).collect();
-            let is_orphan = !owners.is_empty() && !all.values().any(|it| owners.contains(&&it["metadata"]["uid"]));
+            let is_orphan =
+                !owners.is_empty() && !all.values().any(|object| owners.contains(&&object["metadata"]["uid"]));
             if !is_deleted && (is_evicted || is_orphan) {
                 api.delete(path, &json!({})).unwrap();
             }
             let name = path.strip_prefix(NAMESPACES).and_then(|name| name.strip_prefix('/'));
-            let is_empty = |name: &str| !name.contains('/') && !all.keys().any(|it| names(it).0 == Some(name));
+            let is_empty = |name: &str| !name.contains('/') && !all.keys().any(|key| names(key).0 == Some(name));
             if is_deleted && name.is_some_and(is_empty) {
                 api.edit(path, |namespace| namespace["spec"]["finalizers"] = json!([]));
             }

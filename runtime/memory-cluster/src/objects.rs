@@ -134,7 +134,7 @@ impl Objects {
             patch.pointer_mut("/status/conditions").and_then(Value::as_array_mut).filter(|_| is_strategic)
         {
             let known = object["status"]["conditions"].as_array().cloned().unwrap_or_default();
-            let stays = |known: &Value| !changed.iter().any(|it| it["type"] == known["type"]);
+            let stays = |known: &Value| !changed.iter().any(|condition| condition["type"] == known["type"]);
             let staying: Vec<_> = known.into_iter().filter(stays).collect();
             changed.extend(staying);
         }
@@ -227,7 +227,7 @@ impl Change {
 
 /// Returns whether a pod or a node is ready.
 pub fn is_ready(object: &Value) -> bool {
-    items(&object["status"]["conditions"]).any(|it| it["type"] == "Ready" && it["status"] == "True")
+    items(&object["status"]["conditions"]).any(|item| item["type"] == "Ready" && item["status"] == "True")
 }
 
 /// Returns whether a pod has ended for good.

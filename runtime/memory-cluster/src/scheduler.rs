@@ -51,7 +51,7 @@ pub fn fits(pod: &Value, node: &Value, others: &[&Value]) -> bool {
         let requests = others.iter().chain([&pod]).map(|pod| total(pod, "requests", resource));
         requests.fold(Quantity::ZERO, Quantity::saturating_add) <= amount(&node["status"]["allocatable"][resource])
     });
-    let is_tolerated = |taint: &Value| items(&spec["tolerations"]).any(|it| it["key"] == taint["key"]);
+    let is_tolerated = |taint: &Value| items(&spec["tolerations"]).any(|item| item["key"] == taint["key"]);
     let mut selector = spec["nodeSelector"].as_object().into_iter().flatten();
     let required = &spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
     let is_named = |rule: &Value| items(&rule["values"]).any(|name| *name == node["metadata"]["name"]);
@@ -59,7 +59,7 @@ pub fn fits(pod: &Value, node: &Value, others: &[&Value]) -> bool {
         && items(&node["spec"]["taints"]).all(is_tolerated)
         && selector.all(|(label, value)| node["metadata"]["labels"][label] == *value)
         && (required.is_null()
-            || items(&required["nodeSelectorTerms"]).any(|it| items(&it["matchFields"]).all(is_named)))
+            || items(&required["nodeSelectorTerms"]).any(|item| items(&item["matchFields"]).all(is_named)))
 }
 
 fn admits(api: &ApiServer, node: &Value, pod: &Value, fits: Filter) -> bool {

@@ -10,8 +10,9 @@ pub const SINGLE_FILE: &str = "file";
 /// Returns the names of the volumes that consist of one file, which containers mount on its own and want to write.
 pub fn written_files(pod: &Pod) -> BTreeSet<&str> {
     let is_written = |volume: &&Volume| {
-        let mounts = || pod.all_containers().flat_map(|it| &it.mounts).filter(|mount| mount.volume == volume.name);
-        matches!(&volume.source, VolumeSource::Files { files } if files.iter().map(|it| &it.path).eq([SINGLE_FILE]))
+        let mounts =
+            || pod.all_containers().flat_map(|container| &container.mounts).filter(|mount| mount.volume == volume.name);
+        matches!(&volume.source, VolumeSource::Files { files } if files.iter().map(|file| &file.path).eq([SINGLE_FILE]))
             && mounts().all(|mount| mount.sub_path.as_deref() == Some(SINGLE_FILE))
             && mounts().any(|mount| !mount.read_only)
     };

@@ -183,7 +183,7 @@ mod tests {
         for (folder, name) in [("/data/in", "in/a"), ("/srv", "srv/a")] {
             let bytes = rewritten(folder, &bytes).unwrap();
             let mut archive = tar::Archive::new(bytes.as_slice());
-            let headers: Vec<_> = archive.entries().unwrap().map(|it| it.unwrap().header().clone()).collect();
+            let headers: Vec<_> = archive.entries().unwrap().map(|entry| entry.unwrap().header().clone()).collect();
             let [file] = &headers[..] else { panic!("{headers:?}") };
             assert_eq!(file.path().unwrap(), Path::new(name));
             let user = file.uid().unwrap();

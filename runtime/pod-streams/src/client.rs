@@ -116,7 +116,8 @@ fn end_of(status: &[u8]) -> End {
         return End::Exited(0);
     }
     let mut causes = status["details"]["causes"].as_array().into_iter().flatten();
-    let code = causes.find(|cause| cause["reason"] == "ExitCode").and_then(|it| it["message"].as_str()?.parse().ok());
+    let code =
+        causes.find(|cause| cause["reason"] == "ExitCode").and_then(|cause| cause["message"].as_str()?.parse().ok());
     let reason = || status["message"].as_str().unwrap_or("the provider sent an invalid status").to_owned();
     code.map_or_else(|| End::Refused(reason()), End::Exited)
 }

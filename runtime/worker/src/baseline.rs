@@ -80,8 +80,9 @@ impl Baseline {
 
     /// Returns whether a server of the setup may rely on a path.
     pub(crate) fn concerns_server(&self, path: &Path) -> bool {
-        let is_of_setup =
-            |path: &Path| self.after_setup.as_ref().is_some_and(|it| it.has(path)) && !self.before_setup.has(path);
+        let is_of_setup = |path: &Path| {
+            self.after_setup.as_ref().is_some_and(|snapshot| snapshot.has(path)) && !self.before_setup.has(path)
+        };
         self.servers.is_some() && path.ancestors().any(is_of_setup)
     }
 

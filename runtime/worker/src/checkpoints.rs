@@ -62,12 +62,16 @@ impl History {
         }
         self.behind += 1;
         if self.behind < OVERDUE
-            && self.seen.iter().any(|(name, it)| has_shrunk(&self.packed, name, it.size) && is_open(name))
+            && self.seen.iter().any(|(name, stamp)| has_shrunk(&self.packed, name, stamp.size) && is_open(name))
         {
             return None;
         }
         let changed_since = |earlier: &Listing| -> Vec<_> {
-            self.seen.iter().filter(|(name, stamp)| earlier.get(*name) != Some(stamp)).map(|it| it.0.clone()).collect()
+            self.seen
+                .iter()
+                .filter(|(name, stamp)| earlier.get(*name) != Some(stamp))
+                .map(|entry| entry.0.clone())
+                .collect()
         };
         let is_log = |name: &PathBuf| {
             before
@@ -92,7 +96,7 @@ pub(crate) fn watch(shared: &Shared) {
     let mut history = History::default();
     while !shared.state.lock().has_ended {
         thread::sleep(INTERVAL);
-        let is_wanted = |it: &Running| it.is_saving && it.checkpoint.is_none();
+        let is_wanted = |running: &Running| running.is_saving && running.checkpoint.is_none();
         let Some(running) = shared.state.lock().running.filter(is_wanted) else { continue };
         let Some(family) = shared.pause.family() else { continue };
         if history.run != running.run {
@@ -106,7 +110,7 @@ pub(crate) fn watch(shared: &Shared) {
             Some(logs) => offer(shared, &mut history, &logs, &family),
             None => resuming::ensure_readable(&folder),
         };
-        if let Some(error) = outcome.err().filter(|it| it.kind() == io::ErrorKind::PermissionDenied) {
+        if let Some(error) = outcome.err().filter(|error| error.kind() == io::ErrorKind::PermissionDenied) {
             warn_of(shared, &error);
         } else if history.behind == OVERDUE {
             let remedy =
@@ -125,7 +129,7 @@ fn open_files(task: &Family) -> OpenFiles {
 /// Replaces the warning about the task's checkpoint, and logs it if it is new.
 fn warn(shared: &Shared, warning: Option<String>) {
     let previous = std::mem::replace(&mut shared.state.lock().saved.warning, warning.clone());
-    if let Some(text) = warning.filter(|it| Some(it) != previous.as_ref()) {
+    if let Some(text) = warning.filter(|warning| Some(warning) != previous.as_ref()) {
         let _ = note(&shared.path("output"), &text);
     }
 }
@@ -140,7 +144,7 @@ fn offer(shared: &Shared, history: &mut History, logs: &BTreeSet<PathBuf>, famil
     let copied = copy(shared, history, logs, family, is_paused);
     shared.pause.end();
     // Ending a task cuts its pause short, and may leave its files half written.
-    if shared.pause.family().is_none_or(|it| it.leader != family.leader) {
+    if shared.pause.family().is_none_or(|paused| paused.leader != family.leader) {
         return Ok(());
     }
     let Some((file, packed, saved)) = copied? else {
@@ -151,7 +155,8 @@ fn offer(shared: &Shared, history: &mut History, logs: &BTreeSet<PathBuf>, famil
     history.behind = 0;
     warn(shared, saved.warning.clone());
     shared.change(|state| {
-        if let Some(running) = state.running.as_mut().filter(|it| it.run == history.run && it.is_saving) {
+        if let Some(running) = state.running.as_mut().filter(|running| running.run == history.run && running.is_saving)
+        {
             running.checkpoint = Some((messages::new_id(), packed));
             state.checkpoint = Some(Arc::new(file));
             state.saved = saved;
@@ -187,7 +192,7 @@ fn copy(
     let fallback = scratch.record(&listing, &changes);
     let contents = resuming::contents(shared, &listing, work.as_deref(), &changes, fallback, scratch.findings)?;
     let file = tempfile::tempfile_in(&shared.settings.folder)?;
-    let packed = archive::pack(contents.items.iter().map(|it| (&it.path, &it.name)), &file);
+    let packed = archive::pack(contents.items.iter().map(|item| (&item.path, &item.name)), &file);
     let after = folder::contents(&folder);
     // The setup's servers keep running during a pause.
     let is_consistent = if is_paused {

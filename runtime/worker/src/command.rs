@@ -35,7 +35,7 @@ pub fn quoted(word: &str) -> String {
 }
 
 fn is_plain(word: &str) -> bool {
-    !word.is_empty() && word.chars().all(|it| it.is_ascii_alphanumeric() || "_-+.,/:=@%".contains(it))
+    !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "_-+.,/:=@%".contains(c))
 }
 
 impl Task<'_> {
@@ -222,7 +222,7 @@ fn scripts_of(command: &[String]) -> Vec<usize> {
 
 /// Returns whether a shell would read digits between two texts as part of a variable's name, or as a file descriptor.
 fn absorbs_digits(before: &str, after: &str) -> bool {
-    let start = before.trim_end_matches(|it: char| it.is_ascii_alphanumeric() || it == '_');
+    let start = before.trim_end_matches(|c: char| c.is_ascii_alphanumeric() || c == '_');
     start.ends_with('$') || after.starts_with(['<', '>'])
 }
 

@@ -29,8 +29,10 @@ fn read_any(files: [&str; 2]) -> String {
 /// Returns the bytes that this container uses, without the page cache, which Linux frees before it kills anything.
 pub(crate) fn memory_used() -> Option<u64> {
     let stats = read_any(MEMORY_STATS);
-    let counted =
-        stats.lines().filter_map(|line| line.split_once(' ')).filter(|it| matches!(it.0, "anon" | "rss" | "shmem"));
+    let counted = stats
+        .lines()
+        .filter_map(|line| line.split_once(' '))
+        .filter(|entry| matches!(entry.0, "anon" | "rss" | "shmem"));
     counted.filter_map(|(_, bytes)| bytes.parse().ok()).reduce(u64::saturating_add)
 }
 

@@ -40,14 +40,14 @@ impl Member {
     /// Returns whether its standard input is the output of another process.
     fn reads_from(&self, other: &Self) -> bool {
         let pipe = |of: &Self, number: u8| {
-            fs::read_link(format!("/proc/{}/fd/{number}", of.id)).ok().filter(|it| it.is_relative())
+            fs::read_link(format!("/proc/{}/fd/{number}", of.id)).ok().filter(|target| target.is_relative())
         };
         pipe(self, 0).is_some_and(|input| [1, 2].into_iter().any(|number| pipe(other, number).as_ref() == Some(&input)))
     }
 
     /// Returns whether a program above it handles SIGTERM. A training can't finish its step once its data loaders are dead.
     fn is_managed(&self, all: &[Self]) -> bool {
-        let parent = |child: &&Self| all.iter().find(|it| it.id == child.parent);
+        let parent = |child: &&Self| all.iter().find(|process| process.id == child.parent);
         std::iter::successors(parent(&self), parent).take(all.len()).any(Self::handles_stop)
     }
 
@@ -81,11 +81,13 @@ impl OpenFiles {
             let links = fs::read_dir(format!("/proc/{}/fd", member.id));
             open.has_unknown |= links.as_ref().is_err_and(is_denied);
             let links = links.into_iter().flatten().flatten();
-            for link in links.filter(|link| link.metadata().is_ok_and(|it| it.mode() & 0o200 != 0)) {
+            for link in links.filter(|link| link.metadata().is_ok_and(|metadata| metadata.mode() & 0o200 != 0)) {
                 let file = fs::read_link(link.path());
                 open.has_unknown |= file.as_ref().is_err_and(is_denied);
                 let file = file.ok().filter(|file| file.is_file());
-                open.updated.extend(file.clone().filter(|_| link.metadata().is_ok_and(|it| it.mode() & 0o400 != 0)));
+                open.updated.extend(
+                    file.clone().filter(|_| link.metadata().is_ok_and(|metadata| metadata.mode() & 0o400 != 0)),
+                );
                 open.known.extend(file);
             }
         }
@@ -121,17 +123,19 @@ impl Others {
     /// Returns `None` unless this is the first process of a container, which inherits all orphans.
     pub(crate) fn now() -> Option<Self> {
         // The worker runs `sudo` in its own group.
-        getpid().is_init().then(|| Self(processes().map(|it| it.group).chain([1]).collect()))
+        getpid().is_init().then(|| Self(processes().map(|process| process.group).chain([1]).collect()))
     }
 }
 
 impl Family {
     pub(crate) fn members(&self) -> Vec<Member> {
-        let is_daemon =
-            |it: &Member| it.parent == 1 && self.others.as_ref().is_some_and(|others| !others.0.contains(&it.group));
+        let is_daemon = |member: &Member| {
+            member.parent == 1 && self.others.as_ref().is_some_and(|others| !others.0.contains(&member.group))
+        };
         let (mut members, mut rest): (Vec<_>, Vec<_>) =
-            processes().partition(|it| it.group == self.leader.as_raw_pid() || is_daemon(it));
-        while let Some(child) = rest.iter().position(|it| members.iter().any(|parent| parent.id == it.parent)) {
+            processes().partition(|process| process.group == self.leader.as_raw_pid() || is_daemon(process));
+        while let Some(child) = rest.iter().position(|process| members.iter().any(|parent| parent.id == process.parent))
+        {
             members.push(rest.swap_remove(child));
         }
         members
@@ -141,17 +145,20 @@ impl Family {
         let members = self.members();
         // Any of them may have exited already.
         let _ = kill_process_group(self.leader, signal);
-        signal_each(members.iter().filter(|it| it.group != self.leader.as_raw_pid() || it.is_foreign()), signal);
+        signal_each(
+            members.iter().filter(|member| member.group != self.leader.as_raw_pid() || member.is_foreign()),
+            signal,
+        );
     }
 
     /// Sends SIGTERM to all that aren't needed by a program that handles it. Returns the descendants of such programs.
     pub(crate) fn terminate(&self) -> BTreeSet<i32> {
         let members = self.members();
-        let (spared, others): (Vec<_>, Vec<_>) = members.iter().partition(|it| it.is_managed(&members));
-        let (catchers, mut others): (Vec<_>, Vec<_>) = others.into_iter().partition(|it| it.catches_stop());
+        let (spared, others): (Vec<_>, Vec<_>) = members.iter().partition(|member| member.is_managed(&members));
+        let (catchers, mut others): (Vec<_>, Vec<_>) = others.into_iter().partition(|other| other.catches_stop());
         // The rest of their pipelines, such as `tee`, ends with its input.
         let mut writers = catchers.clone();
-        while let Some(reader) = others.iter().position(|it| writers.iter().any(|writer| it.reads_from(writer))) {
+        while let Some(reader) = others.iter().position(|other| writers.iter().any(|writer| other.reads_from(writer))) {
             writers.push(others.swap_remove(reader));
         }
         if catchers.len() + others.len() == members.len() {
@@ -160,30 +167,30 @@ impl Family {
         } else {
             // Signal parents first, so that a script can't start its next command.
             let mut meant = [catchers, others].concat();
-            meant.sort_by_key(|it| it.id);
+            meant.sort_by_key(|process| process.id);
             signal_each(meant, Signal::TERM);
         }
-        spared.into_iter().map(|it| it.id).collect()
+        spared.into_iter().map(|process| process.id).collect()
     }
 
     /// Sends SIGTERM to the spared processes whose program has exited, or to `all` of them. Returns the others.
     pub(crate) fn terminate_spared(&self, spared: &BTreeSet<i32>, all: bool) -> BTreeSet<i32> {
         let members = self.members();
-        let spared = members.iter().filter(|it| spared.contains(&it.id));
-        let (later, now): (Vec<_>, Vec<_>) = spared.partition(|it| !all && it.is_managed(&members));
+        let spared = members.iter().filter(|member| spared.contains(&member.id));
+        let (later, now): (Vec<_>, Vec<_>) = spared.partition(|process| !all && process.is_managed(&members));
         signal_each(now, Signal::TERM);
-        later.into_iter().map(|it| it.id).collect()
+        later.into_iter().map(|process| process.id).collect()
     }
 
     /// Returns the files that are being written by processes that SIGTERM kills.
     pub(crate) fn unguarded_files(&self) -> OpenFiles {
-        OpenFiles::of(self.members().into_iter().filter(|it| !it.catches_stop()))
+        OpenFiles::of(self.members().into_iter().filter(|member| !member.catches_stop()))
     }
 
     /// Counts the processes whose parents aren't members, such as the main process of each server.
     pub(crate) fn count_roots(&self) -> usize {
         let members = self.members();
-        members.iter().filter(|it| members.iter().all(|parent| parent.id != it.parent)).count()
+        members.iter().filter(|member| members.iter().all(|parent| parent.id != member.parent)).count()
     }
 
     /// Waits for all to exit, and returns those that are left at the deadline.
@@ -221,7 +228,8 @@ impl Family {
 
     /// Returns the files to which their standard output and standard error go.
     pub(crate) fn logs(&self) -> BTreeSet<PathBuf> {
-        let links = self.members().into_iter().flat_map(|it| [1, 2].map(|fd| format!("/proc/{}/fd/{fd}", it.id)));
+        let links =
+            self.members().into_iter().flat_map(|member| [1, 2].map(|fd| format!("/proc/{}/fd/{fd}", member.id)));
         links.flat_map(fs::read_link).collect()
     }
 
@@ -232,11 +240,11 @@ impl Family {
 }
 
 pub(crate) fn names(members: &[Member]) -> String {
-    Vec::from_iter(members.iter().map(|it| &*it.name).collect::<BTreeSet<_>>()).join(", ")
+    Vec::from_iter(members.iter().map(|member| &*member.name).collect::<BTreeSet<_>>()).join(", ")
 }
 
 pub(crate) fn signal_each<'a>(members: impl IntoIterator<Item = &'a Member>, signal: Signal) {
-    let all = members.into_iter().filter_map(|it| Pid::from_raw(it.id));
+    let all = members.into_iter().filter_map(|member| Pid::from_raw(member.id));
     let denied: Vec<_> = all.filter(|pid| kill_process(*pid, signal) == Err(Errno::PERM)).collect();
     sudo::signal(&denied, signal);
 }

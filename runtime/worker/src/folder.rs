@@ -105,7 +105,7 @@ impl Wanted {
             (Some(file), _) => (Self::Path(file.into()), Path::new(file).parent().map(Path::to_owned)),
             (None, Some(folder)) => (Self::Path(folder.into()), Some(folder.into())),
             (None, None) if is_pattern(text) => (
-                Glob::new(text).map_or_else(|_| Self::Path(text.into()), |it| Self::Pattern(it.compile_matcher())),
+                Glob::new(text).map_or_else(|_| Self::Path(text.into()), |glob| Self::Pattern(glob.compile_matcher())),
                 None,
             ),
             (None, None) => (Self::Path(text.into()), Some(folder_for(text, command))),
@@ -227,7 +227,7 @@ impl Folder {
 
     /// Returns whether a path existed after the setup.
     pub(crate) fn had(&self, name: &Path) -> bool {
-        self.initial.as_ref().is_some_and(|it| it.contains_key(name))
+        self.initial.as_ref().is_some_and(|initial| initial.contains_key(name))
     }
 
     pub(crate) fn is_new_output(&self, name: &Path) -> bool {
@@ -235,13 +235,13 @@ impl Folder {
     }
 
     pub(crate) fn input_version(&self, name: &Path) -> Option<InputVersion> {
-        let stamp = self.unpacked.get(name).filter(|it| it.modified.is_some())?;
+        let stamp = self.unpacked.get(name).filter(|stamp| stamp.modified.is_some())?;
         Some((stamp.size, self.originals.lock().digest(&self.archives, name).ok()))
     }
 
     pub(crate) fn changes(&self) -> Changes {
         let Some(initial) = &self.initial else { return Changes::default() };
-        let stamp_of = |name: &Path| self.path.join(name).symlink_metadata().ok().map(|it| Stamp::of(&it));
+        let stamp_of = |name: &Path| self.path.join(name).symlink_metadata().ok().map(|metadata| Stamp::of(&metadata));
         let written = self.written(false).files.into_keys();
         let outputs: Listing = written.filter_map(|name| stamp_of(&name).map(|stamp| (name, stamp))).collect();
         let mut scratch = self.list_except(&is_cache);
@@ -392,8 +392,9 @@ pub(crate) fn contents(folder: &Path) -> Listing {
 /// Returns whether the worker isn't allowed to read a file, or to look into a folder.
 pub(crate) fn is_unreadable(path: &Path) -> bool {
     let is_denied = |wanted| access(path, wanted) == Err(Errno::ACCESS);
-    path.symlink_metadata().is_ok_and(|it| {
-        it.is_file() && is_denied(Access::READ_OK) || it.is_dir() && is_denied(Access::READ_OK | Access::EXEC_OK)
+    path.symlink_metadata().is_ok_and(|metadata| {
+        metadata.is_file() && is_denied(Access::READ_OK)
+            || metadata.is_dir() && is_denied(Access::READ_OK | Access::EXEC_OK)
     })
 }
 
@@ -408,7 +409,7 @@ pub(crate) fn remove_any(path: &Path) -> io::Result<()> {
 
 /// Moves a file or a folder, merging it with a folder that is already there.
 pub(crate) fn merge(from: &Path, to: &Path) -> io::Result<()> {
-    match (fs::symlink_metadata(from)?.is_dir(), fs::symlink_metadata(to).map(|it| it.is_dir())) {
+    match (fs::symlink_metadata(from)?.is_dir(), fs::symlink_metadata(to).map(|metadata| metadata.is_dir())) {
         (true, Ok(true)) => {
             for entry in fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()? {
                 merge(&entry.path(), &to.join(entry.file_name()))?;

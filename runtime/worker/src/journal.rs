@@ -24,7 +24,8 @@ impl Journal {
     pub(crate) fn open(folder: PathBuf) -> io::Result<(Self, VecDeque<Outcome>)> {
         fs::create_dir_all(&folder)?;
         let text = fs::read(folder.join("journal")).unwrap_or_default();
-        let is_whole = |it: &Outcome| it.archives().all(|(id, packed)| Parcel::new(&folder, id).size() == packed.size);
+        let is_whole =
+            |outcome: &Outcome| outcome.archives().all(|(id, packed)| Parcel::new(&folder, id).size() == packed.size);
         let outcomes = text.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok());
         let outcomes: VecDeque<_> = outcomes.filter(is_whole).collect();
         let needed: BTreeSet<_> = outcomes.iter().flat_map(Outcome::archives).map(|(id, _)| id).collect();

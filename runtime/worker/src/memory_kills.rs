@@ -52,7 +52,7 @@ impl<'a> KillWatch<'a> {
     fn may_have_uncounted_hit(&self, measured: Option<u64>) -> bool {
         let read = |files: [&str; 2]| files.iter().find_map(|file| number(self.group, file, ""));
         // Before Linux 5.19, cgroup v2 records no peak, and measurements miss the last moments.
-        let peak = read(["memory.peak", "memory/memory.max_usage_in_bytes"]).or(measured.map(|it| it * 2));
+        let peak = read(["memory.peak", "memory/memory.max_usage_in_bytes"]).or(measured.map(|bytes| bytes * 2));
         let limit = read(["memory.max", "memory/memory.limit_in_bytes"]);
         let has_counted = number(self.group, "memory.events", "max ").unwrap_or(self.limit_hits) > 0;
         !has_counted && peak.zip(limit).is_none_or(|(peak, limit)| peak + RUNTIME_OVERHEAD >= limit)

@@ -59,7 +59,7 @@ impl Parcel {
         if items.iter().map(|item| item.size).sum::<u64>() > MAX_COPIED {
             // A server started by the setup would keep writing to the file after it was moved.
             let open = family::all_written_files();
-            let closed = items.iter().filter(|it| it.may_move && it.size > 0 && !open.contains(&it.path));
+            let closed = items.iter().filter(|item| item.may_move && item.size > 0 && !open.contains(&item.path));
             movable.extend(closed.map(|item| &*item.path));
             fs::create_dir(self.parts_folder())?;
         }

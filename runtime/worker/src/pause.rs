@@ -38,7 +38,7 @@ impl Pause {
 
     /// Returns the running program, unless it is ending.
     pub(crate) fn family(&self) -> Option<Family> {
-        self.0.lock().as_ref().map(|it| it.family.clone())
+        self.0.lock().as_ref().map(|state| state.family.clone())
     }
 
     /// Returns whether all processes have stopped.
@@ -47,12 +47,12 @@ impl Pause {
     }
 
     pub(crate) fn count_read(&self) {
-        self.0.lock().iter_mut().for_each(|it| it.reads += 1);
+        self.0.lock().iter_mut().for_each(|state| state.reads += 1);
     }
 
     /// Waits until all that the program has printed so far is in the files of its streams.
     pub(crate) fn wait_for_output(&self) -> io::Result<()> {
-        let reads = || self.0.lock().as_ref().map(|it| it.reads).ok_or(io::ErrorKind::Interrupted);
+        let reads = || self.0.lock().as_ref().map(|state| state.reads).ok_or(io::ErrorKind::Interrupted);
         let first = reads()?;
         // The read that is under way may have begun too early.
         while (first..first + 2).contains(&reads()?) {
@@ -72,13 +72,13 @@ impl Target {
         let deadline = clock::now() + STOP_TIMEOUT;
         while clock::now() < deadline {
             let mut running = self.family.members();
-            running.retain(|it| !it.is_stopped);
+            running.retain(|process| !process.is_stopped);
             if running.is_empty() {
                 return true;
             }
-            let ids = Vec::from_iter(running.iter().map(|it| it.id));
-            let is_signalled = |id| self.generations.iter().flatten().any(|it| it.id == id);
-            running.retain(|it| !ids.contains(&it.parent) && !is_signalled(it.id));
+            let ids = Vec::from_iter(running.iter().map(|process| process.id));
+            let is_signalled = |id| self.generations.iter().flatten().any(|generation| generation.id == id);
+            running.retain(|process| !ids.contains(&process.parent) && !is_signalled(process.id));
             signal_each(&running, Signal::STOP);
             self.generations.push(running);
             thread::sleep(STOP_INTERVAL);
@@ -87,6 +87,6 @@ impl Target {
     }
 
     fn resume(&mut self) {
-        self.generations.drain(..).rev().for_each(|it| signal_each(&it, Signal::CONT));
+        self.generations.drain(..).rev().for_each(|generation| signal_each(&generation, Signal::CONT));
     }
 }

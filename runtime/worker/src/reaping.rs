@@ -42,7 +42,7 @@ pub(crate) fn reap_orphans() {
 /// Waits for a child to exit. Gives up and returns `None` once `hope` returns false.
 pub(crate) fn wait_while(child: Pid, hope: impl Fn() -> bool) -> io::Result<Option<WaitStatus>> {
     let waiter = IDLE.take().or_else(|| Waiter::start().ok());
-    let Some(waiter) = waiter.filter(|it| it.children.send(child).is_ok()) else {
+    let Some(waiter) = waiter.filter(|waiter| waiter.children.send(child).is_ok()) else {
         // The task has used up the container's threads.
         return wait_for(child).map(Some);
     };

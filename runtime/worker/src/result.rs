@@ -75,8 +75,8 @@ fn select(written: &Written, work: &Path, output: &Path, storage: u64) -> io::Re
         let path = work.join(name);
         let is_readable = || access(&path, Access::READ_OK).is_ok();
         match fs::symlink_metadata(&path) {
-            Ok(it) if it.is_symlink() || (it.is_file() || it.is_dir()) && is_readable() => {
-                let size = if it.is_file() { it.len() } else { 0 };
+            Ok(metadata) if metadata.is_symlink() || (metadata.is_file() || metadata.is_dir()) && is_readable() => {
+                let size = if metadata.is_file() { metadata.len() } else { 0 };
                 files.push(Item { path, name: name.clone(), size, may_move: *may_move });
             }
             Ok(_) | Err(_) => special.push(name.clone()),

@@ -68,8 +68,9 @@ struct Attributes {
 
 impl Attributes {
     fn if_unusual(stamp: &Stamp) -> Option<Self> {
-        let owner = Some(stamp.owner).filter(|it| *it != (geteuid().as_raw(), getegid().as_raw()));
-        let folder_mode = Some(stamp.mode & 0o7777).filter(|it| stamp.modified.is_none() && !USUAL_MODES.contains(it));
+        let owner = Some(stamp.owner).filter(|owner| *owner != (geteuid().as_raw(), getegid().as_raw()));
+        let folder_mode =
+            Some(stamp.mode & 0o7777).filter(|mode| stamp.modified.is_none() && !USUAL_MODES.contains(mode));
         (owner.is_some() || folder_mode.is_some()).then_some(Self { owner, folder_mode })
     }
 }
@@ -115,7 +116,7 @@ pub(crate) fn contents(
     let mut manifest = Manifest {
         deleted: deleted.iter().map(OsString::from).collect(),
         originals: touched.filter_map(|name| Some((name.into(), work?.input_version(name)?))).collect(),
-        attributes: Vec::from_iter(Attributes::if_unusual(&top).map(|it| ("checkpoint".into(), it))),
+        attributes: Vec::from_iter(Attributes::if_unusual(&top).map(|attributes| ("checkpoint".into(), attributes))),
         fallback,
         findings,
         streams: shared.state.lock().saved.streams,
@@ -128,10 +129,13 @@ pub(crate) fn contents(
         for (name, stamp) in listing {
             let path = shared.path(root).join(name);
             ensure_readable(&path)?;
-            let is_cleared = prefix.is_empty() || prefix == OUTPUTS && work.is_some_and(|it| it.is_new_output(name));
+            let is_cleared =
+                prefix.is_empty() || prefix == OUTPUTS && work.is_some_and(|work| work.is_new_output(name));
             let may_move = is_reset || is_cleared;
             items.push(Item { path, name: Path::new(prefix).join(name), size: stamp.size, may_move });
-            manifest.attributes.extend(Attributes::if_unusual(stamp).map(|it| (Path::new(root).join(name).into(), it)));
+            manifest.attributes.extend(
+                Attributes::if_unusual(stamp).map(|attributes| (Path::new(root).join(name).into(), attributes)),
+            );
         }
     }
     let file = NamedTempFile::new_in(&shared.settings.folder)?;
@@ -200,7 +204,7 @@ pub(crate) fn restore(
     if baseline.and_then(Baseline::servers).is_some() {
         notes.push(logged(FRESH_SERVERS.to_owned())?);
     }
-    let saved = work.filter(|it| it.changes() != Changes::default()).map(|_| state.listing.clone());
+    let saved = work.filter(|work| work.changes() != Changes::default()).map(|_| state.listing.clone());
     shared.state.lock().saved = state;
     Ok(Resumed { notes, saved })
 }
@@ -214,7 +218,8 @@ fn spare_servers(saved: &Path, manifest: &Manifest, work: &Folder, baseline: &Ba
     let mut changed = Vec::from_iter(manifest.deleted.iter().map(PathBuf::from));
     changed.retain(|name| baseline.concerns_server(&work.path.join(name)));
     for part in [SCRATCH, OUTPUTS] {
-        for (name, _) in folder::contents(&saved.join(part)).into_iter().filter(|it| it.1.modified.is_some()) {
+        for (name, _) in folder::contents(&saved.join(part)).into_iter().filter(|content| content.1.modified.is_some())
+        {
             let path = work.path.join(&name);
             // A setup often creates the folder for the outputs.
             let is_new_output = part == OUTPUTS && !work.had(&name);
@@ -235,7 +240,8 @@ fn spare_servers(saved: &Path, manifest: &Manifest, work: &Folder, baseline: &Ba
 
 /// Applies a checkpoint to the working folder. Returns notes about the files that a retry has changed too.
 fn repeat_changes(saved: &Path, manifest: &Manifest, work: &Folder) -> io::Result<Vec<String>> {
-    let originals: BTreeMap<_, _> = manifest.originals.iter().map(|(name, it)| (Path::new(name), *it)).collect();
+    let originals: BTreeMap<_, _> =
+        manifest.originals.iter().map(|(name, original)| (Path::new(name), *original)).collect();
     let is_replaced = |name: &Path| work.input_version(name) != originals.get(name).copied();
     let mut replaced = BTreeSet::new();
     let mut overwritten = Vec::new();
@@ -284,7 +290,7 @@ fn restore_attributes(root: &Path, manifest: &Manifest) {
         if let Some(mode) = attributes.folder_mode.filter(|_| stamp.modified.is_none()) {
             let _ = fs::set_permissions(&path, Permissions::from_mode(mode));
         }
-        if let Some(owner) = attributes.owner.filter(|it| lchown(&path, Some(it.0), Some(it.1)).is_err()) {
+        if let Some(owner) = attributes.owner.filter(|owner| lchown(&path, Some(owner.0), Some(owner.1)).is_err()) {
             denied.entry(owner).or_default().push(path);
         }
     }

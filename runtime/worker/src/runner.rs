@@ -124,8 +124,9 @@ impl Runner<'_> {
         let shared = self.shared;
         let output = self.shared.path("output");
         let supply = shared.state.lock().supply.take().transpose();
-        let archive = supply.as_ref().map(|it| it.as_ref().map(|archive| &*archive.path));
-        let prepared = archive.map_err(|reason| io::Error::other(reason.clone())).and_then(|it| self.prepare(it));
+        let archive = supply.as_ref().map(|supply| supply.as_ref().map(|archive| &*archive.path));
+        let prepared =
+            archive.map_err(|reason| io::Error::other(reason.clone())).and_then(|prepared| self.prepare(prepared));
         let is_prepared = matches!(prepared, Ok(None));
         let started = clock::time();
         let began = clock::now();
@@ -177,10 +178,10 @@ impl Runner<'_> {
         if let Some((id, packed)) = self.last_checkpoint(ended) {
             shared.change(|state| {
                 state.checkpoint = None;
-                state.running.iter_mut().for_each(|it| it.checkpoint = Some((id, packed)));
+                state.running.iter_mut().for_each(|running| running.checkpoint = Some((id, packed)));
             });
             let mut state = shared.state.lock();
-            while state.alone_since.is_none() && state.running.is_some_and(|it| it.checkpoint.is_some()) {
+            while state.alone_since.is_none() && state.running.is_some_and(|running| running.checkpoint.is_some()) {
                 shared.wait(&mut state, FETCH_WAIT);
             }
             drop(state);
@@ -218,7 +219,7 @@ impl Runner<'_> {
             let words = ["sh", "-c", setup].map(str::to_owned).into();
             let Ended { failure, family, is_shortage, .. } =
                 self.start(Invocation { words, variables: Vec::new() }, true)?;
-            self.baseline.as_mut().map_or(Ok(()), |it| it.note_setup(family, failure.is_none()))?;
+            self.baseline.as_mut().map_or(Ok(()), |baseline| baseline.note_setup(family, failure.is_none()))?;
             if failure.is_some() {
                 return note(
                     &output,
@@ -260,13 +261,13 @@ impl Runner<'_> {
         invocation.variables.extend(variables.map(|(name, value)| (name.to_owned(), value)));
         let mark = |is_saving| {
             let mut state = self.shared.state.lock();
-            state.running.iter_mut().for_each(|it| it.is_saving = is_saving);
+            state.running.iter_mut().for_each(|running| running.is_saving = is_saving);
             state.folder = self.folder.clone().filter(|_| is_saving);
         };
         mark(true);
         let mut ended = self.start(invocation, false).inspect(|_| mark(false))?;
         ended.notes.extend(resumed.into_notes(self.shared, ended.failure));
-        ended.notes.extend(self.baseline.iter().flat_map(|it| it.notes.clone()));
+        ended.notes.extend(self.baseline.iter().flat_map(|baseline| baseline.notes.clone()));
         Ok(ended)
     }
 
@@ -310,8 +311,9 @@ impl Runner<'_> {
         let checkpoint = is_fetched.then(|| self.last_checkpoint(ended)).flatten();
         // A task that has succeeded no longer needs its checkpoint.
         let warning = self.shared.state.lock().saved.warning.clone().filter(|_| ended.failure.is_some());
-        let skipped = std::env::var(SKIPPED_ENTRYPOINT_VARIABLE)
-            .map(|it| format!("the image's entrypoint ({it}) was skipped: to run it, pass --use-entrypoint"));
+        let skipped = std::env::var(SKIPPED_ENTRYPOINT_VARIABLE).map(|entrypoint| {
+            format!("the image's entrypoint ({entrypoint}) was skipped: to run it, pass --use-entrypoint")
+        });
         Details {
             has_whole_output: self.shared.state.lock().saved.streams.are_whole,
             version: Some(messages::VERSION),

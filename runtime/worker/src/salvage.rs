@@ -62,7 +62,7 @@ pub(crate) fn run(settings: &Settings, memory_limit: Option<u64>) -> io::Result<
     let Unfinished { attempt, run, started, value, out, storage, fingerprints } = serde_json::from_slice(record)?;
     let (mut journal, _) = Journal::open(settings.folder.join("results"))?;
     note(&settings.folder.join("output"), &diagnosis::out_of_memory(memory_limit))?;
-    let folder = fingerprints.map(|it| Folder::reopen(settings.folder.join("work"), &out, it));
+    let folder = fingerprints.map(|fingerprints| Folder::reopen(settings.folder.join("work"), &out, fingerprints));
     let written = folder.map(|folder| folder.collect(true)).unwrap_or_default();
     let end = TaskEnd { attempt, failure: Some(Cause::OutOfMemory), duration: clock::time().since(started) };
     let details = Details { version: Some(VERSION), peak_memory: memory_limit, ..Details::default() };

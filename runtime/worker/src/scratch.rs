@@ -80,7 +80,7 @@ impl Scratch {
             self.findings.consumes_input |= before.deleted != now.deleted;
             self.has_lost_files |= before.scratch.keys().any(|name| !now.scratch.contains_key(name));
         }
-        let bytes = now.scratch.values().map(|it| it.size).fold(0, u64::saturating_add);
+        let bytes = now.scratch.values().map(|stamp| stamp.size).fold(0, u64::saturating_add);
         let has_only_added = now.deleted.is_empty() && !now.has_edits && !self.has_lost_files;
         let is_dispensable = has_only_added || self.is_stable && !self.findings.consumes_input;
         let fallback = if is_dispensable { Fallback::FreshFiles } else { Fallback::StartOver };

@@ -126,7 +126,11 @@ fn hold(shared: &Shared, stream: &mut TcpStream, grace: Span) -> io::Result<()> 
 fn send(shared: &Shared, stream: &mut TcpStream, id: u64, mut from: u64) -> io::Result<()> {
     let checkpoint = {
         let state = shared.state.lock();
-        state.running.and_then(|running| running.checkpoint).filter(|it| it.0 == id).and(state.checkpoint.clone())
+        state
+            .running
+            .and_then(|running| running.checkpoint)
+            .filter(|checkpoint| checkpoint.0 == id)
+            .and(state.checkpoint.clone())
     };
     let Some(file) = checkpoint else { return shared.parcel(id).send(from, stream) };
     let mut piece = vec![0; 256 << 10];

@@ -55,10 +55,10 @@ fn ends_word(letter: char) -> bool {
 
 /// Returns whether `rest` starts with a keyword, at a place after `before` where a command can start.
 fn has_keyword(before: &str, rest: &str, keyword: &str) -> bool {
-    rest.strip_prefix(keyword).is_some_and(|after| after.starts_with(|it| ends_word(it) || it == '`'))
-        && before.chars().next_back().is_none_or(|it| ends_word(it) || it == '`')
+    rest.strip_prefix(keyword).is_some_and(|after| after.starts_with(|c| ends_word(c) || c == '`'))
+        && before.chars().next_back().is_none_or(|c| ends_word(c) || c == '`')
         && matches!(
-            before.trim_end_matches([' ', '\t']).rsplit(|it| ends_word(it) || it == '`').next(),
+            before.trim_end_matches([' ', '\t']).rsplit(|c| ends_word(c) || c == '`').next(),
             Some("" | "{" | "!" | "if" | "then" | "elif" | "else" | "while" | "until" | "do")
         )
 }
@@ -74,7 +74,9 @@ pub(crate) fn contexts_after(script: &str) -> Vec<Context> {
         let before = read.chars().next_back();
         let mut length = letter.len_utf8();
         match (open.last().unwrap_or(&Commands(None)), letter) {
-            (HereDocument(end), _) if before == Some('\n') && rest.split_once('\n').is_some_and(|it| end.is(it.0)) => {
+            (HereDocument(end), _)
+                if before == Some('\n') && rest.split_once('\n').is_some_and(|parts| end.is(parts.0)) =>
+            {
                 length = rest.find('\n').unwrap_or_default() + 1;
                 open.pop();
             }
@@ -108,7 +110,7 @@ pub(crate) fn contexts_after(script: &str) -> Vec<Context> {
             (Commands(_) | Parameter(false), '\'') => {
                 open.push(if before == Some('$') { EscapingQuotes } else { SingleQuotes })
             }
-            (Commands(_), '#') if before.is_none_or(|it| ends_word(it) && it != ')') => open.push(Comment),
+            (Commands(_), '#') if before.is_none_or(|c| ends_word(c) && c != ')') => open.push(Comment),
             (Commands(_), '<') if rest.starts_with("<<<") => length = 3,
             (Commands(_), '<') if rest.starts_with("<<") => documents.push(Delimiter::read(&rest[2..])),
             (Commands(_), '\n') => open.extend(documents.drain(..).rev().map(HereDocument)),

@@ -82,7 +82,7 @@ impl Snapshot {
     /// Records the same folders again, and copies only the files that have changed.
     pub(crate) fn take_again(&self, store: &Path, room: u64) -> io::Result<Self> {
         let known = |path: &OsString, now: &Stamp| {
-            let unchanged = self.entries.get(path).filter(|it| it.0 == *now).map(|it| it.1.clone());
+            let unchanged = self.entries.get(path).filter(|entry| entry.0 == *now).map(|entry| entry.1.clone());
             // A copy would no longer be linked to the file's other names.
             unchanged.or_else(|| now.file.filter(|file| file.links > 1).map(|_| Content::Unsaved))
         };

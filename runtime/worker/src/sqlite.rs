@@ -14,6 +14,6 @@ pub(crate) fn owns(file: &Path) -> bool {
     let database = Path::new(OsStr::from_bytes(name));
     let mut header = [0; HEADER.len()];
     database.is_file()
-        && File::open(database).and_then(|mut it| it.read_exact(&mut header)).is_ok()
+        && File::open(database).and_then(|mut file| file.read_exact(&mut header)).is_ok()
         && header == *HEADER
 }

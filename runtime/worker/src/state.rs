@@ -329,7 +329,7 @@ impl State {
     pub(crate) fn progress(&self) -> Progress {
         let is_missing = |at: usize, outcome: &Outcome| {
             at >= self.reported
-                || outcome.inline() != outcome.archive.map(|it| it.size)
+                || outcome.inline() != outcome.archive.map(|archive| archive.size)
                 || outcome.details.is_interrupted
                 || outcome.details.checkpoint.is_some()
         };

@@ -26,7 +26,7 @@ pub(crate) struct Streams {
 impl Streams {
     /// Describes the streams of a task that is about to start.
     pub(crate) fn starting(output: &Path) -> Self {
-        Self { preamble: fs::metadata(output.join(STREAMS[1])).map_or(0, |it| it.len()), are_whole: true }
+        Self { preamble: fs::metadata(output.join(STREAMS[1])).map_or(0, |metadata| metadata.len()), are_whole: true }
     }
 
     /// Moves the streams out of an unpacked checkpoint, and describes the result.

@@ -17,12 +17,15 @@ const MAX_OPERANDS: usize = 256;
 pub(crate) fn signal(processes: &[Pid], signal: Signal) {
     // Small images have `kill` only as part of their shell.
     let script = format!(r#"kill -{} "$@""#, signal.as_raw());
-    run(&["sh", "-c", &script, "sh"], &Vec::from_iter(processes.iter().map(|it| it.as_raw_pid().to_string())));
+    run(
+        &["sh", "-c", &script, "sh"],
+        &Vec::from_iter(processes.iter().map(|process| process.as_raw_pid().to_string())),
+    );
 }
 
 /// Returns whether a file belongs to another user, and the worker isn't root.
 pub(crate) fn is_foreign(path: &Path) -> bool {
-    !geteuid().is_root() && path.symlink_metadata().is_ok_and(|it| it.uid() != geteuid().as_raw())
+    !geteuid().is_root() && path.symlink_metadata().is_ok_and(|metadata| metadata.uid() != geteuid().as_raw())
 }
 
 /// Makes the worker the owner of a file or a folder.
@@ -35,7 +38,8 @@ pub(crate) fn take(path: &Path) {
 /// Takes over the foreign ones of these paths, with their contents. Returns whether it has done so.
 pub(crate) fn take_trees(paths: impl Iterator<Item = PathBuf>) -> bool {
     let foreign: BTreeSet<_> = paths.filter(|path| is_foreign(path)).collect();
-    let tops = Vec::from_iter(foreign.iter().filter(|path| path.parent().is_none_or(|it| !foreign.contains(it))));
+    let tops =
+        Vec::from_iter(foreign.iter().filter(|path| path.parent().is_none_or(|parent| !foreign.contains(parent))));
     !tops.is_empty() && run(&["chown", "-hR", &geteuid().as_raw().to_string()], &tops)
 }
 
@@ -55,6 +59,10 @@ pub(crate) fn run(command: &[&str], operands: &[impl AsRef<OsStr>]) -> bool {
         && operands.chunks(MAX_OPERANDS).all(|operands| {
             let mut sudo = Command::new("sudo");
             sudo.arg("-n").args(command).args(operands).current_dir("/");
-            sudo.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok_and(|it| it.success())
+            sudo.stdin(Stdio::null())
+                .stdout(Stdio::null())
+                .stderr(Stdio::null())
+                .status()
+                .is_ok_and(|status| status.success())
         })
 }

@@ -36,7 +36,7 @@ impl Supplies {
     /// Forgets all tasks but the `queued` ones, and returns those to ask for now.
     pub(crate) fn wanted(&mut self, mut queued: Vec<u32>) -> Vec<u32> {
         self.0.retain(|task, _| queued.contains(task));
-        if self.0.values().flatten().map(|it| it.size).sum::<u64>() >= SUPPLY_BYTES {
+        if self.0.values().flatten().map(|supply| supply.size).sum::<u64>() >= SUPPLY_BYTES {
             // The next task must never wait for later ones to make room.
             queued.truncate(1);
         }

@@ -116,7 +116,7 @@ impl Customer {
 
     fn wait_for_start(&mut self, task: u32) {
         self.report(|report| {
-            matches!(report, Report::Progress(it) if it.running == Some(Attempt::first(task))).then_some(())
+            matches!(report, Report::Progress(progress) if progress.running == Some(Attempt::first(task))).then_some(())
         });
     }
 
@@ -134,7 +134,13 @@ fn files_in(archive: &[u8]) -> BTreeMap<String, String> {
         (entry.path().unwrap().display().to_string(), io::read_to_string(&mut entry).unwrap())
     };
     let mut archive = tar::Archive::new(archive);
-    archive.entries().unwrap().map(Result::unwrap).filter(|it| !it.header().entry_type().is_dir()).map(file).collect()
+    archive
+        .entries()
+        .unwrap()
+        .map(Result::unwrap)
+        .filter(|entry| !entry.header().entry_type().is_dir())
+        .map(file)
+        .collect()
 }
 
 fn files(entries: &[(&str, &str)]) -> BTreeMap<String, String> {

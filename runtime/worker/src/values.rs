@@ -71,6 +71,6 @@ impl Values {
 
 /// Returns the path that a value could name, which is empty for the working folder.
 pub fn as_path(value: &str) -> Option<PathBuf> {
-    let path: PathBuf = Path::new(value).components().filter(|it| *it != Component::CurDir).collect();
+    let path: PathBuf = Path::new(value).components().filter(|component| *component != Component::CurDir).collect();
     (!value.is_empty()).then_some(path)
 }

@@ -79,7 +79,8 @@ async fn run(sandbox: &Sandbox, buyer: &Node, replicas: usize) -> anyhow::Result
     let submitted = buyer.json(&["submit", file.to_str().context("the path is no text")?]).await?;
     let id = submitted["id"].as_str().context("the intent has an id")?;
     let url = |intent: &Value| intent["workloads"][0]["endpoints"][0]["url"].as_str().map(str::to_owned);
-    let has_result = |it: &Value| it["phase"] == "Failed" || (it["phase"] == "Running" && url(it).is_some());
+    let has_result =
+        |value: &Value| value["phase"] == "Failed" || (value["phase"] == "Running" && url(value).is_some());
     let intent = buyer.follow(id, has_result).await?;
     ensure!(intent["phase"] == "Running", "the intent failed: {intent:#}");
     let url = url(&intent).unwrap_or_default();

@@ -86,7 +86,8 @@ pub(crate) async fn partners(program: &Path) -> anyhow::Result<Vec<Row>> {
         partner.expect(&["partner", "accept", token.trim(), "--name", "alpha"]).await.map(|_| partner)
     });
     let _partners: Vec<_> = adding.buffer_unordered(AT_ONCE).try_collect().await?;
-    let full = Full { table: "/v1/partners", rows: count, counts: |it| it["supernodes"][0]["connected"] == true };
+    let full =
+        Full { table: "/v1/partners", rows: count, counts: |status| status["supernodes"][0]["connected"] == true };
     measure(&format!("{count} partners"), &sandbox, &mut node, &full).await
 }
 
@@ -165,7 +166,9 @@ async fn measure(size: &str, sandbox: &Sandbox, node: &mut Node, full: &Full) ->
     };
     add("processor time at rest", processor_share(node, IDLE).await?, "% of a core", 10.0, String::new());
     add("memory", memory(node)?, "MB", 1000.0, String::new());
-    for (command, most) in QUICK.map(|it| (it, 1.0)).into_iter().chain(THOROUGH.map(|it| (it, 10.0))) {
+    for (command, most) in
+        QUICK.map(|command| (command, 1.0)).into_iter().chain(THOROUGH.map(|command| (command, 10.0)))
+    {
         reset_peak_memory(node)?;
         let before = memory(node)?;
         let (took, own) = run(sandbox, node, command).await?;

@@ -138,8 +138,8 @@ pub(crate) async fn join(node: &Node) -> anyhow::Result<Handle> {
             {
                 hello = receiver.await.ok();
             }
-            let is_hello =
-                codec::decode::<RequestMessage>(&body).is_ok_and(|it| matches!(it.request, Request::Hello(_)));
+            let is_hello = codec::decode::<RequestMessage>(&body)
+                .is_ok_and(|message| matches!(message.request, Request::Hello(_)));
             let response = match &hello {
                 Some(hello) if is_hello => Response::Hello(hello.clone()),
                 _ => Response::Noted,

@@ -55,25 +55,26 @@ impl Borders {
         let now = world.now();
         let mut open = BTreeSet::new();
         for (partner, link) in interconnect.links() {
-            let viewer = (0..world.count()).find(|it| world.domain_key(*it) == *partner).map(|it| world.domain(it));
+            let viewer =
+                (0..world.count()).find(|node| world.domain_key(*node) == *partner).map(|node| world.domain(node));
             let (Some(viewer), Some(theirs)) = (viewer, link.theirs()) else { continue };
             let is_open = |id: &ZoneId| theirs.wants.contains_key(id) && link.statement().shares.contains_key(id);
             for (_, zone) in interconnect.zones().filter(|(id, _)| theirs.registers.is_some() && is_open(id)) {
                 let Nodes::Listed(nodes) = &zone.nodes else { continue };
-                open.extend(nodes.iter().filter_map(|it| world.index(it)).map(|owner| (node, viewer, owner)));
+                open.extend(nodes.iter().filter_map(|node| world.index(node)).map(|owner| (node, viewer, owner)));
             }
         }
-        for (it, closed) in self.zone_offers.range_mut((node, 0, 0)..=(node, DomainNo::MAX, NodeNo::MAX)) {
-            if !open.contains(it) {
+        for (key, closed) in self.zone_offers.range_mut((node, 0, 0)..=(node, DomainNo::MAX, NodeNo::MAX)) {
+            if !open.contains(key) {
                 closed.get_or_insert(now);
             }
         }
-        self.zone_offers.extend(open.into_iter().map(|it| (it, None)));
+        self.zone_offers.extend(open.into_iter().map(|key| (key, None)));
     }
 
     fn is_open(&self, now: Time, own_domain: DomainNo, viewer: DomainNo, owner: NodeNo, world: &World) -> bool {
-        let shows = |(it, closed): (&(NodeNo, DomainNo, NodeNo), &Option<Time>)| {
-            let is_it = it.1 == viewer && it.2 == owner && world.domain(it.0) == own_domain;
+        let shows = |(key, closed): (&(NodeNo, DomainNo, NodeNo), &Option<Time>)| {
+            let is_it = key.1 == viewer && key.2 == owner && world.domain(key.0) == own_domain;
             is_it && closed.is_none_or(|at| now.since(at) < LEAVES_WITHIN)
         };
         self.zone_offers.iter().any(shows)

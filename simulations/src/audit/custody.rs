@@ -59,20 +59,21 @@ impl Custody {
     pub(super) fn record_event(&mut self, world: &World, node: NodeNo, event: &Event) {
         let allocation = |id: [u8; 16]| {
             let mut all = world.managers(node)?.rear.living();
-            all.find(|it| it.id.0 == id || it.contract.is_some_and(|contract| contract.0 == id)).map(|it| it.id)
+            all.find(|allocation| allocation.id.0 == id || allocation.contract.is_some_and(|contract| contract.0 == id))
+                .map(|allocation| allocation.id)
         };
         match event {
             Event::Command { command, .. } => match &**command {
-                Command::ReleaseWithData(id) => self.released.extend(allocation(*id).map(|it| (node, it))),
+                Command::ReleaseWithData(id) => self.released.extend(allocation(*id).map(|id| (node, id))),
                 other => self.owners.record(node, other),
             },
             Event::ContractRequest { ticket, contract, message }
                 if !self.owners.is_empty() && matches!(message.request, FabricRequest::ResourceRequest { .. }) =>
             {
-                self.peerings.extend(allocation(contract.0).map(|it| ((node, *ticket), it)));
+                self.peerings.extend(allocation(contract.0).map(|id| ((node, *ticket), id)));
             }
             Event::Runtime(RuntimeEvent::Status { instance, status })
-                if world.instances(node).any(|it| it == instance) =>
+                if world.instances(node).any(|running| running == instance) =>
             {
                 let Some(volume) = world.volume(node, instance) else { return };
                 self.used.insert((node, instance.clone()), world.now());
@@ -96,7 +97,8 @@ impl Custody {
                 Ok(())
             }
             Output::Runtime(RuntimeCommand::Stop { instance, keep: Keep::Nothing(_), .. }) => {
-                let objections = self.owners.of(&instance.workload).map(|it| self.objection(world, node, instance, it));
+                let objections =
+                    self.owners.of(&instance.workload).map(|owner| self.objection(world, node, instance, owner));
                 let Some(objection) = objections.reduce(Option::and).flatten() else { return Ok(()) };
                 failed(
                     "data",
@@ -159,7 +161,7 @@ impl Custody {
                 let Some(volumes) = volumes.get(&*workload.name).filter(|_| workload.status == "Running") else {
                     continue;
                 };
-                if self.owners.of(&workload.name).any(|it| it.has_deleted_data || it.kind == Kind::OfCluster) {
+                if self.owners.of(&workload.name).any(|owner| owner.has_deleted_data || owner.kind == Kind::OfCluster) {
                     continue;
                 }
                 let starts = world.starts(customer);
@@ -213,7 +215,8 @@ impl Custody {
 /// Returns whether a slot's volume has a result that its job still needs.
 fn awaits_results(world: &World, owner: &Owner, volume: u64) -> bool {
     let phase = world.managers(owner.node).and_then(|managers| managers.orchestrator.phase(&owner.intent));
-    let is_live = !owner.has_deleted_intent && phase.is_some_and(|it| !matches!(it, Phase::Succeeded | Phase::Failed));
+    let is_live =
+        !owner.has_deleted_intent && phase.is_some_and(|phase| !matches!(phase, Phase::Succeeded | Phase::Failed));
     let arrived = world.task_ends(owner.node, owner.intent);
-    is_live && world.results_in(volume).any(|end| !arrived.iter().any(|it| it.attempt.task == end.attempt.task))
+    is_live && world.results_in(volume).any(|end| !arrived.iter().any(|other| other.attempt.task == end.attempt.task))
 }

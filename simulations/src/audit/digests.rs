@@ -61,8 +61,8 @@ impl Digests {
         let Some(managers) = world.managers(node) else { return };
         for mut book in managers.rear.books() {
             if world.has_lending_terms(node) {
-                let offer = managers.rear.flavours().find(|it| it.id == book.flavour);
-                book.available = offer.map_or(book.available, |it| lendable(&it));
+                let offer = managers.rear.flavours().find(|flavour| flavour.id == book.flavour);
+                book.available = offer.map_or(book.available, |offer| lendable(&offer));
             }
             let (available, since) =
                 self.free_capacity.entry((node, book.flavour)).or_insert((book.available, world.now()));

@@ -52,7 +52,9 @@ impl Lines {
             Command::Submit { id, intent, contract: None } if managers.orchestrator.phase(id).is_none() => {
                 let (Some(need), priority) = (need(intent), intent.priority) else { return };
                 let is_ahead = |other: &IntentId| {
-                    self.unplaced.get(&(node, *other)).is_some_and(|it| it.need == need && it.priority >= priority)
+                    self.unplaced
+                        .get(&(node, *other))
+                        .is_some_and(|waiting| waiting.need == need && waiting.priority >= priority)
                 };
                 let ahead = managers.orchestrator.positions().into_iter().filter(|(other, _)| is_ahead(other));
                 let behind = ahead.max_by_key(|(_, position)| position.number).map(|(other, _)| other);
@@ -74,7 +76,7 @@ impl Lines {
                 && self.unplaced.contains_key(&(node, *id))
                 && orchestrator.workloads(id).iter().any(|workload| workload.node.is_some())
             {
-                passed.extend(self.unplaced.remove(&(node, *id)).and_then(|it| Some((*id, it.behind?))));
+                passed.extend(self.unplaced.remove(&(node, *id)).and_then(|waiting| Some((*id, waiting.behind?))));
             }
         }
         let waits =

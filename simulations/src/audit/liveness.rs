@@ -71,7 +71,7 @@ impl Liveness {
             && let Some(tracked) = self.intents.get_mut(id)
         {
             let mut workloads = intent.workloads.iter().map(|component| &component.workload);
-            tracked.is_job = workloads.all(|it| it.ports.is_empty() && it.restart != Restart::Always);
+            tracked.is_job = workloads.all(|workload| workload.ports.is_empty() && workload.restart != Restart::Always);
         }
     }
 
@@ -84,7 +84,7 @@ impl Liveness {
     }
 
     pub(super) fn record_stop(&mut self, node: NodeNo) {
-        for (intent, tracked) in self.intents.iter_mut().filter(|(_, it)| it.node == node) {
+        for (intent, tracked) in self.intents.iter_mut().filter(|(_, tracked)| tracked.node == node) {
             tracked.known = false;
             tracked.set_deadline(&mut self.due, *intent, None);
         }
@@ -93,7 +93,7 @@ impl Liveness {
     pub(super) fn record_start(&mut self, world: &World, node: NodeNo) -> Checked {
         let disk = world.disk(node);
         let mut of_it = Vec::new();
-        for (intent, tracked) in self.intents.iter_mut().filter(|(_, it)| it.node == node) {
+        for (intent, tracked) in self.intents.iter_mut().filter(|(_, tracked)| tracked.node == node) {
             tracked.known = disk.has(Table::Intents, &intent.0);
             of_it.push(*intent);
         }
@@ -114,7 +114,7 @@ impl Liveness {
     /// Checks that each replica of an active intent has a provider, or that the orchestrator looks for one, now or
     /// later.
     fn check_placed(&self, world: &World, intent: &IntentId) -> Checked {
-        let Some(tracked) = self.intents.get(intent).filter(|it| !it.deleted && it.due.is_some()) else {
+        let Some(tracked) = self.intents.get(intent).filter(|intent| !intent.deleted && intent.due.is_some()) else {
             return Ok(());
         };
         let workloads = world.managers(tracked.node).map(|managers| managers.orchestrator.workloads(intent));
@@ -165,8 +165,12 @@ impl Liveness {
             // One whose volume is missing waits for its owner; the simulated runtime starts all others.
             let lacks_volume = |workload: &WorkloadView| workload.cause == Some(Cause::NotStarted);
             let waits = managers.orchestrator.awaits_data(&intent)
-                || managers.orchestrator.intent(&intent).is_some_and(|it| it.is_moving)
-                || managers.orchestrator.workloads(&intent).iter().any(|it| stays(it) || lacks_volume(it));
+                || managers.orchestrator.intent(&intent).is_some_and(|view| view.is_moving)
+                || managers
+                    .orchestrator
+                    .workloads(&intent)
+                    .iter()
+                    .any(|workload| stays(workload) || lacks_volume(workload));
             // Jobs wait for a day in the line, and those with tasks go on waiting after they have run.
             let is_patient = managers.orchestrator.tasks(&intent).is_some()
                 || tracked.is_job

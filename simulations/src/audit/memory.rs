@@ -23,7 +23,9 @@ pub fn check_memory(world: &World, node: NodeNo) -> Result<(), String> {
     // The views of a job leave out such a slot.
     let orchestrator = &managers.orchestrator;
     let has_lost_slots = |id: &IntentId| orchestrator.tasks(id).is_some() && orchestrator.lost_replicas(id) > 0;
-    let silent = |id: &IntentId| has_lost_slots(id) || orchestrator.workloads(id).iter().any(|it| it.silence.is_some());
+    let silent = |id: &IntentId| {
+        has_lost_slots(id) || orchestrator.workloads(id).iter().any(|workload| workload.silence.is_some())
+    };
     let silent: BTreeSet<_> = managers.orchestrator.ids().filter(silent).collect();
     let in_memory = durable_state(managers, now, &silent);
     let on_disk = durable_state(restored.managers(), now, &silent);
@@ -46,17 +48,21 @@ pub fn check_memory(world: &World, node: NodeNo) -> Result<(), String> {
 
 /// Returns the state that a node must not forget, one item per line, without the places of `silent` intents.
 fn durable_state(managers: &Managers, now: Time, silent: &BTreeSet<IntentId>) -> BTreeSet<String> {
-    let contracts = managers.contract.contracts().map(|it| {
-        let end = it.reason.map_or("lives", EndReason::name);
-        format!("contract {} of {:?} {end}", it.id, it.role)
+    let contracts = managers.contract.contracts().map(|contract| {
+        let end = contract.reason.map_or("lives", EndReason::name);
+        format!("contract {} of {:?} {end}", contract.id, contract.role)
     });
-    let holds = managers.contract.reservations(now).map(|it| format!("hold {} {}", it.id, it.state.name()));
-    let allocations = managers.rear.living().map(|it| {
+    let holds = managers.contract.reservations(now).map(|hold| format!("hold {} {}", hold.id, hold.state.name()));
+    let allocations = managers.rear.living().map(|allocation| {
         // The release of a virtual node is not stored: the end of its contract or its intent is.
-        let is_released = it.role.flavour().is_some() && it.status == Status::Released;
-        format!("allocation {} {:?} {:?} {} over: {is_released}", it.id, it.role, it.contract, it.resources)
+        let is_released = allocation.role.flavour().is_some() && allocation.status == Status::Released;
+        format!(
+            "allocation {} {:?} {:?} {} over: {is_released}",
+            allocation.id, allocation.role, allocation.contract, allocation.resources
+        )
     });
-    let books = managers.rear.books().map(|it| format!("flavour {} {} taken {}", it.flavour, it.base, it.taken));
+    let books =
+        managers.rear.books().map(|book| format!("flavour {} {} taken {}", book.flavour, book.base, book.taken));
     let orchestrator = &managers.orchestrator;
     let intents = orchestrator.ids().filter_map(|id| {
         let phase = orchestrator.phase(&id)?;
@@ -71,10 +77,13 @@ fn durable_state(managers: &Managers, now: Time, silent: &BTreeSet<IntentId>) ->
         let ended = orchestrator.tasks(&id).map(|tasks| (tasks.succeeded, tasks.failed));
         Some(format!("intent {id} failed: {} on {places:?}, tasks {ended:?}", phase == Phase::Failed))
     });
-    let members = managers.federation.members().map(|it| format!("member {}", it.node));
+    let members = managers.federation.members().map(|member| format!("member {}", member.node));
     let lending = [format!("{:?}", managers.rear.lending())];
-    let receipts =
-        managers.federation.receipts().latest().map(|it| format!("receipt {:?} {:?}", it.own(), it.agreed()));
+    let receipts = managers
+        .federation
+        .receipts()
+        .latest()
+        .map(|receipt| format!("receipt {:?} {:?}", receipt.own(), receipt.agreed()));
     let members = members.chain(receipts);
     contracts.chain(holds).chain(allocations).chain(books).chain(intents).chain(members).chain(lending).collect()
 }

@@ -96,14 +96,16 @@ impl Model {
             _ => return,
         };
         let Some(order) = order.filter(|order| order.seller == world.id(node)) else { return };
-        let Some(flavour) = world.managers(node).and_then(|it| own_flavour(it, order, contract)) else { return };
+        let Some(flavour) = world.managers(node).and_then(|managers| own_flavour(managers, order, contract)) else {
+            return;
+        };
         let known = self.nodes[node as usize].get(&(order.buyer, order.key));
-        let purchased = contract.is_none() && known.is_some_and(|it| it.contract.is_some());
+        let purchased = contract.is_none() && known.is_some_and(|promise| promise.contract.is_some());
         // A node may repeat an old response, or the response about a hold that was purchased since; neither is a new
         // promise.
         if held_until.is_none_or(|until| until > now) && !purchased {
-            let held_until = held_until.or(known.and_then(|it| it.held_until));
-            let ended = known.filter(|it| it.contract == contract).and_then(|it| it.ended);
+            let held_until = held_until.or(known.and_then(|promise| promise.held_until));
+            let ended = known.filter(|promise| promise.contract == contract).and_then(|promise| promise.ended);
             let promise = Promise { flavour, part: order.partition, contract, held_until, ended };
             self.nodes[node as usize].insert((order.buyer, order.key), promise);
             self.changed.insert(node);
@@ -121,7 +123,8 @@ impl Model {
                 self.expiring.insert((now + ENDED_WITHIN, node));
             }
         }
-        self.nodes[node as usize].retain(|_, it| it.ended.is_none_or(|ended| now.since(ended) <= ENDED_WITHIN));
+        self.nodes[node as usize]
+            .retain(|_, promise| promise.ended.is_none_or(|ended| now.since(ended) <= ENDED_WITHIN));
     }
 
     fn check(&self, world: &World, node: NodeNo) -> Checked {
@@ -129,22 +132,40 @@ impl Model {
         let Some(managers) = world.managers(node).filter(|_| !world.is_restored(node)) else { return Ok(()) };
         let promises = &self.nodes[node as usize];
         for book in managers.rear.books() {
-            let of_it = |it: &&Promise| it.flavour == book.flavour;
+            let of_it = |promise: &&Promise| promise.flavour == book.flavour;
             let sum = |parts: &mut dyn Iterator<Item = Resources>, resource: Resource| {
                 parts.map(|part| part.of(resource).nanos()).sum::<u128>()
             };
             for resource in Resource::ALL {
                 let taken = book.taken.of(resource).nanos();
-                let live = promises.values().filter(of_it).filter(|it| it.ended.is_none()).map(|it| it.part);
-                let of_flavour = |it: &&rear::Allocation| it.role.flavour() == Some(book.flavour);
-                let kept = managers.rear.living().filter(of_flavour).filter(|it| it.status == rear::Status::Kept);
-                let least = sum(&mut { live }, resource) + sum(&mut kept.map(|it| it.resources), resource);
-                let ended = promises.values().filter(of_it).filter(|it| it.ended.is_some()).map(|it| it.part);
-                let local = managers.rear.living().filter(of_flavour).filter(|it| it.contract.is_none());
+                let live = promises
+                    .values()
+                    .filter(of_it)
+                    .filter(|promise| promise.ended.is_none())
+                    .map(|promise| promise.part);
+                let of_flavour = |allocation: &&rear::Allocation| allocation.role.flavour() == Some(book.flavour);
+                let kept = managers
+                    .rear
+                    .living()
+                    .filter(of_flavour)
+                    .filter(|allocation| allocation.status == rear::Status::Kept);
+                let least =
+                    sum(&mut { live }, resource) + sum(&mut kept.map(|allocation| allocation.resources), resource);
+                let ended = promises
+                    .values()
+                    .filter(of_it)
+                    .filter(|promise| promise.ended.is_some())
+                    .map(|promise| promise.part);
+                let local =
+                    managers.rear.living().filter(of_flavour).filter(|allocation| allocation.contract.is_none());
                 // Kept data is removed, or used again, some time before the allocation has a contract or is free.
-                let is_local =
-                    |it: &&rear::Allocation| matches!(it.role, rear::Role::Local { .. }) || it.kept.is_some();
-                let local = local.filter(|it| it.status != rear::Status::Kept).filter(is_local).map(|it| it.resources);
+                let is_local = |allocation: &&rear::Allocation| {
+                    matches!(allocation.role, rear::Role::Local { .. }) || allocation.kept.is_some()
+                };
+                let local = local
+                    .filter(|allocation| allocation.status != rear::Status::Kept)
+                    .filter(is_local)
+                    .map(|allocation| allocation.resources);
                 let most = least + sum(&mut { ended }, resource) + sum(&mut { local }, resource);
                 if taken < least || taken > most {
                     let detail = format!(
@@ -173,7 +194,7 @@ impl Model {
                 self.check_holds(world, node)?;
             }
             // Holds end with time alone.
-            if self.nodes[node as usize].values().any(|it| it.contract.is_none() && it.ended.is_none()) {
+            if self.nodes[node as usize].values().any(|promise| promise.contract.is_none() && promise.ended.is_none()) {
                 self.changed.insert(node);
             }
         }
@@ -186,8 +207,9 @@ impl Model {
         if now.since(world.jumped(node)) <= world.config(node).contract.lease.times(2) {
             return Ok(());
         }
-        let mut holds = self.nodes[node as usize].values().filter(|it| it.contract.is_none() && it.ended.is_none());
-        match holds.find(|it| it.held_until.is_some_and(|until| now.since(until) > HOLD_GRACE)) {
+        let mut holds =
+            self.nodes[node as usize].values().filter(|promise| promise.contract.is_none() && promise.ended.is_none());
+        match holds.find(|promise| promise.held_until.is_some_and(|until| now.since(until) > HOLD_GRACE)) {
             None => Ok(()),
             Some(promise) => failed(
                 "holds",
@@ -203,7 +225,7 @@ impl Model {
     /// Checks that no promise is live when all is quiet.
     pub(super) fn check_quiet(&self, world: &World) -> Checked {
         for node in 0..world.count() {
-            let live_promise = self.nodes[node as usize].values().find(|it| it.ended.is_none());
+            let live_promise = self.nodes[node as usize].values().find(|promise| promise.ended.is_none());
             if let Some(promise) = live_promise.filter(|_| world.managers(node).is_some()) {
                 let detail = format!(
                     "{} of flavour {} is still reserved or sold at the end of the run",
@@ -220,19 +242,22 @@ impl Model {
 fn own_flavour(managers: &Managers, order: &Order, contract: Option<ContractId>) -> Option<FlavourId> {
     let mut flavours = managers.rear.books().map(|book| book.flavour);
     // Partners know a supernode's own flavour under another id.
-    flavours.find(|it| *it == order.flavour).or_else(|| {
-        let mut of_buyer = managers.rear.living().filter(|it| it.role.buyer() == Some(order.buyer));
-        of_buyer.find(|it| it.contract == contract && it.resources == order.partition)?.role.flavour()
+    flavours.find(|flavour| *flavour == order.flavour).or_else(|| {
+        let mut of_buyer = managers.rear.living().filter(|allocation| allocation.role.buyer() == Some(order.buyer));
+        of_buyer
+            .find(|allocation| allocation.contract == contract && allocation.resources == order.partition)?
+            .role
+            .flavour()
     })
 }
 
 /// Returns whether a promise is live.
 fn is_live(managers: &Managers, buyer: &NodeId, key: &Key, promise: &Promise, clock: Time) -> bool {
     match promise.contract {
-        Some(contract) => managers.contract.contract(&contract).is_some_and(|it| it.state.is_live()),
+        Some(contract) => managers.contract.contract(&contract).is_some_and(|view| view.state.is_live()),
         None => {
             let mut holds = managers.contract.reservations(clock);
-            holds.any(|it| it.buyer == *buyer && it.id == *key && it.state == contract::ReservationState::Held)
+            holds.any(|hold| hold.buyer == *buyer && hold.id == *key && hold.state == contract::ReservationState::Held)
         }
     }
 }

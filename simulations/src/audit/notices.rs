@@ -54,7 +54,7 @@ pub(super) struct Changes<'a> {
 
 impl Notices {
     pub(super) fn record_start(&mut self, world: &World, node: NodeNo, managers: &Managers) {
-        self.guests.retain(|_, deadline| deadline.is_some_and(|it| it.is_stored));
+        self.guests.retain(|_, deadline| deadline.is_some_and(|deadline| deadline.is_stored));
         self.update(world, node, managers);
         self.guests.values_mut().flatten().for_each(|deadline| deadline.note_absence(world.now()));
     }
@@ -80,7 +80,9 @@ impl Notices {
                 })
             });
             self.guests.insert(allocation.id, deadline);
-            self.staying.extend(allocation.role.flavour().filter(|_| deadline.is_none()).map(|it| (allocation.id, it)));
+            self.staying.extend(
+                allocation.role.flavour().filter(|_| deadline.is_none()).map(|flavour| (allocation.id, flavour)),
+            );
         }
         let turns = changes.noticed.iter().filter(|(_, cause, _)| *cause == NoticeCause::Turn);
         let gone = staying.into_iter().filter(|(id, _)| !self.guests.contains_key(id)).map(|(_, flavour)| flavour);
@@ -108,7 +110,7 @@ impl Notices {
 
     /// Checks that guests are gone at their deadlines. A node that is suspended or waits for its disk can't end anything.
     pub(super) fn sweep(&mut self, world: &World, node: NodeNo) -> Checked {
-        for (id, deadline) in self.guests.iter_mut().filter_map(|(id, it)| Some((id, it.as_mut()?))) {
+        for (id, deadline) in self.guests.iter_mut().filter_map(|(id, deadline)| Some((id, deadline.as_mut()?))) {
             deadline.is_stored |= world.is_synced(node);
             let ahead = world.clock_ahead(node);
             if ahead > deadline.ahead {
@@ -134,7 +136,7 @@ impl Notices {
 /// Checks new notices against the signed contracts.
 pub(super) fn check_notices(world: &World, node: NodeNo, managers: &Managers, changes: &Changes<'_>) -> Checked {
     for (Allocation { id, contract, .. }, cause, deadline) in &changes.noticed {
-        let Some(contract) = contract.and_then(|it| managers.contract.contract(&it)) else { continue };
+        let Some(contract) = contract.and_then(|contract| managers.contract.contract(&contract)) else { continue };
         let Some(signed) = contract.notice else {
             return failed(
                 "notice",
@@ -180,7 +182,9 @@ pub(super) fn check_closed(world: &World, node: NodeNo, managers: &Managers, cha
             format!("the borrower's allocation {} was accepted while the machine was not being lent", guest.id),
         );
     }
-    let stays = |it: &&Allocation| it.status != Status::Released && it.guest.is_some_and(|it| it.leaving.is_none());
+    let stays = |allocation: &&Allocation| {
+        allocation.status != Status::Released && allocation.guest.is_some_and(|guest| guest.leaving.is_none())
+    };
     // After a jump of its clock, a node may handle other events before its timers.
     match managers.rear.guests().find(stays).filter(|_| world.jumped(node) < now) {
         Some(guest) => failed(

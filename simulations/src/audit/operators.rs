@@ -27,9 +27,10 @@ pub(super) fn check_accounted(world: &World, node: NodeNo, managers: &Managers) 
     if role != Role::Supernode || !plan.domains[own_domain as usize].config.discovery.expose.is_empty() {
         return Ok(());
     }
-    let partner =
-        |buyer: &_| world.index(buyer).filter(|it| world.domain(*it) != own_domain).map(|it| world.domain_key(it));
-    invariants::check_accounted(managers, partner).or_else(|it| failed("invariant 6", node, it.what))
+    let partner = |buyer: &_| {
+        world.index(buyer).filter(|index| world.domain(*index) != own_domain).map(|index| world.domain_key(index))
+    };
+    invariants::check_accounted(managers, partner).or_else(|violation| failed("invariant 6", node, violation.what))
 }
 
 impl Operators {

@@ -84,7 +84,9 @@ impl Parties {
         self.trouble.insert(node, world.now());
         let its = self.of.get(&node).into_iter().flatten();
         let its = its.filter_map(|id| world.managers(node).and_then(|managers| managers.contract.contract(id)));
-        self.ends.extend(its.filter(|it| it.role == Side::Provider).map(|it| (it.end, it.id, node)));
+        self.ends.extend(
+            its.filter(|contract| contract.role == Side::Provider).map(|contract| (contract.end, contract.id, node)),
+        );
         let has = |contract: &ContractId| self.live.get(contract).is_some_and(|parties| parties.contains(&node));
         self.one_sided.retain(|(at, contract, _), _| *at != node && !has(contract));
     }
@@ -290,13 +292,15 @@ impl Parties {
     ) {
         for &node in self.live.get(id).into_iter().flatten() {
             let Some(managers) = world.managers(node) else { continue };
-            let Some(contract) = managers.contract.contract(id).filter(|it| it.state.is_live()) else { continue };
+            let Some(contract) = managers.contract.contract(id).filter(|contract| contract.state.is_live()) else {
+                continue;
+            };
             if self.involves_unchecked(world, &contract) {
                 continue;
             }
             let other = if contract.role == Side::Consumer { contract.seller } else { contract.buyer };
             let peer = world.index(&other).and_then(|other| world.managers(other));
-            if !peer.and_then(|peer| peer.contract.contract(id)).is_some_and(|it| it.state.is_live()) {
+            if !peer.and_then(|peer| peer.contract.contract(id)).is_some_and(|contract| contract.state.is_live()) {
                 one_sided.insert((node, *id, OneSided::Lives));
             }
             let is_inactive_there = || peer.is_some_and(|peer| !is_active(peer, id));
@@ -356,5 +360,8 @@ impl Parties {
 }
 
 fn is_active(managers: &Managers, contract: &ContractId) -> bool {
-    managers.rear.living().any(|it| it.contract == Some(*contract) && it.status == rear::Status::Active)
+    managers
+        .rear
+        .living()
+        .any(|allocation| allocation.contract == Some(*contract) && allocation.status == rear::Status::Active)
 }

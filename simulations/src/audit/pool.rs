@@ -48,8 +48,8 @@ impl PoolChecks {
                 continue;
             }
             self.exclusions.entry((node, other)).or_insert_with(|| {
-                let active = sales(world, managers, other).filter(|it| it.state == ContractState::Active);
-                Exclusion { since: world.now(), running: active.map(|it| it.id).collect() }
+                let active = sales(world, managers, other).filter(|sale| sale.state == ContractState::Active);
+                Exclusion { since: world.now(), running: active.map(|sale| sale.id).collect() }
             });
         }
         let rows = batch.rows.iter().filter(|row| row.table == Table::Contracts);
@@ -67,8 +67,11 @@ impl PoolChecks {
             if !is_new {
                 continue;
             }
-            let is_member =
-                |of| world.pool_membership(node).is_some_and(|it| it.members.contains_key(&world.domain_key(of)));
+            let is_member = |of| {
+                world
+                    .pool_membership(node)
+                    .is_some_and(|membership| membership.members.contains_key(&world.domain_key(of)))
+            };
             // The other side may have accepted a request that the operator has made here.
             let has_agreed = self.partners.contains(&(other, node));
             if !(has_agreed || is_invited(world, pool, node, other) || is_member(node) && is_member(other)) {
@@ -89,24 +92,24 @@ impl PoolChecks {
         pool: &Pool,
         node: NodeNo,
         managers: &Managers,
-        it: &ContractView,
+        sale: &ContractView,
     ) -> Checked {
         let contracts = &managers.contract;
-        let id = it.id;
-        let foreigner = |it: &ContractView| {
-            let parties = [it.buyer, it.seller].into_iter().filter_map(|party| world.index(&party));
+        let id = sale.id;
+        let foreigner = |contract: &ContractView| {
+            let parties = [contract.buyer, contract.seller].into_iter().filter_map(|party| world.index(&party));
             parties.into_iter().find(|party| world.domain(*party) != world.domain(node))
         };
-        let Some(other) = foreigner(it).filter(|_| it.state.is_live()) else { return Ok(()) };
+        let Some(other) = foreigner(sale).filter(|_| sale.state.is_live()) else { return Ok(()) };
         let joined = contracts.joined_with(&id).and_then(|joined| contracts.contract(&joined));
         let problem = if joined.is_some_and(|joined| foreigner(&joined).is_some()) {
             "is relayed for a third domain, so it doesn't name the real parties"
-        } else if it.role == Side::Consumer {
+        } else if sale.role == Side::Consumer {
             return Ok(());
         } else if !pool.lab(world.domain(node)).has_offered {
             "sells capacity, although the operator has lent nothing"
-        } else if it.state == ContractState::Active
-            && has_capacity(it)
+        } else if sale.state == ContractState::Active
+            && has_capacity(sale)
             && self.exclusions.get(&(node, other)).is_some_and(|known| !known.running.contains(&id))
         {
             "has started, although this node knew that one of the parties was no longer in the pool"
@@ -153,8 +156,11 @@ fn is_invited(world: &World, pool: &Pool, one: NodeNo, other: NodeNo) -> bool {
 }
 
 fn knows_removal(world: &World, pool: &Pool, node: NodeNo, other: NodeNo) -> bool {
-    let is_former =
-        |of| world.pool_membership(node).is_some_and(|it| it.former_members.contains_key(&world.domain_key(of)));
+    let is_former = |of| {
+        world
+            .pool_membership(node)
+            .is_some_and(|membership| membership.former_members.contains_key(&world.domain_key(of)))
+    };
     (is_former(node) || is_former(other)) && !is_invited(world, pool, node, other)
 }
 
@@ -166,13 +172,16 @@ fn has_capacity(contract: &ContractView) -> bool {
 /// Returns a supernode's live sales of capacity to another.
 fn sales(world: &World, managers: &Managers, to: NodeNo) -> impl Iterator<Item = ContractView> {
     let buyer = world.id(to);
-    managers.contract.contracts().filter(move |it| it.buyer == buyer && it.state.is_live() && has_capacity(it))
+    managers
+        .contract
+        .contracts()
+        .filter(move |contract| contract.buyer == buyer && contract.state.is_live() && has_capacity(contract))
 }
 
 /// Checks that all joins and removals have taken effect, and that exactly the members have each other's zones.
 pub(super) fn check_quiet(world: &World) -> Checked {
     // A vote may stay open if it needs a domain that is permanently offline.
-    let Some(pool) = world.pool().filter(|it| it.labs.iter().all(|lab| !world.is_gone(lab.node))) else {
+    let Some(pool) = world.pool().filter(|pool| pool.labs.iter().all(|lab| !world.is_gone(lab.node))) else {
         return Ok(());
     };
     let founder = pool.lab(FOUNDER).node;
@@ -180,8 +189,9 @@ pub(super) fn check_quiet(world: &World) -> Checked {
     for lab in &pool.labs {
         let node = lab.node;
         let must_be_member = members.contains(&lab.node);
-        let is_member =
-            world.pool_membership(founder).is_some_and(|it| it.members.contains_key(&world.domain_key(node)));
+        let is_member = world
+            .pool_membership(founder)
+            .is_some_and(|membership| membership.members.contains_key(&world.domain_key(node)));
         if is_member != must_be_member {
             let detail = if is_member {
                 "this domain should have been removed from the pool, but is still a member"

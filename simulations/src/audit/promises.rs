@@ -199,7 +199,7 @@ impl Promises {
                 continue;
             }
             let contract = world.managers(node).and_then(|managers| managers.contract.contract(&id));
-            if contract.is_some_and(|it| it.state == contract::ContractState::Signed) && !self.clocks_off {
+            if contract.is_some_and(|contract| contract.state == contract::ContractState::Signed) && !self.clocks_off {
                 let detail =
                     format!("contract {id} is still in force, although its buyer did not start using it in time");
                 return failed("activation", node, detail);
@@ -266,14 +266,16 @@ fn order_key(order: &Order) -> (NodeId, Key) {
 fn has_ended(world: &World, node: NodeNo, order: (NodeId, Key), from: NodeNo) -> bool {
     let from = world.id(from);
     let is_live = |managers: &agent::Managers| {
-        let mut of_it = managers.contract.contracts().filter(|it| (it.buyer, it.key) == order);
-        of_it.any(|it| it.state.is_live() && (it.buyer == from || it.seller == from))
+        let mut of_it = managers.contract.contracts().filter(|contract| (contract.buyer, contract.key) == order);
+        of_it.any(|contract| contract.state.is_live() && (contract.buyer == from || contract.seller == from))
     };
     if world.managers(node).is_none_or(is_live) {
         return false;
     }
     // The disk needs a check only if there was a contract.
-    let is_known = world.managers(node).is_some_and(|it| it.contract.contracts().any(|it| (it.buyer, it.key) == order));
+    let is_known = world
+        .managers(node)
+        .is_some_and(|managers| managers.contract.contracts().any(|contract| (contract.buyer, contract.key) == order));
     // Restoring a node takes time in proportion to its rows, so only a sample of a long history is checked.
     let stride = world.disk(node).total() as u64 / 1024 + 1;
     let is_sampled = world.count() <= 64 && world.events().is_multiple_of(stride * stride);

@@ -31,7 +31,7 @@ pub(super) fn check(world: &World, parties: &Parties, model: &Model) -> Checked 
             return failed("invariant 4", node, violation.what);
         }
         let held = managers.contract.reservations(world.clock(node));
-        let held = held.filter(|it| it.state == contract::ReservationState::Held).count();
+        let held = held.filter(|hold| hold.state == contract::ReservationState::Held).count();
         let remaining = [
             ("peerings", managers.vfabric.peerings().count()),
             ("workloads", managers.vfabric.provider().workloads().count()),
@@ -42,7 +42,7 @@ pub(super) fn check(world: &World, parties: &Parties, model: &Model) -> Checked 
             ("instances", world.instances(node).count()),
             ("commands without a response", world.commands(node)),
             ("unanswered requests from other nodes", world.questions(node).saturating_sub(MAX_PENDING)),
-            ("intents", managers.orchestrator.intents().filter(|it| it.phase != Phase::Deleted).count()),
+            ("intents", managers.orchestrator.intents().filter(|intent| intent.phase != Phase::Deleted).count()),
         ];
         if let Some((what, count)) = remaining.into_iter().find(|(_, count)| *count > 0) {
             return failed("invariant 3", node, format!("{count} {what} remain at the end of the run"));

@@ -45,7 +45,7 @@ impl Schedules {
                 }
                 let kept = usize::from(view.schedule.keep_succeeded) + usize::from(view.schedule.keep_failed) + 1;
                 let calendar = Calendar::new(&view.schedule.times, None).ok();
-                let missed = calendar.and_then(|it| it.latest(view.since, world.clock(node) - SLACK));
+                let missed = calendar.and_then(|calendar| calendar.latest(view.since, world.clock(node) - SLACK));
                 let problem = match missed {
                     Some(at) if going == 0 => {
                         format!("intent {intent} missed the run that was scheduled for timestamp {}", at.0)
@@ -81,7 +81,11 @@ pub(super) fn check_quiet(world: &World) -> Checked {
         }
         for (_, subscription) in managers.library.subscriptions() {
             let publisher = (0..world.count()).find(|other| world.domain_key(*other) == subscription.partner);
-            let Some((publisher, theirs)) = publisher.and_then(|it| Some((it, world.managers(it)?))) else { continue };
+            let Some((publisher, theirs)) =
+                publisher.and_then(|publisher| Some((publisher, world.managers(publisher)?)))
+            else {
+                continue;
+            };
             let all = theirs.library.changes(&world.domain_key(node), Position::default(), &subscription.pattern);
             let LibraryAnswer::Changes { changes, .. } = all else { continue };
             for change in changes {

@@ -152,12 +152,13 @@ fn dealing_with(output: &Output, with: &NodeId) -> Option<&'static str> {
 fn check_ended(world: &World, node: NodeNo, managers: &Managers, removed: NodeNo) -> Checked {
     let id = world.id(removed);
     let name = world.name(removed);
-    let mut live = managers.contract.contracts().filter(|it| it.state.is_live());
-    if let Some(contract) = live.find(|it| it.buyer == id || it.seller == id) {
+    let mut live = managers.contract.contracts().filter(|contract| contract.state.is_live());
+    if let Some(contract) = live.find(|contract| contract.buyer == id || contract.seller == id) {
         return failed("removal", node, format!("contract {} with the removed node {name} is still live", contract.id));
     }
-    let mut held = managers.contract.reservations(world.clock(node)).filter(|it| it.state == ReservationState::Held);
-    if let Some(hold) = held.find(|it| it.buyer == id || it.seller == id) {
+    let mut held =
+        managers.contract.reservations(world.clock(node)).filter(|hold| hold.state == ReservationState::Held);
+    if let Some(hold) = held.find(|hold| hold.buyer == id || hold.seller == id) {
         return failed("removal", node, format!("reservation {} with the removed node {name} still exists", hold.id));
     }
     Ok(())

@@ -41,21 +41,22 @@ impl Standbys {
         changes: &Changes<'_>,
     ) -> Checked {
         let now = world.clock(node);
-        for book in rear.books().filter(|book| rear.standbys().any(|it| it.flavour == book.flavour)) {
-            let own = rear.living().filter(|it| it.role.flavour() == Some(book.flavour));
-            let staying =
-                own.filter(|it| it.status != Status::Released && it.guest.is_none_or(|it| it.leaving.is_none()));
-            let orders = rear.standbys().filter(|it| it.flavour == book.flavour).collect();
+        for book in rear.books().filter(|book| rear.standbys().any(|standby| standby.flavour == book.flavour)) {
+            let own = rear.living().filter(|allocation| allocation.role.flavour() == Some(book.flavour));
+            let staying = own.filter(|allocation| {
+                allocation.status != Status::Released && allocation.guest.is_none_or(|guest| guest.leaving.is_none())
+            });
+            let orders = rear.standbys().filter(|order| order.flavour == book.flavour).collect();
             let offer = Offer { node, staying: staying.collect(), book, orders };
             offer.check_kept_room(changes)?;
             offer.check_preemption(changes)?;
             self.check_next_borrower(&offer, now)?;
         }
         let lapsed = self.orders.iter().filter(|(_, at)| *at + STANDBY_TIMEOUT <= now);
-        self.lapsed.extend(lapsed.filter_map(|(it, _)| it.borrower));
-        let changed = |order| self.orders.iter().find(|(it, _)| *it == order).map_or(now, |(_, at)| *at);
+        self.lapsed.extend(lapsed.filter_map(|(order, _)| order.borrower));
+        let changed = |order| self.orders.iter().find(|(other, _)| *other == order).map_or(now, |(_, at)| *at);
         self.orders = rear.standbys().map(|order| (order, changed(order))).collect();
-        let admitted = rear.living().filter_map(|it| it.guest).filter(|guest| guest.since == now);
+        let admitted = rear.living().filter_map(|allocation| allocation.guest).filter(|guest| guest.since == now);
         self.served.extend(admitted.map(|guest| (guest.domain, world.now())));
         Ok(())
     }
@@ -63,9 +64,11 @@ impl Standbys {
     /// Checks that a borrower displaces another only if it holds less, or holds as much and has waited longer for a turn.
     fn check_next_borrower(&self, offer: &Offer<'_>, now: Time) -> Checked {
         let mut before =
-            self.orders.iter().filter(|(it, at)| it.flavour == offer.book.flavour && *at + STANDBY_TIMEOUT > now);
-        let before = before.find_map(|(it, _)| it.borrower);
-        let Some((before, next)) = before.zip(offer.orders.iter().find_map(|it| it.borrower)) else { return Ok(()) };
+            self.orders.iter().filter(|(order, at)| order.flavour == offer.book.flavour && *at + STANDBY_TIMEOUT > now);
+        let before = before.find_map(|(order, _)| order.borrower);
+        let Some((before, next)) = before.zip(offer.orders.iter().find_map(|order| order.borrower)) else {
+            return Ok(());
+        };
         let rank = |domain| (offer.share_of(domain), self.served.get(&domain));
         if rank(next) > rank(before) && !self.lapsed.contains(&before) {
             return failed(
@@ -90,9 +93,13 @@ impl Standbys {
 impl Offer<'_> {
     /// Checks that a new guest has left the room for all standby orders.
     fn check_kept_room(&self, changes: &Changes<'_>) -> Checked {
-        let Some(guest) = changes.arrived.iter().find(|it| self.has(it)) else { return Ok(()) };
-        let others = self.staying.iter().filter(|it| it.id != guest.id && it.status == Status::Active);
-        let wanted = sum(others.chain([guest]).map(|it| it.resources).chain(self.orders.iter().map(|it| it.part)));
+        let Some(guest) = changes.arrived.iter().find(|allocation| self.has(allocation)) else { return Ok(()) };
+        let others =
+            self.staying.iter().filter(|allocation| allocation.id != guest.id && allocation.status == Status::Active);
+        let wanted = sum(others
+            .chain([guest])
+            .map(|allocation| allocation.resources)
+            .chain(self.orders.iter().map(|order| order.part)));
         if wanted.cpu > self.book.base.cpu || wanted.memory > self.book.base.memory {
             return failed(
                 "standby",
@@ -105,9 +112,13 @@ impl Offer<'_> {
 
     /// Checks that the owners' orders fit once the guests with a notice have left, and that none of those could stay.
     fn check_preemption(&self, changes: &Changes<'_>) -> Checked {
-        let wanted = sum(self.orders.iter().filter(|it| it.borrower.is_none()).map(|it| it.part));
+        let wanted = sum(self.orders.iter().filter(|order| order.borrower.is_none()).map(|order| order.part));
         // Capacity that was sold but never used may be taken back without a notice.
-        let in_use = sum(self.staying.iter().filter(|it| it.status == Status::Active).map(|it| it.resources));
+        let in_use = sum(self
+            .staying
+            .iter()
+            .filter(|allocation| allocation.status == Status::Active)
+            .map(|allocation| allocation.resources));
         if let Err(shortage) = self.book.base.saturating_sub(&in_use).holds(&wanted) {
             return failed(
                 "preemption",
@@ -121,10 +132,11 @@ impl Offer<'_> {
         let next = self
             .orders
             .iter()
-            .filter(|it| changes.ended_turns.contains(&it.flavour) && it.borrower.is_some())
-            .map(|it| it.part);
-        let taken = sum(self.staying.iter().map(|it| it.resources).chain([wanted]).chain(next));
-        for (guest, ..) in changes.noticed.iter().filter(|(it, cause, _)| self.has(it) && *cause == NoticeCause::Owner)
+            .filter(|order| changes.ended_turns.contains(&order.flavour) && order.borrower.is_some())
+            .map(|order| order.part);
+        let taken = sum(self.staying.iter().map(|allocation| allocation.resources).chain([wanted]).chain(next));
+        for (guest, ..) in
+            changes.noticed.iter().filter(|(allocation, cause, _)| self.has(allocation) && *cause == NoticeCause::Owner)
         {
             if self.book.base.holds(&taken.saturating_add(&guest.resources)).is_ok() {
                 return failed(
@@ -143,9 +155,12 @@ impl Offer<'_> {
 
     /// Returns the largest share of the cores, memory or GPUs that a domain's guests hold, in millionths.
     fn share_of(&self, domain: DomainKey) -> Option<u128> {
-        let held =
-            sum(self.staying.iter().filter(|it| it.guest.is_some_and(|it| it.domain == domain)).map(|it| it.resources));
-        let share = |it| (held.of(it).nanos() * 1_000_000).checked_div(self.book.base.of(it).nanos());
+        let held = sum(self
+            .staying
+            .iter()
+            .filter(|allocation| allocation.guest.is_some_and(|guest| guest.domain == domain))
+            .map(|allocation| allocation.resources));
+        let share = |resource| (held.of(resource).nanos() * 1_000_000).checked_div(self.book.base.of(resource).nanos());
         [Resource::Cpu, Resource::Memory, Resource::Gpu].into_iter().filter_map(share).max()
     }
 }

@@ -90,7 +90,7 @@ impl Tasks {
             Command::Control(id, Control::Executor(ExecutorReport::Workers(news))) => {
                 let Some(job) = self.jobs.get_mut(&(node, *id)) else { return };
                 let ends =
-                    news.iter().filter_map(|(_, it)| if let SlotNews::Ended(end) = it { Some(end) } else { None });
+                    news.iter().filter_map(|(_, news)| if let SlotNews::Ended(end) = news { Some(end) } else { None });
                 let succeeded: Vec<_> =
                     ends.inspect(|_| (job.stalled, job.idle_writes) = (0, 0)).filter_map(success).collect();
                 job.reported.extend(&succeeded);
@@ -165,7 +165,7 @@ impl Tasks {
             );
             return failed("tasks", node, detail);
         }
-        if let Some(lost) = failures.iter().find(|it| it.cause == Cause::Lost && job.may_repeat)
+        if let Some(lost) = failures.iter().find(|failure| failure.cause == Cause::Lost && job.may_repeat)
             && world.has_only_interruptions()
         {
             return failed(

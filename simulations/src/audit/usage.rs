@@ -83,7 +83,9 @@ impl Usage {
         for row in &batch.rows {
             let Some(&id) = row.key.first_chunk() else { continue };
             if matches!(row.table, Table::Contracts | Table::Renewals) {
-                let Some(contract) = managers.contract.contract(&ContractId(id)).filter(|it| it.state.is_live()) else {
+                let Some(contract) =
+                    managers.contract.contract(&ContractId(id)).filter(|contract| contract.state.is_live())
+                else {
                     add(Entry::Ended(id));
                     continue;
                 };
@@ -137,14 +139,15 @@ impl Usage {
             let now = world.clock(*node);
             let mut sums = Totals::new();
             for (day, account, sum) in managers.contract.usage().sums(now, Day::ALL) {
-                let it = sum.amounts;
+                let amounts = sum.amounts;
                 let total = sums.entry((day.0, account.direction, account.peer)).or_default();
-                add(total, [it.millicores, it.memory_bytes, it.gpus, it.monthly_price], 1);
+                add(total, [amounts.millicores, amounts.memory_bytes, amounts.gpus, amounts.monthly_price], 1);
             }
             let least = log.count(now, Span::ZERO);
             let most = log.count(now, OVERRUN);
             for key in sums.keys().chain(most.keys()) {
-                let [least, sum, most] = [&least, &sums, &most].map(|it| it.get(key).copied().unwrap_or_default());
+                let [least, sum, most] =
+                    [&least, &sums, &most].map(|totals| totals.get(key).copied().unwrap_or_default());
                 if (0..sum.len()).any(|at| !(least[at]..=most[at]).contains(&sum[at])) {
                     let detail = format!(
                         "the usage totals for {key:?} are {sum:?}, but should be between {least:?} and {most:?}"

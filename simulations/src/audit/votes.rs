@@ -49,7 +49,9 @@ pub(super) fn check_quiet(world: &World) -> Checked {
     for node in 0..world.count() {
         let Some(governance) = world.governance(node) else { continue };
         for (id, _) in governance.federations() {
-            let is_late = |it: &Proposal| it.teller == world.id(node) && it.ends + COUNTED_WITHIN < world.clock(node);
+            let is_late = |proposal: &Proposal| {
+                proposal.teller == world.id(node) && proposal.ends + COUNTED_WITHIN < world.clock(node)
+            };
             if governance.open(&id).any(|(_, proposal, ..)| is_late(proposal)) {
                 return failed(
                     "invariant 7",
@@ -80,8 +82,9 @@ pub(super) fn check_quiet(world: &World) -> Checked {
                 let Some(own_governance) = world.governance(node) else { continue };
                 let own_governance = own_governance.chronicle(&id).ok().map(|chronicle| chronicle.membership());
                 if own_governance != Some(&membership) {
-                    let own_governance = own_governance
-                        .map_or("nothing".to_owned(), |it| format!("epoch {} after {} decisions", it.epoch, it.count));
+                    let own_governance = own_governance.map_or("nothing".to_owned(), |governance| {
+                        format!("epoch {} after {} decisions", governance.epoch, governance.count)
+                    });
                     let informed = world.name(informed);
                     let epoch = membership.epoch;
                     let count = membership.count;
@@ -101,7 +104,7 @@ pub(super) fn check_quiet(world: &World) -> Checked {
 fn most_informed<'a>(
     governances: &[(NodeNo, &'a GovernanceState, Membership)],
 ) -> Option<(NodeNo, &'a GovernanceState, Membership)> {
-    governances.iter().max_by_key(|(node, _, it)| (it.count, *node)).cloned()
+    governances.iter().max_by_key(|(node, _, governance)| (governance.count, *node)).cloned()
 }
 
 /// Returns the members in groups that can reach each other: decisions pass from partner to partner, among members only.

@@ -73,8 +73,12 @@ impl Measures {
 
     /// Returns the fairness between domains; `None` if there were no intents.
     pub fn fairness(&self) -> Option<f64> {
-        let served: Vec<_> =
-            self.domains.iter().filter(|it| it.intents > 0).map(|it| ratio(it.ran, it.intents)).collect();
+        let served: Vec<_> = self
+            .domains
+            .iter()
+            .filter(|domain| domain.intents > 0)
+            .map(|domain| ratio(domain.ran, domain.intents))
+            .collect();
         jain(&served)
     }
 
@@ -124,7 +128,10 @@ mod tests {
     #[test]
     fn percentiles_are_existing_values() {
         let values: Vec<u32> = (1..=200).collect();
-        assert_eq!([50, 95, 99, 100].map(|p| percentile(&values, p)), [Some(100), Some(190), Some(198), Some(200)]);
+        assert_eq!(
+            [50, 95, 99, 100].map(|percent| percentile(&values, percent)),
+            [Some(100), Some(190), Some(198), Some(200)]
+        );
         assert_eq!(percentile(&[7], 99), Some(7));
         assert_eq!(percentile(&[7, 9], 0), Some(7));
         assert_eq!(percentile(&[], 50), None);

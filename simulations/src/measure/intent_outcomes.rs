@@ -214,7 +214,7 @@ mod tests {
             }
             outcomes.close();
             let Tally { total, running, refused, failed } = outcomes.tally();
-            let count = |outcome| first.values().filter(|it| it.unwrap_or(IntentOutcome::Failed) == outcome).count() as u64;
+            let count = |outcome| first.values().filter(|known| known.unwrap_or(IntentOutcome::Failed) == outcome).count() as u64;
             prop_assert_eq!(total, first.len() as u64);
             prop_assert_eq!(total, running + refused + failed);
             prop_assert_eq!((running, refused, failed), (count(IntentOutcome::Ran), count(IntentOutcome::Refused), count(IntentOutcome::Failed)));

@@ -107,7 +107,7 @@ fn measures_match_the_orchestrators() {
     assert!(tally.refused > 0, "{tally:?}");
     // The orchestrators still list deleted intents, so they give an independent count.
     let managers = (0..world.count()).filter_map(|node| world.managers(node));
-    let views = managers.flat_map(|it| it.orchestrator.intents().collect::<Vec<_>>());
+    let views = managers.flat_map(|managers| managers.orchestrator.intents().collect::<Vec<_>>());
     let ran_count = views.filter(|view| view.times.running.is_some()).count() as u64;
     assert_eq!(tally.running, ran_count);
     // The sums by time, by domain and by reason are the same.
@@ -116,10 +116,10 @@ fn measures_match_the_orchestrators() {
         let Tally { total, running, refused, failed } = tally;
         [total, running, refused, failed].map(to_f64)
     });
-    assert_eq!(measures.domains.iter().map(|it| it.ran).sum::<u64>(), tally.running);
+    assert_eq!(measures.domains.iter().map(|domain| domain.ran).sum::<u64>(), tally.running);
     assert_eq!(measures.refusals.values().sum::<u64>(), tally.refused + tally.failed);
     assert_eq!(measures.to_running.iter().map(Vec::len).sum::<usize>() as u64, tally.running);
-    assert_eq!(measures.messages.values().map(|it| it.0).sum::<u64>(), sum("messages") as u64);
+    assert_eq!(measures.messages.values().map(|message| message.0).sum::<u64>(), sum("messages") as u64);
 }
 
 #[test]
@@ -132,8 +132,8 @@ fn sold_and_bought_capacity_match() {
     // The two parties begin and end a contract some milliseconds apart.
     assert!((rich.sold - poor.bought).abs() < rich.sold * 0.03, "{rich:?} {poor:?}");
     let utilisation = &measures.series["utilisation"];
-    assert!(utilisation.iter().all(|it| (0.0..=1.0).contains(it)));
-    assert!(utilisation.iter().any(|it| *it > 0.5), "{utilisation:?}");
+    assert!(utilisation.iter().all(|share| (0.0..=1.0).contains(share)));
+    assert!(utilisation.iter().any(|share| *share > 0.5), "{utilisation:?}");
     assert!(utilisation.last() == Some(&0.0), "{utilisation:?}");
     // Every contract has a price, and each intent that ran had at least one contract.
     assert!(measures.prices.concat().len() as u64 >= tally.running);
@@ -144,7 +144,7 @@ fn the_same_seed_gives_the_same_measures() {
     let measured = |seed| run(seed, CRASH).2;
     let json = |measures: &Measures| serde_json::to_string(measures).unwrap();
     let one = measured(7);
-    assert_eq!(one.faults.iter().map(|it| it.kind).collect::<Vec<_>>(), ["crash"]);
+    assert_eq!(one.faults.iter().map(|fault| fault.kind).collect::<Vec<_>>(), ["crash"]);
     assert_eq!(json(&one), json(&measured(7)));
     assert_ne!(json(&one), json(&measured(8)));
 }
@@ -152,10 +152,10 @@ fn the_same_seed_gives_the_same_measures() {
 #[test]
 fn faults_are_named_as_in_scenarios() {
     let faults = run(3, RENAMED).2.faults;
-    let names: Vec<_> = faults.iter().map(|it| it.name).collect();
+    let names: Vec<_> = faults.iter().map(|fault| fault.name).collect();
     assert_eq!(names, ["skewed-clock", "narrow", "slow", "lossy"]);
     // The words of the data are those of older versions.
-    let kinds: Vec<_> = faults.iter().map(|it| it.kind).collect();
+    let kinds: Vec<_> = faults.iter().map(|fault| fault.kind).collect();
     assert_eq!(kinds, ["skew", "lossy", "lossy", "lossy"]);
 }
 
@@ -164,7 +164,7 @@ fn fault_keeps_its_name_in_a_trimmed_run() {
     for nodes in [None, Some(1)] {
         let (world, _, measures) = run_trimmed(3, TWINS, &Trim { nodes, ..Trim::default() });
         assert_eq!(world.plan().domains.len(), if nodes.is_some() { 1 } else { 2 });
-        assert_eq!(measures.faults.iter().map(|it| it.name).collect::<Vec<_>>(), ["slow"]);
+        assert_eq!(measures.faults.iter().map(|fault| fault.name).collect::<Vec<_>>(), ["slow"]);
     }
 }
 

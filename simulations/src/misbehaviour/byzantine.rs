@@ -64,7 +64,7 @@ impl Byzantine {
         if !self.during.contains(&now) {
             return Some(output);
         }
-        if self.all.iter().any(|it| drops(it.kind, &output)) || self.abandons(now, &output) {
+        if self.all.iter().any(|misbehaviour| drops(misbehaviour.kind, &output)) || self.abandons(now, &output) {
             return None;
         }
         if self.find(MisbehaviourKind::Oversell).is_some()
@@ -76,7 +76,7 @@ impl Byzantine {
         if self.find(MisbehaviourKind::Pad).is_some() {
             padding::pad(&mut output, &mut self.rng);
         }
-        if let Some(late) = self.find(MisbehaviourKind::Repeat).map(|it| it.late) {
+        if let Some(late) = self.find(MisbehaviourKind::Repeat).map(|misbehaviour| misbehaviour.late) {
             for _ in 0..COPIES {
                 self.count += 1;
                 let at = (now + late.draw(&mut self.rng), self.count);
@@ -138,7 +138,7 @@ impl Byzantine {
 
     /// Keeps a message for later, if the node delays or reorders them.
     fn postpone(&mut self, now: Time, output: Output) -> Option<Output> {
-        let late = self.find(MisbehaviourKind::Delay).map(|it| it.late);
+        let late = self.find(MisbehaviourKind::Delay).map(|misbehaviour| misbehaviour.late);
         let reorders = self.find(MisbehaviourKind::Reorder).is_some();
         if !is_message(&output) || late.is_none() && !reorders {
             return Some(output);
@@ -151,7 +151,7 @@ impl Byzantine {
     }
 
     fn find(&self, kind: MisbehaviourKind) -> Option<&Misbehaviour> {
-        self.all.iter().find(|it| it.kind == kind)
+        self.all.iter().find(|misbehaviour| misbehaviour.kind == kind)
     }
 }
 
@@ -239,10 +239,11 @@ mod tests {
     #[test]
     fn a_padded_message_is_valid_and_has_no_room_left() {
         let padded = byzantine("pad").pass(BEGIN, keepalive(1));
-        let mut body = padded.and_then(|it| if let Output::SendRequest { body, .. } = it { Some(body) } else { None });
+        let mut body =
+            padded.and_then(|output| if let Output::SendRequest { body, .. } = output { Some(body) } else { None });
         let body = body.as_mut().unwrap();
         assert_eq!(body.validate(), Ok(()));
-        assert!(matches!(&body.request, Request::Keepalive(it) if it.contracts.len() == MAX_KEEPALIVE));
+        assert!(matches!(&body.request, Request::Keepalive(keepalive) if keepalive.contracts.len() == MAX_KEEPALIVE));
         body.extensions.insert(1, Vec::new());
         assert!(body.validate().is_err());
     }

@@ -52,13 +52,13 @@ impl Watch {
     pub fn new(misbehaving: &Misbehaving, plan: &Plan, id: impl Fn(NodeNo) -> NodeId) -> Self {
         let nodes = misbehaving.nodes().map(|(number, all)| {
             let node = &plan.nodes[number as usize];
-            let kinds = all.iter().map(|it| it.kind.name()).collect();
+            let kinds = all.iter().map(|misbehaviour| misbehaviour.kind.name()).collect();
             Watched {
                 number,
                 id: id(number),
                 is_supernode: node.role == Role::Supernode,
-                cheats_buyers: all.iter().any(|it| it.kind.cheats_buyers()),
-                hoards: all.iter().any(|it| it.kind == MisbehaviourKind::Hoard),
+                cheats_buyers: all.iter().any(|misbehaviour| misbehaviour.kind.cheats_buyers()),
+                hoards: all.iter().any(|misbehaviour| misbehaviour.kind == MisbehaviourKind::Hoard),
                 origins: BTreeSet::new(),
                 costs: NodeCosts { node: node.name.clone(), kinds, ..NodeCosts::default() },
                 orders: (0, 0),
@@ -71,7 +71,7 @@ impl Watch {
 
     /// Counts an order of an honest node at another node; `is_direct` if the buyer is no supernode, which may pass it on.
     pub fn count_order(&mut self, seller: &NodeId, is_direct: bool) {
-        if let Some(Watched { orders, .. }) = self.nodes.iter_mut().find(|it| it.id == *seller) {
+        if let Some(Watched { orders, .. }) = self.nodes.iter_mut().find(|node| node.id == *seller) {
             *orders = (orders.0 + 1, orders.1 + u64::from(is_direct));
         }
     }
@@ -81,7 +81,7 @@ impl Watch {
     /// # Errors
     /// Returns the allowance that an honest node exceeds.
     pub fn sample(&mut self, node: NodeNo, managers: &Managers, config: &Config, now: Time) -> Result<(), String> {
-        if let Some(watched) = self.nodes.iter_mut().find(|it| it.number == node) {
+        if let Some(watched) = self.nodes.iter_mut().find(|watched| watched.number == node) {
             watched.origins.extend(managers.rear.flavours().map(|flavour| flavour.origin));
             return Ok(());
         }
@@ -107,27 +107,30 @@ impl Watch {
 
     /// Returns the costs without those for intents, and a violation if a node's misbehaviour has had no consequence.
     pub fn finish(&self) -> (Costs, Option<Violation>) {
-        let costs = |it: &Watched| NodeCosts {
-            unused_share: ratio(it.unused.1, self.capacity),
-            tried_last_by: it.tried_last_by.len(),
-            ..it.costs.clone()
+        let costs = |watched: &Watched| NodeCosts {
+            unused_share: ratio(watched.unused.1, self.capacity),
+            tried_last_by: watched.tried_last_by.len(),
+            ..watched.costs.clone()
         };
-        let violation = self.nodes.iter().find_map(|it| {
-            let is_doubted = it.costs.rating.is_some_and(|rating| rating < 0.5);
-            let detail = if it.cheats_buyers && it.orders.0 >= ENOUGH_EVIDENCE && it.tried_last_by.is_empty() {
+        let violation = self.nodes.iter().find_map(|node| {
+            let is_doubted = node.costs.rating.is_some_and(|rating| rating < 0.5);
+            let detail = if node.cheats_buyers && node.orders.0 >= ENOUGH_EVIDENCE && node.tried_last_by.is_empty() {
                 format!(
                     "this dishonest node got {} orders and fulfilled none, but no honest node ranks \
                      it last among providers",
-                    it.orders.0
+                    node.orders.0
                 )
-            } else if it.cheats_buyers && it.orders.1 >= ENOUGH_EVIDENCE && !is_doubted {
-                format!("this dishonest node got {} orders and fulfilled none, but its rating never fell", it.orders.1)
-            } else if it.hoards && it.unused.0 >= ENOUGH_EVIDENCE && !is_doubted {
+            } else if node.cheats_buyers && node.orders.1 >= ENOUGH_EVIDENCE && !is_doubted {
+                format!(
+                    "this dishonest node got {} orders and fulfilled none, but its rating never fell",
+                    node.orders.1
+                )
+            } else if node.hoards && node.unused.0 >= ENOUGH_EVIDENCE && !is_doubted {
                 "this dishonest node reserved capacity and bought none, but its rating never fell".to_owned()
             } else {
                 return None;
             };
-            Some(Violation { what: "rating".to_owned(), at_ms: self.length.0, node: it.costs.node.clone(), detail })
+            Some(Violation { what: "rating".to_owned(), at_ms: self.length.0, node: node.costs.node.clone(), detail })
         });
         (Costs { nodes: self.nodes.iter().map(costs).collect(), bound: self.bound, ..Costs::default() }, violation)
     }
@@ -149,10 +152,10 @@ impl Watched {
                 self.tried_last_by.insert(node);
             }
         }
-        let holds = managers.contract.reservations(now).filter(|it| it.state == ReservationState::Held);
-        let contracts = managers.contract.contracts().filter(|it| it.state == ContractState::Signed);
-        let sales = holds.map(|it| (it.buyer, it.part, it.partition.cpu));
-        let sales = sales.chain(contracts.map(|it| (it.buyer, it.part, it.partition.cpu)));
+        let holds = managers.contract.reservations(now).filter(|hold| hold.state == ReservationState::Held);
+        let contracts = managers.contract.contracts().filter(|contract| contract.state == ContractState::Signed);
+        let sales = holds.map(|hold| (hold.buyer, hold.part, hold.partition.cpu));
+        let sales = sales.chain(contracts.map(|contract| (contract.buyer, contract.part, contract.partition.cpu)));
         let mut unused = 0;
         for (_, part, cpu) in sales.filter(|(buyer, ..)| *buyer == self.id) {
             unused += 1;

@@ -27,7 +27,7 @@ fn load(length: &str, per_second: f64, pattern: &str) -> Scenario {
 
 /// The number of intents in this part of the run, in seconds.
 fn within(plan: &Plan, from: u64, to: u64) -> usize {
-    plan.arrivals.iter().filter(|it| (Span::secs(from)..Span::secs(to)).contains(&it.at)).count()
+    plan.arrivals.iter().filter(|arrival| (Span::secs(from)..Span::secs(to)).contains(&arrival.at)).count()
 }
 
 /// Checks that the number of intents is within two and a half standard deviations of the mean.
@@ -56,7 +56,7 @@ fn arrivals_match_the_rate() {
     // Three nodes of 250 are hot, the first of each hundred; the remaining intents are spread over all nodes.
     let hot = plan(&load("1h", 1.0, "{ hotspot = { share = 0.6 } }"), 1);
     for node in [1, 101, 201] {
-        check(hot.arrivals.iter().filter(|it| it.node == node).count(), 720.0 + 1440.0 / 250.0);
+        check(hot.arrivals.iter().filter(|arrival| arrival.node == node).count(), 720.0 + 1440.0 / 250.0);
     }
     check(hot.arrivals.len(), 3600.0);
 }
@@ -83,10 +83,10 @@ fn drawn_values_are_valid() {
         let all: Vec<u64> = plan.arrivals.iter().map(what).collect();
         (*all.iter().min().unwrap(), *all.iter().max().unwrap())
     };
-    assert_eq!(of(|it| it.replicas.into()), (1, 3));
-    assert_eq!(of(|it| it.ceiling.unwrap()), (5, 9));
-    assert_eq!(of(|it| it.need.memory.to_units() % (1 << 20)), (0, 0));
-    let (least, most) = of(|it| it.need.cpu.to_millis());
+    assert_eq!(of(|arrival| arrival.replicas.into()), (1, 3));
+    assert_eq!(of(|arrival| arrival.ceiling.unwrap()), (5, 9));
+    assert_eq!(of(|arrival| arrival.need.memory.to_units() % (1 << 20)), (0, 0));
+    let (least, most) = of(|arrival| arrival.need.cpu.to_millis());
     assert!((200..205).contains(&least), "{least} {most}");
     assert!((996..=1000).contains(&most), "{least} {most}");
     for arrival in &plan.arrivals {
@@ -212,18 +212,18 @@ proptest! {
 
     #[test]
     fn plan_is_deterministic_and_valid(which in 0..100usize, seed: u64) {
-        let scenarios: Vec<_> = shipped::all().into_iter().filter(|it| it.nodes() < 1000).collect();
+        let scenarios: Vec<_> = shipped::all().into_iter().filter(|scenario| scenario.nodes() < 1000).collect();
         let scenario = &scenarios[which % scenarios.len()];
         let plan = plan(scenario, seed);
         prop_assert_eq!(describe(&plan), describe(&self::plan(scenario, seed)));
         prop_assert!(describe(&plan) != describe(&self::plan(scenario, seed.wrapping_add(1))));
-        prop_assert!(plan.arrivals.is_sorted_by_key(|it| it.at));
-        prop_assert!(plan.acts.is_sorted_by_key(|it| it.at));
-        prop_assert!(plan.arrivals.iter().zip(0..).all(|(it, number)| it.number == number && it.at < plan.length));
-        prop_assert!(plan.acts.iter().zip(0..).all(|(it, number)| it.number == number && it.at < plan.length));
+        prop_assert!(plan.arrivals.is_sorted_by_key(|arrival| arrival.at));
+        prop_assert!(plan.acts.is_sorted_by_key(|act| act.at));
+        prop_assert!(plan.arrivals.iter().zip(0..).all(|(arrival, number)| arrival.number == number && arrival.at < plan.length));
+        prop_assert!(plan.acts.iter().zip(0..).all(|(act, number)| act.number == number && act.at < plan.length));
         let count = plan.nodes.len() as u32;
         prop_assert_eq!(u64::from(count), scenario.nodes());
-        prop_assert!(plan.arrivals.iter().all(|it| plan.nodes[it.node as usize].role == Role::Node));
+        prop_assert!(plan.arrivals.iter().all(|arrival| plan.nodes[arrival.node as usize].role == Role::Node));
         for planned in &plan.acts {
             prop_assert!(!planned.act.struck().is_empty());
             prop_assert!(planned.act.struck().iter().all(|node| *node < count));
@@ -241,7 +241,7 @@ proptest! {
         secs in proptest::option::of(1..2000u64), acts in proptest::option::of(proptest::collection::vec(0..60u32, 0..20)),
         arrivals in proptest::option::of(proptest::collection::vec(0..200u32, 0..50)),
     ) {
-        let scenarios: Vec<_> = shipped::all().into_iter().filter(|it| it.nodes() < 1000).collect();
+        let scenarios: Vec<_> = shipped::all().into_iter().filter(|scenario| scenario.nodes() < 1000).collect();
         let scenario = &scenarios[which % scenarios.len()];
         let whole = plan(scenario, seed);
         let trim = Trim { nodes, length: secs.map(Span::secs), acts, arrivals };
@@ -254,7 +254,7 @@ proptest! {
         prop_assert!(trimmed.length <= whole.length);
         prop_assert!(trimmed.domains.len() >= scenario.domains.len());
         for node in &trimmed.nodes {
-            let before = whole.nodes.iter().find(|it| it.name == node.name).unwrap();
+            let before = whole.nodes.iter().find(|other| other.name == node.name).unwrap();
             prop_assert_eq!(&before.offers, &node.offers);
             prop_assert_eq!((before.role, before.dials_only), (node.role, node.dials_only));
             prop_assert_eq!(node.name.split('/').next().unwrap(), &trimmed.domains[node.domain as usize].name);
@@ -270,7 +270,7 @@ proptest! {
             let before = &whole.acts[planned.number as usize];
             prop_assert_eq!((before.at, before.fault, before.act.name()), (planned.at, planned.fault, planned.act.name()));
             prop_assert!(planned.at < trimmed.length);
-            prop_assert!(trim.acts.as_ref().is_none_or(|it| it.contains(&planned.number)));
+            prop_assert!(trim.acts.as_ref().is_none_or(|kept| kept.contains(&planned.number)));
             if !matches!(scenario.faults[planned.fault].when, crate::scenario::Schedule::At(_)) {
                 let before: BTreeSet<_> = names(&whole, before).into_iter().collect();
                 prop_assert!(names(&trimmed, planned).iter().all(|name| before.contains(name)));
@@ -278,7 +278,7 @@ proptest! {
         }
         if trim.acts.is_none() && trim.length.is_none() {
             let strikes_once = |fault: &usize| matches!(scenario.faults[*fault].when, crate::scenario::Schedule::At(_));
-            let struck_faults = |plan: &Plan| -> BTreeSet<usize> { plan.acts.iter().map(|it| it.fault).filter(strikes_once).collect() };
+            let struck_faults = |plan: &Plan| -> BTreeSet<usize> { plan.acts.iter().map(|act| act.fault).filter(strikes_once).collect() };
             prop_assert_eq!(struck_faults(&whole), struck_faults(&trimmed));
         }
     }

@@ -35,7 +35,8 @@ impl FromStr for JobTrace {
         let mut table = Table::open(text, ',').ok_or_else(unreadable)?;
         let mut columns = [0; COLUMNS.len()];
         for (column, names) in columns.iter_mut().zip(COLUMNS) {
-            let found = names.iter().find_map(|name| table.header.iter().position(|it| it.eq_ignore_ascii_case(name)));
+            let found =
+                names.iter().find_map(|name| table.header.iter().position(|column| column.eq_ignore_ascii_case(name)));
             *column = found.ok_or_else(|| {
                 let names = names.join("' or '");
                 PlanError(format!("no column '{names}': {HEADER_REMEDY}"))
@@ -81,7 +82,7 @@ mod tests {
         let text = "name,Seconds,lab,cpus,submitted\r\n\"x, y\",1.5,\"b\",2,1700000060\r\n\r\nz,7,a,1,1700000000\r\n";
         let JobTrace(jobs) = text.parse().unwrap();
         let jobs: Vec<_> =
-            jobs.iter().map(|it| (it.line, it.submitted.0, &*it.group, it.size, it.duration.0)).collect();
+            jobs.iter().map(|job| (job.line, job.submitted.0, &*job.group, job.size, job.duration.0)).collect();
         assert_eq!(jobs, [(4, 0, "a", 1, 7000), (2, 60_000, "b", 2, 1500)]);
     }
 

@@ -33,7 +33,7 @@ impl Occupancy {
     }
 
     fn end(&mut self, now: Time, is_gone: impl Fn(&(NodeNo, Instance)) -> bool) {
-        for (_, (cores, since)) in self.running.extract_if(.., |it, _| is_gone(it)) {
+        for (_, (cores, since)) in self.running.extract_if(.., |key, _| is_gone(key)) {
             self.past += core_seconds(cores, now.since(since));
         }
     }
@@ -50,7 +50,7 @@ impl Observer for Rc<RefCell<Occupancy>> {
                 self.borrow_mut().running.insert((*node, instance.clone()), (workload.resources.cpu, since));
             }
             WorldEvent::Coming { node, event: Event::Runtime(RuntimeEvent::Gone { instance, .. }) } => {
-                self.borrow_mut().end(now, |(at, it)| at == node && it == instance);
+                self.borrow_mut().end(now, |(at, running)| at == node && running == instance);
             }
             WorldEvent::Died { node } => self.borrow_mut().end(now, |(at, _)| at == node),
             _ => {}

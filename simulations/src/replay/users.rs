@@ -59,8 +59,8 @@ impl Users {
         let speed = u64::from(spec.speed.max(1));
         let mut rng = Rng::from_number(seed);
         let mut jobs = Vec::new();
-        for traced in trace.0.iter().take_while(|it| it.submitted.divided(speed) < plan.length) {
-            let mut nodes = (0..).zip(&plan.nodes).filter(|(_, it)| it.role == Role::Node).map(|(node, _)| node);
+        for traced in trace.0.iter().take_while(|job| job.submitted.divided(speed) < plan.length) {
+            let mut nodes = (0..).zip(&plan.nodes).filter(|(_, node)| node.role == Role::Node).map(|(node, _)| node);
             let node = nodes.find(|node| plan.domain_of(*node) == traced.group).ok_or_else(|| {
                 PlanError(format!(
                     "line {} of the job trace: the group '{:.64}' has no nodes: add a [[domains]] table with this name",
@@ -108,19 +108,19 @@ impl Users {
     /// Returns whether a new job fits on its group's machines, after all jobs of the group that are already waiting.
     fn fits_at_home(&self, world: &World, job: &Job, beside_guests: bool) -> bool {
         let free_cores = |rear: &rear::Manager| {
-            let free: u64 = rear.books().map(|it| it.base.saturating_sub(&it.taken).cpu.to_millis()).sum();
-            let lent: u64 = rear.guests().map(|it| it.resources.cpu.to_millis()).sum();
+            let free: u64 = rear.books().map(|book| book.base.saturating_sub(&book.taken).cpu.to_millis()).sum();
+            let lent: u64 = rear.guests().map(|guest| guest.resources.cpu.to_millis()).sum();
             (if beside_guests { free } else { free + lent }) / 1000
         };
         let machines = world.machines(world.domain(job.node)).filter_map(|node| world.managers(node));
-        let mut free: Vec<_> = machines.map(|it| free_cores(&it.rear)).collect();
+        let mut free: Vec<_> = machines.map(|managers| free_cores(&managers.rear)).collect();
         let mut place = |job: &Job| {
             let tightest = free.iter_mut().filter(|cores| **cores >= job.size).min();
             tightest.map(|cores| *cores -= job.size).is_some()
         };
         let Some(managers) = world.managers(job.node) else { return false };
-        let is_waiting = |it: &&Job| {
-            it.node == job.node && managers.orchestrator.workloads(&it.id).iter().all(|slot| slot.node.is_none())
+        let is_waiting = |other: &&Job| {
+            other.node == job.node && managers.orchestrator.workloads(&other.id).iter().all(|slot| slot.node.is_none())
         };
         for earlier in self.open.iter().map(|index| &self.jobs[*index]).filter(is_waiting) {
             place(earlier);

@@ -109,7 +109,8 @@ fn intents(measures: &Measures) -> Result<Option<Figure>, PlotError> {
         if rates.iter().all(|(_, rate)| *rate <= 0.0) {
             continue;
         }
-        let on_top = |(at, (time, rate)): (usize, (f64, f64))| (time, rate + below.get(at).map_or(0.0, |it| it.1));
+        let on_top =
+            |(at, (time, rate)): (usize, (f64, f64))| (time, rate + below.get(at).map_or(0.0, |point| point.1));
         below = rates.into_iter().enumerate().map(on_top).collect();
         let points = below.iter().map(|(time, rate)| (*time, Some(*rate))).collect();
         lines.push(Line { colour, points, filled: true });
@@ -301,14 +302,14 @@ fn served(measures: &Measures) -> Result<Option<Figure>, PlotError> {
         "the share of each domain's intents that ran; Jain's fairness index is {} (1 means equal shares)",
         text::three(fairness)
     );
-    let mut shares: Vec<_> = measures.domains.iter().filter(|it| it.intents > 0).collect();
-    let share = |it: &crate::outcome::DomainMeasures| crate::measure::ratio(it.ran, it.intents);
+    let mut shares: Vec<_> = measures.domains.iter().filter(|domain| domain.intents > 0).collect();
+    let share = |measures: &crate::outcome::DomainMeasures| crate::measure::ratio(measures.ran, measures.intents);
     shares.sort_by(|one, other| share(other).total_cmp(&share(one)));
     let picked = spread(&shares);
-    let bar = |it: &&&crate::outcome::DomainMeasures| Bar {
-        name: it.name.clone(),
-        parts: vec![(Colour::Green, share(it))],
-        figure: format!("{} of {}", text::whole(it.ran), text::whole(it.intents)),
+    let bar = |measures: &&&crate::outcome::DomainMeasures| Bar {
+        name: measures.name.clone(),
+        parts: vec![(Colour::Green, share(measures))],
+        figure: format!("{} of {}", text::whole(measures.ran), text::whole(measures.intents)),
     };
     let bars: Vec<_> = picked.iter().map(bar).collect();
     let note = cut_note(note, shares.len());
@@ -317,16 +318,17 @@ fn served(measures: &Measures) -> Result<Option<Figure>, PlotError> {
 
 fn trade(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let title = "Trade across domains";
-    let mut domains: Vec<_> = measures.domains.iter().filter(|it| it.sold > 0.0 || it.bought > 0.0).collect();
+    let mut domains: Vec<_> =
+        measures.domains.iter().filter(|domain| domain.sold > 0.0 || domain.bought > 0.0).collect();
     if domains.is_empty() {
         return Ok(None);
     }
     domains.sort_by(|one, other| (other.sold - other.bought).total_cmp(&(one.sold - one.bought)));
     let hours = |seconds: f64| text::three(seconds / 3600.0);
-    let bar = |it: &&&crate::outcome::DomainMeasures| Bar {
-        name: it.name.clone(),
-        parts: vec![(Colour::Green, it.sold), (Colour::Pink, it.bought)],
-        figure: format!("{} / {}", hours(it.sold), hours(it.bought)),
+    let bar = |measures: &&&crate::outcome::DomainMeasures| Bar {
+        name: measures.name.clone(),
+        parts: vec![(Colour::Green, measures.sold), (Colour::Pink, measures.bought)],
+        figure: format!("{} / {}", hours(measures.sold), hours(measures.bought)),
     };
     let bars: Vec<_> = spread(&domains).iter().map(bar).collect();
     let note = cut_note("core-hours sold to and bought from other domains".to_owned(), domains.len());
@@ -353,7 +355,7 @@ fn cut_note(note: String, domains: usize) -> String {
 fn topology(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let title = "Topology";
     let places: Vec<_> =
-        measures.domains.iter().map(|it| RingDomain { name: it.name.clone(), nodes: it.nodes }).collect();
+        measures.domains.iter().map(|domain| RingDomain { name: domain.name.clone(), nodes: domain.nodes }).collect();
     // A single domain has no topology.
     if places.len() < 2 {
         return Ok(None);

@@ -78,10 +78,10 @@ impl Page<'_> {
         }
         html.push_str("<h2>Violations</h2>\n");
         Table::new(violations.iter().take(VIOLATIONS))
-            .number("At", |it| text::millis(to_f64(it.at_ms)))
-            .text("Node", |it| text::escape(&it.node))
-            .column("What", " class=\"what\"", |it| {
-                format!("{} — {}", text::escape(&it.what), text::escape(&it.detail))
+            .number("At", |violation| text::millis(to_f64(violation.at_ms)))
+            .text("Node", |violation| text::escape(&violation.node))
+            .column("What", " class=\"what\"", |violation| {
+                format!("{} — {}", text::escape(&violation.what), text::escape(&violation.detail))
             })
             .write(html);
         if violations.len() > VIOLATIONS {
@@ -94,14 +94,14 @@ impl Page<'_> {
         html.push_str(&format!("<h2>Misbehaviour</h2>\n<p>{}.</p>\n", text::escape(&costs.to_string())));
         let count = |count: usize| text::whole(count as u64);
         Table::new(&costs.nodes)
-            .text("Node", |it| text::escape(&it.node))
-            .text("Misbehaviour", |it| it.kinds.join(", "))
-            .number("Lowest rating", |it| it.rating.map_or_else(|| "—".to_owned(), text::three))
-            .number("Nodes that try it last", |it| count(it.tried_last_by))
-            .number("Offers kept", |it| count(it.offers))
-            .number("Unused orders", |it| count(it.unused))
-            .number("Capacity of unused orders", |it| text::percent(it.unused_share))
-            .number("Rows", |it| count(it.rows))
+            .text("Node", |node| text::escape(&node.node))
+            .text("Misbehaviour", |node| node.kinds.join(", "))
+            .number("Lowest rating", |node| node.rating.map_or_else(|| "—".to_owned(), text::three))
+            .number("Nodes that try it last", |node| count(node.tried_last_by))
+            .number("Offers kept", |node| count(node.offers))
+            .number("Unused orders", |node| count(node.unused))
+            .number("Capacity of unused orders", |node| text::percent(node.unused_share))
+            .number("Rows", |node| count(node.rows))
             .write(html);
     }
 
@@ -137,10 +137,14 @@ impl Page<'_> {
         };
         let ran = |outcome: &Outcome| ratio(outcome.intents.running, outcome.intents.total);
         let rows = [
-            row("LIST_FLAVOURS per intent", |it| it.lists_per_intent, text::number),
-            row("Messages per intent", |it| it.messages_per_intent, text::number),
-            row("Bytes per intent", |it| it.bytes_per_intent, text::bytes),
-            row("Time to running, median", |it| it.to_running.p50.map_or(0.0, |it| to_f64(it.0)), text::millis),
+            row("LIST_FLAVOURS per intent", |measures| measures.lists_per_intent, text::number),
+            row("Messages per intent", |measures| measures.messages_per_intent, text::number),
+            row("Bytes per intent", |measures| measures.bytes_per_intent, text::bytes),
+            row(
+                "Time to running, median",
+                |measures| measures.to_running.p50.map_or(0.0, |span| to_f64(span.0)),
+                text::millis,
+            ),
             ("Intents that ran".to_owned(), text::percent(ran(self.shown)), text::percent(ran(without)), String::new()),
         ];
         Table::new(rows)
@@ -199,12 +203,12 @@ impl Page<'_> {
     fn domains(&self, html: &mut String) {
         html.push_str("<details>\n<summary>Domains</summary>\n");
         Table::new(&self.shown.measures.domains)
-            .text("Domain", |it| text::escape(&it.name))
-            .number("Nodes", |it| text::whole(it.nodes.into()))
-            .number("Intents", |it| text::whole(it.intents))
-            .number("Ran", |it| text::whole(it.ran))
-            .number("Core-hours sold", |it| text::three(it.sold / 3600.0))
-            .number("Core-hours bought", |it| text::three(it.bought / 3600.0))
+            .text("Domain", |domain| text::escape(&domain.name))
+            .number("Nodes", |domain| text::whole(domain.nodes.into()))
+            .number("Intents", |domain| text::whole(domain.intents))
+            .number("Ran", |domain| text::whole(domain.ran))
+            .number("Core-hours sold", |domain| text::three(domain.sold / 3600.0))
+            .number("Core-hours bought", |domain| text::three(domain.bought / 3600.0))
             .write(html);
         html.push_str("</details>\n");
     }

@@ -105,10 +105,10 @@ fn ticks(least: f64, most: f64, count: u32) -> Vec<f64> {
         return vec![least];
     }
     let power = 10f64.powf(rough.log10().floor());
-    let step = [1.0, 2.0, 2.5, 5.0, 10.0].into_iter().map(|it| it * power).find(|it| *it >= rough * 0.999);
+    let step = [1.0, 2.0, 2.5, 5.0, 10.0].into_iter().map(|factor| factor * power).find(|step| *step >= rough * 0.999);
     let step = step.unwrap_or(10.0 * power);
     let first = (least / step - 1e-9).ceil();
-    (0..100).map(|at| (first + f64::from(at)) * step).take_while(|it| *it <= most + step * 1e-6).collect()
+    (0..100).map(|at| (first + f64::from(at)) * step).take_while(|tick| *tick <= most + step * 1e-6).collect()
 }
 
 /// Rounds to whole dots.

@@ -57,7 +57,7 @@ fn made_up(domains: u32, name: &str) -> Outcome {
         bytes_per_node: 18_000,
         decided: 0,
         partners: (1..domains)
-            .flat_map(|at| (0..at).filter(move |it| (it + at) % 3 != 1).map(move |it| (it, at)))
+            .flat_map(|at| (0..at).filter(move |other| (other + at) % 3 != 1).map(move |other| (other, at)))
             .collect(),
         faults: vec![
             FaultMeasures {

@@ -63,7 +63,7 @@ fn within<T: PartialOrd + fmt::Display + Copy>(path: &str, what: &Range<T>, leas
 }
 
 fn check_times(times: &[(&str, Option<Range<Span>>)]) -> Checked {
-    times.iter().try_for_each(|(key, time)| time.map_or(Ok(()), |it| within(key, &it, Span::secs(1), MAX_LENGTH)))
+    times.iter().try_for_each(|(key, time)| time.map_or(Ok(()), |time| within(key, &time, Span::secs(1), MAX_LENGTH)))
 }
 
 fn share(path: &str, what: f64) -> Checked {
@@ -162,7 +162,7 @@ impl Scenario {
         self.count_targets(&lending.who)?;
         if let Some(notice) = &lending.notice {
             within("notice", notice, Span::ZERO, rear::MAX_NOTICE)?;
-            ensure(self.domains.iter().any(|it| it.price.least == 0), "notice", || {
+            ensure(self.domains.iter().any(|domain| domain.price.least == 0), "notice", || {
                 "paying borrowers can't be preempted, so 'notice' only applies to free loans: set 'price = 0' for the \
                  domains that lend"
                     .to_owned()
@@ -173,10 +173,10 @@ impl Scenario {
         }
         check_times(&[
             ("change-every", lending.change_every),
-            ("pause.after", lending.pause.map(|it| it.after)),
-            ("pause.lasts", lending.pause.map(|it| it.lasts)),
-            ("outside-use.after", lending.outside_use.map(|it| it.after)),
-            ("outside-use.lasts", lending.outside_use.map(|it| it.lasts)),
+            ("pause.after", lending.pause.map(|pause| pause.after)),
+            ("pause.lasts", lending.pause.map(|pause| pause.lasts)),
+            ("outside-use.after", lending.outside_use.map(|outside_use| outside_use.after)),
+            ("outside-use.lasts", lending.outside_use.map(|outside_use| outside_use.lasts)),
         ])
     }
 

@@ -109,7 +109,7 @@ impl FaultTarget {
     pub(crate) fn has_named(&self, scenario: &Scenario, name: &str, role: Role) -> bool {
         let Some((domain, suffix)) = name.split_once('/') else { return false };
         let number = suffix.trim_start_matches(char::is_alphabetic).parse().unwrap_or(0);
-        scenario.all_domains().any(|it| it.name == domain && self.has(scenario, &it, role, number))
+        scenario.all_domains().any(|candidate| candidate.name == domain && self.has(scenario, &candidate, role, number))
     }
 
     /// Returns whether the target includes a node, by its domain, role and number.

@@ -42,17 +42,17 @@ impl World {
 
     /// Replaces the lost disk of a node that is down, from its backup if it has one.
     pub(super) fn replace_disk(&mut self, node: NodeNo) {
-        let it = &mut self.nodes[node as usize];
-        let Some(backup) = &it.disk.backup else {
+        let state = &mut self.nodes[node as usize];
+        let Some(backup) = &state.disk.backup else {
             // The key and the proof of membership are stored elsewhere.
-            it.disk.rows.delete_all_except(Table::Membership);
-            return it.volumes.clear();
+            state.disk.rows.delete_all_except(Table::Membership);
+            return state.volumes.clear();
         };
-        it.disk.rows = backup.clone();
-        it.disk.restore = Some(Key(u128::from(self.rng.number()).to_le_bytes()));
+        state.disk.rows = backup.clone();
+        state.disk.restore = Some(Key(u128::from(self.rng.number()).to_le_bytes()));
         // A backup has no volumes, but they are usually on another disk.
         if self.rng.below(4) == 0 {
-            it.volumes.clear();
+            state.volumes.clear();
         }
         self.note(|world| format!("{} is restored, with {} volumes", world.name(node), world.volumes(node).count()));
     }
@@ -66,10 +66,10 @@ impl World {
     pub(super) fn clean_up(&mut self) {
         for node in 0..self.count() {
             let kept = self.managers(node).into_iter().flat_map(|managers| managers.rear.kept());
-            let stays = |it: &&rear::Allocation| {
-                it.kept.is_some_and(|kept| kept.expiry == rear::Expiry::Never || kept.is_overdue())
+            let stays = |allocation: &&rear::Allocation| {
+                allocation.kept.is_some_and(|kept| kept.expiry == rear::Expiry::Never || kept.is_overdue())
             };
-            for id in kept.filter(stays).map(|it| it.id).collect::<Vec<_>>() {
+            for id in kept.filter(stays).map(|allocation| allocation.id).collect::<Vec<_>>() {
                 self.command(node, Command::ReleaseWithData(id.0), None);
             }
         }

@@ -29,25 +29,25 @@ impl World {
         self.notify_observers(&WorldEvent::Coming { node, event: &event });
         let name = name(&event);
         let now = self.now;
-        let it = self.node_mut(node);
-        let now = it.clock.read_and_store(now);
-        let Some(agent) = &mut it.agent else { return };
+        let state = self.node_mut(node);
+        let now = state.clock.read_and_store(now);
+        let Some(agent) = &mut state.agent else { return };
         let batch = agent.handle(now, event);
         self.apply_batch(node, name, batch);
     }
 
     pub(super) fn wake(&mut self, node: NodeNo) {
         let now = self.now;
-        let it = self.node_mut(node);
-        if it.next_wake != Some(now) {
+        let state = self.node_mut(node);
+        if state.next_wake != Some(now) {
             return;
         }
-        it.next_wake = None;
-        if it.sleep.is_some() {
+        state.next_wake = None;
+        if state.sleep.is_some() {
             return;
         }
-        let clock_time = it.clock.read_and_store(now);
-        let Some(agent) = &mut it.agent else { return };
+        let clock_time = state.clock.read_and_store(now);
+        let Some(agent) = &mut state.agent else { return };
         let next = agent.next_wake();
         if next.is_none_or(|(at, _)| at > clock_time) {
             return self.plan_wake(node);
@@ -66,11 +66,11 @@ impl World {
     /// Schedules the agent's next wake-up, unless one is scheduled by then.
     pub(super) fn plan_wake(&mut self, node: NodeNo) {
         let now = self.now;
-        let it = self.node_mut(node);
-        let Some((at, _)) = it.agent.as_ref().and_then(|agent| agent.next_wake()) else { return };
-        let at = it.clock.world_time(at, now);
-        if it.next_wake.is_none_or(|planned| at < planned || planned < now) {
-            it.next_wake = Some(at);
+        let state = self.node_mut(node);
+        let Some((at, _)) = state.agent.as_ref().and_then(|agent| agent.next_wake()) else { return };
+        let at = state.clock.world_time(at, now);
+        if state.next_wake.is_none_or(|planned| at < planned || planned < now) {
+            state.next_wake = Some(at);
             self.queue.push(at, ScheduledEvent::Wake { node });
         }
     }
@@ -135,7 +135,7 @@ impl World {
     // -- starts -----------------------------------------------------------------------------------------
 
     pub(super) fn restore_agent(&self, node: NodeNo, rows: &Rows, rng: Rng) -> Result<Agent, rear_proto::RecordError> {
-        let it = self.node(node);
+        let state = self.node(node);
         let plan = &self.plan.nodes[node as usize];
         let mut config = self.plan.domains[plan.domain as usize].config.clone();
         // Assigned, not cloned into the existing list: that would allocate spare capacity.
@@ -143,11 +143,11 @@ impl World {
         if let Some(lending) = self.lending.get(&node) {
             config.rear.lending = lending.clone();
         }
-        config.rear.restore = it.disk.restore;
+        config.rear.restore = state.disk.restore;
         if plan.role == Role::Supernode {
             config.federation.catalogues.extend(self.catalogues.iter().cloned());
         }
-        let mut agent = Agent::new(config, it.identity.clone(), rng);
+        let mut agent = Agent::new(config, state.identity.clone(), rng);
         for (table, key, value) in rows.iter() {
             agent.restore(table, key, value)?;
         }
@@ -171,14 +171,14 @@ impl World {
             agent.shuffle(shuffle);
         }
         let now = self.now;
-        let it = self.node_mut(node);
-        it.starts += 1;
-        let correction = it.clock.resume(now);
-        let run = it.starts;
-        let clock_time = it.clock.read_and_store(now);
+        let state = self.node_mut(node);
+        state.starts += 1;
+        let correction = state.clock.resume(now);
+        let run = state.starts;
+        let clock_time = state.clock.read_and_store(now);
         let correction = correction.map(|correction| agent.handle(clock_time, correction));
         let batch = agent.start(clock_time, run);
-        it.agent = Some(Box::new(agent));
+        state.agent = Some(Box::new(agent));
         self.start_misbehaving(node);
         self.note(|world| format!("{} starts", world.name(node)));
         self.trace.record(Mark::Life, now, [node, run], &[]);

@@ -187,9 +187,9 @@ impl World {
     /// Passes an event to a node's agent and returns the result, without storing or carrying out any of it.
     pub fn try_event(&mut self, node: NodeNo, event: Event) -> Option<Batch> {
         let now = self.now;
-        let it = self.node_mut(node);
-        let now = it.clock.read_and_store(now);
-        let batch = it.agent.as_mut()?.handle(now, event);
+        let state = self.node_mut(node);
+        let now = state.clock.read_and_store(now);
+        let batch = state.agent.as_mut()?.handle(now, event);
         self.plan_wake(node);
         Some(batch)
     }
@@ -198,9 +198,9 @@ impl World {
     /// none of them: the test plays the streams.
     pub fn drive_networks(&mut self, node: NodeNo, inputs: Vec<networks::Input>) -> Vec<networks::Action> {
         let now = self.now;
-        let it = self.node_mut(node);
-        let Some(agent) = &mut it.agent else { return Vec::new() };
-        inputs.into_iter().for_each(|input| agent.handle_network_input(it.clock.read_and_store(now), input));
+        let state = self.node_mut(node);
+        let Some(agent) = &mut state.agent else { return Vec::new() };
+        inputs.into_iter().for_each(|input| agent.handle_network_input(state.clock.read_and_store(now), input));
         let actions = agent.take_network_actions();
         self.plan_wake(node);
         actions

@@ -154,11 +154,11 @@ impl World {
         self.links.between = without_faults(self.links.between);
         for node in 0..self.count() {
             self.wake_up(node);
-            let it = self.node_mut(node);
-            it.link_spec = None;
-            it.lie_percent = 0;
-            it.disk.sync = None;
-            if it.clock.ahead != 0 {
+            let state = self.node_mut(node);
+            state.link_spec = None;
+            state.lie_percent = 0;
+            state.disk.sync = None;
+            if state.clock.ahead != 0 {
                 self.skew(node, 0);
             }
             if self.node(node).disk.full {
@@ -170,10 +170,10 @@ impl World {
     /// Ends the suspension of a node, which then handles the events from meanwhile.
     fn wake_up(&mut self, node: NodeNo) {
         let now = self.now;
-        let it = self.node_mut(node);
-        let Some(Sleep { since, held, .. }) = it.sleep.take() else { return };
-        let jump = it.clock.wake_up(now, now.since(since));
-        it.clock.jumped = it.clock.read_and_store(now);
+        let state = self.node_mut(node);
+        let Some(Sleep { since, held, .. }) = state.sleep.take() else { return };
+        let jump = state.clock.wake_up(now, now.since(since));
+        state.clock.jumped = state.clock.read_and_store(now);
         self.note(|world| format!("{} wakes up", world.name(node)));
         jump.into_iter().chain(held).for_each(|event| self.handle_event(node, event));
         self.plan_wake(node);
@@ -219,14 +219,14 @@ impl World {
 
     pub(super) fn skew(&mut self, node: NodeNo, ahead: i64) {
         let now = self.now;
-        let it = self.node_mut(node);
-        it.clock.ahead = ahead;
+        let state = self.node_mut(node);
+        state.clock.ahead = ahead;
         // A node that is down or suspended checks its clock when it runs again.
-        if it.agent.is_none() || it.sleep.is_some() {
+        if state.agent.is_none() || state.sleep.is_some() {
             return;
         }
-        let jump = it.clock.jump(now);
-        it.clock.jumped = it.clock.read_and_store(now);
+        let jump = state.clock.jump(now);
+        state.clock.jumped = state.clock.read_and_store(now);
         if let Some(event) = jump {
             self.handle_event(node, event);
         }
@@ -237,7 +237,7 @@ impl World {
         self.node_mut(node).disk.full = full;
         self.handle_event(node, Event::Storage { ok: !full });
         // A container engine uses the same disk.
-        if self.config(node).vfabric.runtimes.iter().any(|it| it == "oci") {
+        if self.config(node).vfabric.runtimes.iter().any(|runtime| runtime == "oci") {
             self.handle_event(node, Event::Runtime(RuntimeEvent::EngineDisk { has_room: !full }));
         }
     }

@@ -95,7 +95,7 @@ impl World {
 
     /// Returns whether a node is up, and knows another node's domain as a partner.
     pub(crate) fn has_as_partner(&self, node: NodeNo, other: NodeNo) -> bool {
-        let mut partners = self.managers(node).into_iter().flat_map(|it| it.federation.partners(self.now));
+        let mut partners = self.managers(node).into_iter().flat_map(|manager| manager.federation.partners(self.now));
         partners.any(|partner| partner.domain.key == self.domain_key(other))
     }
 

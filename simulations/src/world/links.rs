@@ -55,8 +55,11 @@ impl World {
             link.used = now;
             return Some((to, link.conn, Span::ZERO));
         }
-        let known =
-            self.node(to).addresses.iter().any(|at| party.addresses.iter().any(|it| it.starts_with(at.as_str())));
+        let known = self
+            .node(to)
+            .addresses
+            .iter()
+            .any(|at| party.addresses.iter().any(|address| address.starts_with(at.as_str())));
         if from == to || !known {
             return None;
         }

@@ -22,7 +22,7 @@ impl World {
         let pairs = self.plan.partners.iter().flat_map(|&(one, other)| [(one, other), (other, one)]);
         let partners = pairs.filter(|(one, _)| *one == lender).map(|(_, other)| other);
         let Some(borrower) = pick(partners.collect(), &mut rng) else { return };
-        let Some(machine) = pick(self.machines(lender).map(|it| self.id(it)).collect(), &mut rng) else { return };
+        let Some(machine) = pick(self.machines(lender).map(|node| self.id(node)).collect(), &mut rng) else { return };
         let Ok(zone) = federation::loan_zone(&machine).parse() else { return };
         let (Some(managers), Some(accepter)) = (self.managers(node), self.issuer(borrower)) else { return };
         let [from, to] = [lender, borrower].map(|domain| self.plan.domains[domain as usize].name.clone());

@@ -36,12 +36,12 @@ impl World {
     /// Sends the late messages of a misbehaving node, and gives its commands.
     pub(super) fn misbehave(&mut self, node: NodeNo, run: u32) {
         let now = self.now;
-        let it = &mut self.nodes[node as usize];
-        let (Some(byzantine), Some(agent)) = (&mut it.running.byzantine, &it.agent) else { return };
-        if it.starts != run || byzantine.is_over(now) {
+        let state = &mut self.nodes[node as usize];
+        let (Some(byzantine), Some(agent)) = (&mut state.running.byzantine, &state.agent) else { return };
+        if state.starts != run || byzantine.is_over(now) {
             return;
         }
-        if it.sleep.is_none() {
+        if state.sleep.is_none() {
             let outputs = byzantine.due(now);
             let commands = byzantine.commands(now, agent.managers());
             outputs.into_iter().for_each(|output| self.perform(node, output));

@@ -63,7 +63,7 @@ impl World {
     /// Returns the nodes of a domain that have offers.
     pub(crate) fn machines(&self, domain: DomainNo) -> impl Iterator<Item = NodeNo> {
         let all = (0..).zip(&self.plan.nodes);
-        all.filter(move |(_, it)| it.domain == domain && !it.offers.is_empty()).map(|(node, _)| node)
+        all.filter(move |(_, node)| node.domain == domain && !node.offers.is_empty()).map(|(node, _)| node)
     }
 
     /// Makes a random proposal of a domain's operator: to found a federation of all domains, or to change the domain's

@@ -108,11 +108,11 @@ impl World {
     /// Passes an owner's command to a node, unless the node is down or suspended.
     fn change_lending(&mut self, node: NodeNo, change: LendingChange) {
         self.note(|world| format!("the owner of {} runs a command: {change:?}", world.name(node)));
-        let it = &mut self.nodes[node as usize];
-        let ticket = it.ticket();
-        let Some(agent) = it.agent.as_mut().filter(|_| it.sleep.is_none()) else { return };
-        it.running.commands.insert(ticket, None);
-        let batch = agent.change_lending(it.clock.read_and_store(self.now), ticket, change);
+        let state = &mut self.nodes[node as usize];
+        let ticket = state.ticket();
+        let Some(agent) = state.agent.as_mut().filter(|_| state.sleep.is_none()) else { return };
+        state.running.commands.insert(ticket, None);
+        let batch = agent.change_lending(state.clock.read_and_store(self.now), ticket, change);
         self.apply_batch(node, "lending", batch);
     }
 

@@ -207,20 +207,22 @@ impl World {
     }
 
     fn begin_join(&mut self, lab: DomainNo) -> Option<()> {
-        let it = self.pool.as_mut()?.lab_mut(lab);
-        (it.stage, it.token) = (Stage::Invited, None);
-        it.lent.clear();
+        let state = self.pool.as_mut()?.lab_mut(lab);
+        (state.stage, state.token) = (Stage::Invited, None);
+        state.lent.clear();
         self.attend(lab)
     }
 
     /// Chooses a member to remove. Removals happen one at a time, since two could leave each other without enough voters.
     fn begin_removal(&mut self, by_vote: bool) -> Option<()> {
-        let pool = self.pool().filter(|it| it.at(|stage| matches!(stage, Stage::Leaving { .. })).next().is_none())?;
+        let pool =
+            self.pool().filter(|pool| pool.at(|stage| matches!(stage, Stage::Leaving { .. })).next().is_none())?;
         let known = self.pool_membership(pool.lab(FOUNDER).node)?;
         let is_admitted = |lab: &DomainNo| known.members.contains_key(&self.domain_key(pool.lab(*lab).node));
         let members: Vec<_> = pool.at(|stage| stage == Stage::Joined).filter(is_admitted).collect();
         let pool = self.pool.as_mut()?;
-        let mut other_than = |lab| pick(members.iter().copied().filter(|it| *it != lab).collect(), &mut pool.rng);
+        let mut other_than =
+            |lab| pick(members.iter().copied().filter(|member| *member != lab).collect(), &mut pool.rng);
         let lab = other_than(FOUNDER)?;
         let by = if by_vote { other_than(lab)? } else { lab };
         pool.lab_mut(lab).stage = Stage::Leaving { by };
@@ -230,11 +232,11 @@ impl World {
     /// Takes the next step for a domain, if one is due.
     fn attend(&mut self, lab: DomainNo) -> Option<()> {
         let pool = self.pool()?;
-        let it = pool.lab(lab);
+        let state = pool.lab(lab);
         let founder = pool.lab(FOUNDER).node;
-        let node = it.node;
-        let stage = it.stage;
-        let token = it.token.clone();
+        let node = state.node;
+        let stage = state.stage;
+        let token = state.token.clone();
         let Some(id) = pool.id else { return self.found_pool(founder) };
         self.vote_for_removals(node, id);
         match (stage, token) {
@@ -262,11 +264,11 @@ impl World {
     }
 
     fn lend_next_machine(&mut self, lab: DomainNo, id: FederationId) -> Option<()> {
-        let it = self.pool()?.lab(lab);
-        let node = Some(it.node).filter(|node| self.lenders.contains(self.plan.domain_of(*node)))?;
+        let state = self.pool()?.lab(lab);
+        let node = Some(state.node).filter(|node| self.lenders.contains(self.plan.domain_of(*node)))?;
         let (machine, zone) = self
             .machines(lab)
-            .find_map(|machine| Some((machine, self.loan_zone(machine).filter(|zone| !it.lent.contains(zone))?)))?;
+            .find_map(|machine| Some((machine, self.loan_zone(machine).filter(|zone| !state.lent.contains(zone))?)))?;
         let zone = zone_of(zone, [self.id(machine)].into());
         self.pool.as_mut()?.lab_mut(lab).has_offered = true;
         let lend = OperatorCommand::LendToPool { zone, pool: id, limit: Vec::new() };
@@ -279,20 +281,24 @@ impl World {
 
     /// Proposes a removal unless that is done, and notes when the founder has stored the decision.
     fn pursue_removal(&mut self, lab: DomainNo, by: DomainNo, id: FederationId) -> Option<()> {
-        let [node, proposer, founder] = [lab, by, FOUNDER].map(|it| self.pool().map_or(0, |pool| pool.lab(it).node));
+        let [node, proposer, founder] =
+            [lab, by, FOUNDER].map(|index| self.pool().map_or(0, |pool| pool.lab(index).node));
         let member = self.domain_key(node);
-        let is_member = |at| self.pool_membership(at).map(|it| it.members.contains_key(&member));
+        let is_member = |at| self.pool_membership(at).map(|membership| membership.members.contains_key(&member));
         if is_member(founder) == Some(false) && self.is_synced(founder) {
             let pool = self.pool.as_mut()?;
             let strangers = pool.at(|stage| stage == Stage::Outside).collect();
             let return_after = pool.spec.return_after;
-            let it = pool.lab_mut(lab);
-            (it.stage, it.strangers) = (Stage::Former, strangers);
+            let state = pool.lab_mut(lab);
+            (state.stage, state.strangers) = (Stage::Former, strangers);
             self.schedule_within(ATTEND_INTERVAL, PoolEvent::Intrude(lab));
             return self.schedule_within(return_after?, PoolEvent::Return(lab));
         }
-        let removes = |change: &Change| matches!(change, Change::RemoveMember { member: it, .. } if *it == member);
-        if !is_member(proposer)? || self.governance(proposer)?.open(&id).any(|(_, it, ..)| removes(&it.purpose)) {
+        let removes =
+            |change: &Change| matches!(change, Change::RemoveMember { member: removed, .. } if *removed == member);
+        if !is_member(proposer)?
+            || self.governance(proposer)?.open(&id).any(|(_, proposal, ..)| removes(&proposal.purpose))
+        {
             return None;
         }
         let purpose = Change::RemoveMember { member, at_once: self.pool.as_mut()?.rng.below(2) == 0 };
@@ -302,8 +308,8 @@ impl World {
 
     fn vote_for_removals(&mut self, node: NodeNo, id: FederationId) -> Option<()> {
         let me = self.domain_key(node);
-        let (proposal, ..) = self.governance(node)?.open(&id).find(|(_, it, ballot, cast)| {
-            matches!(it.purpose, Change::RemoveMember { .. })
+        let (proposal, ..) = self.governance(node)?.open(&id).find(|(_, proposal, ballot, cast)| {
+            matches!(proposal.purpose, Change::RemoveMember { .. })
                 && ballot.electorate.contains(&me)
                 && !cast.contains_key(&me)
         })?;
@@ -314,13 +320,17 @@ impl World {
     /// Lets a former member use its invitation again, and ask a later newcomer to become its partner. No operator approves that.
     /// Returns `None` if it has been invited again.
     fn intrude(&mut self, lab: DomainNo) -> Option<()> {
-        let pool = self.pool.as_mut().filter(|it| it.lab(lab).stage == Stage::Former)?;
-        let it = pool.lab(lab);
+        let pool = self.pool.as_mut().filter(|pool| pool.lab(lab).stage == Stage::Former)?;
+        let state = pool.lab(lab);
         let founder = pool.lab(FOUNDER).node;
-        let node = it.node;
-        let token = it.token.clone()?;
-        let newcomers = it.strangers.iter().map(|it| pool.lab(*it)).filter(|it| it.stage == Stage::Joined);
-        if let Some(newcomer) = pick(newcomers.map(|it| it.node).collect(), &mut pool.rng) {
+        let node = state.node;
+        let token = state.token.clone()?;
+        let newcomers = state
+            .strangers
+            .iter()
+            .map(|stranger| pool.lab(*stranger))
+            .filter(|newcomer| newcomer.stage == Stage::Joined);
+        if let Some(newcomer) = pick(newcomers.map(|newcomer| newcomer.node).collect(), &mut pool.rng) {
             let at = Party { node: self.id(newcomer), addresses: self.addresses(newcomer).to_vec() };
             let name = self.plan.domain_of(newcomer).to_owned();
             let domain = self.domain_key(newcomer);
@@ -334,7 +344,7 @@ impl World {
 
     /// Passes a command to a node, unless the node is down or suspended, or still owes the response to the same step.
     fn operate(&mut self, node: NodeNo, command: Command, step: Option<(DomainNo, PoolStep)>) -> Option<()> {
-        let is_same = |it: &PendingStep| matches!(*it, PendingStep::Pool { lab, step: it } if Some((lab, it)) == step);
+        let is_same = |pending: &PendingStep| matches!(*pending, PendingStep::Pool { lab, step: pending } if Some((lab, pending)) == step);
         if self.is_asleep(node) || self.node(node).running.commands.values().flatten().any(is_same) {
             return None;
         }

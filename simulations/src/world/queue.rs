@@ -127,7 +127,7 @@ mod tests {
                 }
             }
             while let Some(((at, _), expected)) = model.pop_first() {
-                prop_assert_eq!(queue.pop(Time(at - 1)).map(|(at, _)| at).filter(|it| it.0 >= at), None);
+                prop_assert_eq!(queue.pop(Time(at - 1)).map(|(at, _)| at).filter(|due| due.0 >= at), None);
                 prop_assert_eq!(queue.pop(Time::MAX), Some((Time(at), expected)));
             }
             prop_assert!(queue.pop(Time::MAX).is_none());

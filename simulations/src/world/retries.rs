@@ -142,7 +142,7 @@ impl World {
     /// Returns whether a node knows the other domain of a pair as a partner already.
     fn has_partner(&self, node: NodeNo, pair: usize) -> bool {
         let name = &self.plan.domains[self.plan.partners[pair].0 as usize].name;
-        let mut partners = self.managers(node).into_iter().flat_map(|it| it.federation.partners(self.now));
+        let mut partners = self.managers(node).into_iter().flat_map(|manager| manager.federation.partners(self.now));
         partners.any(|partner| partner.name == *name)
     }
 }

@@ -160,7 +160,7 @@ mod tests {
                 prop_assert_eq!(all.collect::<Vec<_>>(), model.clone().into_iter().collect::<Vec<_>>());
                 for (table, key) in model.keys() {
                     prop_assert!(disk.has(*table, key));
-                    let begins = |(of, it): &&(Table, Vec<u8>)| of == table && it.starts_with(&key[..key.len() / 2]);
+                    let begins = |(of, other): &&(Table, Vec<u8>)| of == table && other.starts_with(&key[..key.len() / 2]);
                     prop_assert_eq!(disk.count(*table, &key[..key.len() / 2]), model.keys().filter(begins).count());
                 }
             }

@@ -69,7 +69,7 @@ impl World {
     }
 
     pub(super) fn stop_instance(&mut self, node: NodeNo, instance: Instance, keep: Keep) {
-        self.jobs.end_processes(node, |it| *it == instance);
+        self.jobs.end_processes(node, |running| *running == instance);
         let longest = self.controls.stop_time.unwrap_or(STOP_TIME);
         let run = self.node(node).starts;
         let delay = Span::millis(1 + self.rng.below(longest.0));

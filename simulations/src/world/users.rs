@@ -20,9 +20,9 @@ impl World {
     /// Passes a command to a node; returns `None` if the node is down.
     pub(super) fn command(&mut self, node: NodeNo, command: Command, setup: Option<PendingStep>) -> Option<Ticket> {
         self.node(node).agent.as_ref()?;
-        let it = self.node_mut(node);
-        let ticket = it.ticket();
-        it.running.commands.insert(ticket, setup);
+        let state = self.node_mut(node);
+        let ticket = state.ticket();
+        state.running.commands.insert(ticket, setup);
         self.handle_event(node, Event::Command { ticket, command: Box::new(command) });
         Some(ticket)
     }
@@ -59,12 +59,14 @@ impl World {
     pub(super) fn change_database(&mut self, number: u32) {
         let node = self.plan.arrivals[number as usize].node;
         let id = Self::intent(number);
-        let volume = self.managers(node).and_then(|it| it.orchestrator.volumes_of(&id).pop());
+        let volume = self.managers(node).and_then(|managers| managers.orchestrator.volumes_of(&id).pop());
         let control = match (self.rng.below(4), volume) {
             (0, _) => UserCommand::Stop(Vec::new()),
-            (1, Some(it)) => {
-                UserCommand::ResizeVolume { place: it.place, key: it.key, size: it.size.unwrap_or(0) + (1 << 20) }
-            }
+            (1, Some(volume)) => UserCommand::ResizeVolume {
+                place: volume.place,
+                key: volume.key,
+                size: volume.size.unwrap_or(0) + (1 << 20),
+            },
             _ => UserCommand::Start(Vec::new()),
         };
         if !self.is_asleep(node) {
@@ -102,7 +104,7 @@ impl World {
 /// Returns the components that an intent needs.
 pub(super) fn components(intent: &Intent) -> impl Iterator<Item = Digest> {
     let scheduled = intent.schedules.iter().flat_map(|schedule| &schedule.workloads);
-    intent.workloads.iter().chain(scheduled).filter_map(|it| match it.workload.image {
+    intent.workloads.iter().chain(scheduled).filter_map(|workload| match workload.workload.image {
         Image::Wasm { digest, .. } => Some(digest),
         Image::Oci(_) | Image::Pod(_) => None,
     })

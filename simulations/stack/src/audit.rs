@@ -37,14 +37,17 @@ fn check_saved_before_sent(
     violations: &mut Vec<Violation>,
 ) {
     for (buyer, buyer_managers) in machines.iter().zip(managers) {
-        for contract in buyer_managers.contract.contracts().filter(|it| it.role == Side::Consumer && it.state.is_live())
+        for contract in buyer_managers
+            .contract
+            .contracts()
+            .filter(|contract| contract.role == Side::Consumer && contract.state.is_live())
         {
             let mut sellers = machines.iter().zip(managers);
             let Some((seller, seller_managers)) = sellers.find(|(machine, _)| machine.signer.id() == contract.seller)
             else {
                 continue;
             };
-            if !seller.disk.was_wiped() && !seller_managers.contract.contracts().any(|it| it.id == contract.id) {
+            if !seller.disk.was_wiped() && !seller_managers.contract.contracts().any(|sold| sold.id == contract.id) {
                 let detail = format!("contract {} with {} is not on the other party's disk", contract.id, seller.name);
                 violations.push(violation("save, then speak", age, &buyer.name, detail));
             }

@@ -125,7 +125,8 @@ impl Machine {
         let run = NodeRun::next(&rows, Arc::new(clock))?;
         let (commit_log, mut durable) = self.disk.open();
         let witness = self.witness.as_ref().filter(|_| !self.misbehaviour.is_empty());
-        let byzantine = witness.map(|it| it.intercept(&self.misbehaviour, derive("misbehaviour"), &mut durable));
+        let byzantine =
+            witness.map(|witness| witness.intercept(&self.misbehaviour, derive("misbehaviour"), &mut durable));
         let (reporter, reports) = mpsc::channel(DRIVER_QUEUE);
         let mut config = transport_config(&self.config, self.secret);
         config.chance = derive("transport").iter().fold(0, |sum, byte| (sum << 8) ^ u64::from(*byte));

@@ -115,7 +115,7 @@ async fn pass_on(
             biased;
             _ = ticks.tick() => byzantine.lock().due(now()),
             outputs = stored.recv() => match outputs {
-                Some(outputs) => outputs.into_iter().filter_map(|it| byzantine.lock().pass(now(), it)).collect(),
+                Some(outputs) => outputs.into_iter().filter_map(|output| byzantine.lock().pass(now(), output)).collect(),
                 None => return,
             },
         };

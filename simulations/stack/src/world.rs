@@ -178,7 +178,7 @@ impl World {
         self.machines
             .iter()
             .enumerate()
-            .flat_map(|(number, a)| self.machines[..number].iter().map(move |b| (&**b, &**a)))
+            .flat_map(|(number, later)| self.machines[..number].iter().map(move |earlier| (&**earlier, &**later)))
     }
 
     /// Returns the usual properties of the network between two machines, without faults.
@@ -217,7 +217,10 @@ impl World {
                 for_each_pair(&inside, &outside, |a, b| self.sim.release(a, b));
             }
             ScheduledChange::SetLatency(nodes, latency) => {
-                for (a, b) in self.pairs().filter(|(a, b)| nodes.contains(&a.number) || nodes.contains(&b.number)) {
+                for (a, b) in self
+                    .pairs()
+                    .filter(|(first, second)| nodes.contains(&first.number) || nodes.contains(&second.number))
+                {
                     let most = latency.unwrap_or(self.usual_link(a, b, input).latency).most;
                     self.sim.set_link_max_message_latency(a.ip, b.ip, most.to_std());
                 }
@@ -309,9 +312,9 @@ fn machines(
     let partnerships: Vec<_> = plan
         .partners
         .iter()
-        .filter_map(|&(a, b)| {
+        .filter_map(|&(left, right)| {
             let name = |domain: u32| plan.domains[domain as usize].name.clone();
-            Some((first(a)?, first(b)?, Partnership::new(name(a), name(b))))
+            Some((first(left)?, first(right)?, Partnership::new(name(left), name(right))))
         })
         .collect();
 
@@ -364,8 +367,16 @@ fn machines(
             clock_offset_ms: Arc::new(AtomicI64::new(0)),
             random_seed: rng.bytes(),
             intents,
-            invites: partnerships.iter().filter(|(from, _, _)| *from == number).map(|it| Arc::clone(&it.2)).collect(),
-            accepts: partnerships.iter().filter(|(_, to, _)| *to == number).map(|it| Arc::clone(&it.2)).collect(),
+            invites: partnerships
+                .iter()
+                .filter(|(from, _, _)| *from == number)
+                .map(|partnership| Arc::clone(&partnership.2))
+                .collect(),
+            accepts: partnerships
+                .iter()
+                .filter(|(_, to, _)| *to == number)
+                .map(|partnership| Arc::clone(&partnership.2))
+                .collect(),
             trace: trace.for_machine(&node.name),
             state: Mutex::default(),
             events: Arc::clone(events),

@@ -54,7 +54,8 @@ fn contract(view: &IntentView) -> ContractId {
 fn check_steps(world: &World, story: u8, view: &IntentView) {
     assert_eq!(view.story, story, "{:#?}", view.steps);
     if let Err(reason) = check_story(story, &view.steps) {
-        let lines: Vec<_> = view.steps.iter().map(|it| format!("{} {:?} {}", it.step, it.action, it.node)).collect();
+        let lines: Vec<_> =
+            view.steps.iter().map(|step| format!("{} {:?} {}", step.step, step.action, step.node)).collect();
         world.fail(format!("story {story}: {reason}\n{}", lines.join("\n")));
     }
 }
@@ -134,8 +135,8 @@ fn used_contract_between_domains_is_renewed() {
     assert_eq!((after.phase, contract(&after)), (Phase::Running, before));
     for node in [C, SC, SP, P] {
         let managers = world.managers_of(node);
-        let live = managers.contract.contracts().filter(|it| it.state.is_live());
-        assert!(live.into_iter().all(|it| it.renewals > 4), "node {node}");
+        let live = managers.contract.contracts().filter(|contract| contract.state.is_live());
+        assert!(live.into_iter().all(|contract| contract.renewals > 4), "node {node}");
     }
     world.check_quiet();
 }

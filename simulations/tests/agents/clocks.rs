@@ -32,7 +32,11 @@ fn phase(world: &World, number: u64) -> Phase {
 
 /// Returns whether node 2 still has its hold.
 fn is_held(world: &World) -> bool {
-    world.managers_of(2).contract.reservations(world.now()).any(|it| it.state == ReservationState::Held)
+    world
+        .managers_of(2)
+        .contract
+        .reservations(world.now())
+        .any(|reservation| reservation.state == ReservationState::Held)
 }
 
 /// Reserves capacity for node 2 with an operator's command.

@@ -262,7 +262,7 @@ fn crash_at_any_moment_is_corrected_by_messages_alone() {
             }
             run_up(&mut world);
             // The deletion may be lost too.
-            if world.managers_of(1).orchestrator.intent(&id(1)).is_some_and(|it| it.phase != Phase::Deleted) {
+            if world.managers_of(1).orchestrator.intent(&id(1)).is_some_and(|intent| intent.phase != Phase::Deleted) {
                 world.command(1, Command::Delete(id(1)));
                 run_up(&mut world);
             }

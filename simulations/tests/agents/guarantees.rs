@@ -56,7 +56,7 @@ fn found(world: &mut World, by: (NodeNo, NodeNo)) -> u64 {
     let Some(Ok(CommandResponse::Discovered(found))) = world.response(by.0, ticket) else {
         panic!("the command must get a response")
     };
-    found.candidates.iter().map(|it| it.flavour.available.cpu.to_millis()).sum()
+    found.candidates.iter().map(|candidate| candidate.flavour.available.cpu.to_millis()).sum()
 }
 
 fn run(world: &mut World, number: u64, by: (NodeNo, NodeNo)) -> Phase {

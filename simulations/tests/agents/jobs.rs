@@ -59,7 +59,11 @@ fn check_ended(world: &mut World) {
     world.run(Span::secs(30));
     let managers = world.all_managers();
     let provider = world.managers_of(0);
-    let live = managers.iter().flat_map(|it| it.contract.contracts()).filter(|it| it.state.is_live()).count();
+    let live = managers
+        .iter()
+        .flat_map(|manager| manager.contract.contracts())
+        .filter(|contract| contract.state.is_live())
+        .count();
     let taken = provider.rear.books().any(|book| !book.taken.is_zero());
     if live > 0 || taken || provider.vfabric.provider().workloads().count() > 0 {
         world.fail(format!("the job has ended, but it left {live} live contracts, capacity or workloads"));

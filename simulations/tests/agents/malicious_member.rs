@@ -273,8 +273,11 @@ fn malicious_requests_harm_no_other_node() {
         assert_eq!(contract(&world), Some(before), "seed {seed}: the victim must keep its contract");
         world.run(Span::secs(120));
         let provider = world.managers_of(0);
-        let contracts = provider.contract.contracts().filter(|it| it.state.is_live() && it.role == Side::Provider);
-        assert_eq!(contracts.map(|it| it.id).collect::<Vec<_>>(), [before], "seed {seed}");
+        let contracts = provider
+            .contract
+            .contracts()
+            .filter(|contract| contract.state.is_live() && contract.role == Side::Provider);
+        assert_eq!(contracts.map(|contract| contract.id).collect::<Vec<_>>(), [before], "seed {seed}");
         assert_eq!(provider.rear.living().count(), 1, "seed {seed}: nothing of the malicious node may be left");
         assert_eq!((provider.contract.unsettled(), world.instances(0).count()), (0, 1), "seed {seed}");
         world.command(VICTIM, Command::Delete(id(1)));

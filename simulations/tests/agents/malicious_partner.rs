@@ -193,7 +193,7 @@ fn replayed_contract_is_refused() {
     world.submit(C, id(0), intent("first", 1, TERM));
     world.run(Span::secs(5));
     assert_eq!((phase(&world, 0), provider(&world, 0)), (Phase::Running, Some(P)));
-    let sold = world.managers_of(SP).contract.contracts().find(|it| it.seller == world.id(SP)).unwrap();
+    let sold = world.managers_of(SP).contract.contracts().find(|contract| contract.seller == world.id(SP)).unwrap();
     assert!(world.disk(SP).has(rear_proto::Table::Contracts, &sold.id.0));
     let mut old = None;
     let repeats = change_responses(SP, move |_, _, response| match response {
@@ -235,7 +235,7 @@ fn partner_cannot_use_or_end_other_contracts() {
     assert_eq!((phase(&world, 1), provider(&world, 1)), (Phase::Running, Some(P)));
     let contracts: Vec<_> = {
         let all = [C, SC, SP, P].into_iter().flat_map(|node| world.managers_of(node).contract.contracts());
-        all.map(|it| (it.id, it.key, it.buyer)).collect()
+        all.map(|contract| (contract.id, contract.key, contract.buyer)).collect()
     };
     let before = world.managers_of(C).orchestrator.intent(&id(1)).unwrap().workloads[0].contract;
     // It knows the contracts, and sends requests about them.

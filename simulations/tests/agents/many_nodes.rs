@@ -59,7 +59,7 @@ fn fifty_consumers_compete_for_capacity_for_ten() {
         assert_eq!(provider.rear.living().count(), 10);
         for (node, managers) in world.up() {
             let held = managers.contract.reservations(world.now());
-            let held = held.filter(|it| it.state == contract::ReservationState::Held).count();
+            let held = held.filter(|hold| hold.state == contract::ReservationState::Held).count();
             assert_eq!((held, managers.contract.unsettled()), (0, 0), "node {node}");
         }
         world.check_relays();
@@ -94,10 +94,9 @@ fn search_all(world: &mut World, at: NodeNo) -> (BTreeSet<DomainNo>, BTreeMap<No
     let Some(Ok(CommandResponse::Discovered(found))) = world.response(at, ticket) else {
         world.fail("the command must get a response")
     };
-    let sellers = found
-        .candidates
-        .iter()
-        .map(|it| world.owner_of(&it.flavour.origin).expect("the offer must belong to a node of this world"));
+    let sellers = found.candidates.iter().map(|candidate| {
+        world.owner_of(&candidate.flavour.origin).expect("the offer must belong to a node of this world")
+    });
     let sellers = sellers.map(|node| world.domain(node)).collect();
     let mut visits = BTreeMap::new();
     let lists = world.lists().into_iter().skip(before);

@@ -51,7 +51,7 @@ fn start_batch(world: &mut World, member: NodeNo, user: Option<&str>) {
     world.submit(
         member,
         id(u64::from(member)),
-        Intent { user: user.map(|it| it.parse().unwrap()), ..batch(6, Priority::Normal) },
+        Intent { user: user.map(|user| user.parse().unwrap()), ..batch(6, Priority::Normal) },
     );
     world.run(SETTLING);
 }
@@ -59,7 +59,7 @@ fn start_batch(world: &mut World, member: NodeNo, user: Option<&str>) {
 fn slots(world: &World) -> [usize; 3] {
     [0, 1, 2].map(|member: NodeNo| {
         let workloads = world.managers_of(member).orchestrator.workloads(&id(u64::from(member)));
-        workloads.iter().filter(|it| it.status == "Running").count()
+        workloads.iter().filter(|workload| workload.status == "Running").count()
     })
 }
 
@@ -176,7 +176,7 @@ fn a_user_soon_gets_a_slot_beside_another_borrower_at_a_slow_lender() {
         world.run(Span::secs(60));
         let running = |node, number| {
             let workloads = world.managers_of(node).orchestrator.workloads(&id(number));
-            workloads.iter().filter(|it| it.status == "Running").count()
+            workloads.iter().filter(|workload| workload.status == "Running").count()
         };
         assert_eq!([running(HEAD, 0), running(HEAD, 9), running(RIVAL, 8)], [1, 1, 2], "after {delay} s");
     }

@@ -64,7 +64,7 @@ fn crash_after_each_batch(seed: u64, dies: NodeNo, step: usize, replicas: u32) {
         if !done {
             // The remaining nodes may retry, but can't succeed.
             for (node, managers) in world.up() {
-                if let Some(live) = managers.contract.contracts().find(|it| it.state.is_live()) {
+                if let Some(live) = managers.contract.contracts().find(|contract| contract.state.is_live()) {
                     world.fail(format!("node {node} still has contract {} after the crash", live.id));
                 }
             }

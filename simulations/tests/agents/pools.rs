@@ -66,7 +66,7 @@ fn form_pool(count: usize) {
     world.add_observer(Box::new(Counter(Rc::clone(&traffic))));
     for labs in [count - 1, count] {
         let knows_all = |world: &World, node| {
-            world.managers(node).is_some_and(|it| it.federation.partners(world.now()).count() == labs - 1)
+            world.managers(node).is_some_and(|managers| managers.federation.partners(world.now()).count() == labs - 1)
         };
         while (0..world.count()).filter(|node| knows_all(&world, *node)).count() < labs {
             world.run(world.now() + Span::millis(50), u64::MAX);

@@ -313,6 +313,10 @@ impl Run {
     fn contract(&self, node: NodeNo, key: Key) -> Option<kernel::ContractId> {
         let managers = self.world.managers(node)?;
         let me: NodeId = self.world.id(node);
-        managers.contract.contracts().find(|it| it.key == key && it.buyer == me).map(|it| it.id)
+        managers
+            .contract
+            .contracts()
+            .find(|contract| contract.key == key && contract.buyer == me)
+            .map(|contract| contract.id)
     }
 }

@@ -50,7 +50,7 @@ fn live(seed: u64, repeat: Repeat) -> (End, usize) {
     let phase = |node: NodeNo, number| world.managers_of(node).orchestrator.intent(&id(number)).map(|view| view.phase);
     assert_eq!((phase(1, 1), phase(2, 2)), (Some(Phase::Running), Some(Phase::Deleted)), "seed {seed}, {repeat:?}");
     let rows = (0..world.count()).map(|node| stored_rows(world.disk(node))).collect();
-    let responses = world.responses().values().map(|it| format!("{it:?}")).collect();
+    let responses = world.responses().values().map(|response| format!("{response:?}")).collect();
     ((rows, responses), world.repeats.count)
 }
 

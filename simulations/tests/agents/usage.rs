@@ -62,7 +62,7 @@ fn sums_are_exact_on_both_sides_of_midnight() {
         (0..world.count()).flat_map(|node| world.managers(node).unwrap().contract.usage().sums(world.now(), Day::ALL));
     let seen: BTreeSet<_> = sums.map(|(day, account, _)| (day, account.direction)).collect();
     for direction in [Direction::Lent, Direction::Borrowed, Direction::Own] {
-        assert_eq!(seen.iter().filter(|(_, it)| *it == direction).count(), 2, "{direction:?}");
+        assert_eq!(seen.iter().filter(|(_, other)| *other == direction).count(), 2, "{direction:?}");
     }
 }
 
@@ -71,12 +71,12 @@ fn both_sides_count_contracts_of_an_hour_within_a_thousandth() {
     let scenario = Scenario::read("new-month", NEW_MONTH).unwrap();
     let mut plan = Plan::new(&scenario, 1, &Trim::default()).unwrap();
     // At 23:28.
-    plan.arrivals.iter_mut().for_each(|it| it.at = it.at.plus(Span::secs(16 * 86_400 + 75 * 60)));
+    plan.arrivals.iter_mut().for_each(|arrival| arrival.at = arrival.at.plus(Span::secs(16 * 86_400 + 75 * 60)));
     let world = audited_plan(&scenario, plan);
     let receipts: Vec<_> =
-        (0..world.count()).flat_map(|it| world.managers(it).unwrap().federation.receipts().latest()).collect();
+        (0..world.count()).flat_map(|node| world.managers(node).unwrap().federation.receipts().latest()).collect();
     assert_eq!(receipts.len(), 4, "each supernode must have one for each month");
-    let figures = |it: &Hours| [it.cores, it.gib, it.cost.values().next().unwrap().0];
+    let figures = |hours: &Hours| [hours.cores, hours.gib, hours.cost.values().next().unwrap().0];
     let mut largest = 0.0_f64;
     for receipt in receipts {
         let [own, other] = receipt.verify().unwrap().map(|side| &side.statement.used);

@@ -51,9 +51,11 @@ fn run(world: &mut World, number: u64) -> Phase {
 fn sold(world: &World) -> Quantity {
     let buyer = world.id(SC);
     let managers = world.managers_of(SP);
-    let live = managers.contract.contracts().filter(|it| it.state.is_live() && it.role == Side::Provider);
-    let sum =
-        live.filter(|it| it.buyer == buyer).try_fold(Resources::default(), |sum, it| sum.checked_add(&it.partition));
+    let live =
+        managers.contract.contracts().filter(|contract| contract.state.is_live() && contract.role == Side::Provider);
+    let sum = live
+        .filter(|contract| contract.buyer == buyer)
+        .try_fold(Resources::default(), |sum, contract| sum.checked_add(&contract.partition));
     sum.unwrap().cpu
 }
 
@@ -144,12 +146,13 @@ fn nodes_outside_zones_are_hidden() {
                 panic!("the command must get a response")
             };
             let all = found.candidates.iter().chain(found.ruled_out.iter().map(|(candidate, _)| candidate));
-            let bases: Vec<_> = all.map(|it| it.flavour.base.cpu).collect();
+            let bases: Vec<_> = all.map(|candidate| candidate.flavour.base.cpu).collect();
             assert!(bases.iter().all(|cpu| *cpu == Quantity::millis(1500)), "'{selector}' at {at}: {bases:?}");
         }
     }
-    let visible_cpu =
-        |at: NodeNo| world.managers_of(at).discovery.candidates(world.now()).map(|it| it.flavour.base.cpu).max();
+    let visible_cpu = |at: NodeNo| {
+        world.managers_of(at).discovery.candidates(world.now()).map(|candidate| candidate.flavour.base.cpu).max()
+    };
     assert_eq!((visible_cpu(SC), visible_cpu(C)), (Some(Quantity::millis(1500)), Some(Quantity::millis(1500))));
     // The world checks the messages between domains; the catalogue has one offer, for the partner only.
     assert_eq!(world.managers_of(5).discovery.catalogued(), 1);
@@ -175,8 +178,12 @@ fn second_supernode_shows_the_zone_under_the_first_ones_name() {
         let phase = run(&mut world, number);
         assert_eq!(phase, if number < 3 { Phase::Running } else { Phase::Failed }, "{number}");
     }
-    let providers: Vec<_> =
-        world.managers_of(SC).discovery.candidates(world.now()).map(|it| it.flavour.provider.node).collect();
+    let providers: Vec<_> = world
+        .managers_of(SC)
+        .discovery
+        .candidates(world.now())
+        .map(|candidate| candidate.flavour.provider.node)
+        .collect();
     assert!(!providers.is_empty(), "{providers:?}");
     assert!(providers.iter().all(|node| *node == supernode), "{providers:?}");
     let refusal = world.operate(OTHER, OperatorCommand::TakeOver(supernode)).unwrap_err();
@@ -224,8 +231,9 @@ fn partner_cannot_order_from_a_deregistered_zone() {
     world.run(Span::secs(3));
     let visible_cpu = |world: &World, zone: &str| {
         let all = world.managers_of(SC).discovery.candidates(world.now());
-        let mut inside = all.filter(|it| it.flavour.properties.additional.get("zone").is_some_and(|it| it == zone));
-        inside.next().map(|it| it.flavour.id)
+        let mut inside = all
+            .filter(|candidate| candidate.flavour.properties.additional.get("zone").is_some_and(|name| name == zone));
+        inside.next().map(|candidate| candidate.flavour.id)
     };
     let allowed = visible_cpu(&world, ZONE).unwrap();
     let other = visible_cpu(&world, OTHER_ZONE).unwrap();

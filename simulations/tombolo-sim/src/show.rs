@@ -24,16 +24,18 @@ pub(super) fn list(json: bool) -> anyhow::Result<()> {
     if json {
         let rows: Vec<_> = all
             .iter()
-            .map(|it| {
-                let nodes = it.nodes();
-                let domains = it.domain_count();
-                let length = it.length.as_secs();
-                json!({ "name": it.name, "story": it.about, "nodes": nodes, "domains": domains, "lengthS": length })
+            .map(|scenario| {
+                let nodes = scenario.nodes();
+                let domains = scenario.domain_count();
+                let length = scenario.length.as_secs();
+                json!({ "name": scenario.name, "story": scenario.about, "nodes": nodes, "domains": domains, "lengthS": length })
             })
             .collect();
         return terminal::print_json(&rows);
     }
-    let row = |it: &Scenario| vec![it.name.clone(), it.nodes().to_string(), it.length.to_string(), it.about.clone()];
+    let row = |scenario: &Scenario| {
+        vec![scenario.name.clone(), scenario.nodes().to_string(), scenario.length.to_string(), scenario.about.clone()]
+    };
     terminal::table(
         &["SCENARIO", "NODES", "LENGTH", "DESCRIPTION"],
         &all.iter().map(row).collect::<Vec<_>>(),
@@ -100,19 +102,22 @@ pub(super) fn outcome(outcome: &Outcome) -> io::Result<()> {
     row("refusals", &or_dash(ranked(&measures.refusals)))?;
     if let Some(costs) = &measures.misbehaviour {
         row("byzantine", &costs.to_string())?;
-        for it in costs.nodes.iter().take(MOST) {
-            let rating = or_dash(it.rating.map(|rating| format!("{rating:.2}")).unwrap_or_default());
-            let node = clean(&it.node);
-            let kinds = it.kinds.join(", ");
-            let share = it.unused_share * 100.0;
+        for cost in costs.nodes.iter().take(MOST) {
+            let rating = or_dash(cost.rating.map(|rating| format!("{rating:.2}")).unwrap_or_default());
+            let node = clean(&cost.node);
+            let kinds = cost.kinds.join(", ");
+            let share = cost.unused_share * 100.0;
             let kept = format!(
                 "other nodes store up to {} of its offers, {} unused orders ({share:.0} % of capacity) \
                  and {} database rows",
-                it.offers, it.unused, it.rows
+                cost.offers, cost.unused, cost.rows
             );
             row(
                 "",
-                &format!("{node} ({kinds}): lowest rating {rating}, tried last by {} nodes; {kept}", it.tried_last_by),
+                &format!(
+                    "{node} ({kinds}): lowest rating {rating}, tried last by {} nodes; {kept}",
+                    cost.tried_last_by
+                ),
             )?;
         }
     }

@@ -166,9 +166,9 @@ async fn auditor_finds_falsified_tables() {
         ("invariant 3", &["city/1", "city/3"]),
         ("invariant 4", &["city/1", "city/2"]),
     ] {
-        let found: Vec<_> = outcome.violations.iter().filter(|it| it.what == what).collect();
+        let found: Vec<_> = outcome.violations.iter().filter(|violation| violation.what == what).collect();
         assert!(!found.is_empty(), "{what}: {:#?}", outcome.violations);
-        assert!(found.iter().all(|it| nodes.contains(&it.node.as_str())), "{found:#?}");
+        assert!(found.iter().all(|violation| nodes.contains(&violation.node.as_str())), "{found:#?}");
     }
 }
 
@@ -225,6 +225,6 @@ async fn a_scenario_runs_and_reports_its_omitted_faults() {
     assert!(result.outcome.violations.is_empty(), "{:#?}", result.outcome.violations);
     assert!(result.outcome.intents.running > 0, "{:?}", result.outcome.intents);
     for sentence in ["skew (1): left out", "hold: success rates"] {
-        assert!(result.left_out.iter().any(|it| it.starts_with(sentence)), "{sentence}: {:?}", result.left_out);
+        assert!(result.left_out.iter().any(|line| line.starts_with(sentence)), "{sentence}: {:?}", result.left_out);
     }
 }

@@ -151,7 +151,7 @@ fn the_shipped_scenarios_are_listed_with_their_stories_and_their_texts_can_be_ha
     let list = list.as_array().unwrap();
     assert!(code == Some(0));
     assert!(list.len() >= 14);
-    assert!(list.iter().all(|it| it["story"].as_str().is_some_and(|story| story.ends_with('.'))));
+    assert!(list.iter().all(|scenario| scenario["story"].as_str().is_some_and(|story| story.ends_with('.'))));
     let text = sim(dir.path(), "quiet-city --text");
     fs::write(dir.path().join("mine.toml"), text.stdout).unwrap();
     let (code, run) = json(dir.path(), "mine.toml --for 20s");

@@ -67,7 +67,7 @@ impl Arriving {
         }
         let state = self.store.state.lock();
         let transfer = state.copies.get(&digest).map(|known| Arc::clone(&known.transfer));
-        let Some(transfer) = transfer.filter(|it| it.blob == self.blob) else { return Ok(None) };
+        let Some(transfer) = transfer.filter(|transfer| transfer.blob == self.blob) else { return Ok(None) };
         // Under the lock, because finishing the copy renames the file. If that is missing, the copy fails and reports it.
         let file = File::open(&transfer.path).ok();
         drop(state);

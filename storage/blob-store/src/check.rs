@@ -25,8 +25,9 @@ impl Store {
     /// Returns whether the file of a blob is known to be the one that was checked.
     pub(crate) fn is_unchanged(&self, state: &State, digest: Digest) -> bool {
         let checked = state.blobs.get(&digest).and_then(|blob| blob.checked);
-        let is_known =
-            |file: fs::Metadata| seal::is_sealed(&file, digest) || file.modified().is_ok_and(|it| Some(it) == checked);
+        let is_known = |file: fs::Metadata| {
+            seal::is_sealed(&file, digest) || file.modified().is_ok_and(|modified| Some(modified) == checked)
+        };
         fs::metadata(self.folders.blob(digest)).is_ok_and(is_known)
     }
 

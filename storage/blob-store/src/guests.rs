@@ -33,7 +33,7 @@ impl Store {
         let state = self.state.lock();
         let stored: u64 = digests.iter().filter_map(|digest| state.blobs.get(digest)).map(|blob| blob.size).sum();
         let copies: Vec<_> =
-            digests.iter().filter_map(|it| Some(Arc::clone(&state.copies.get(it)?.transfer))).collect();
+            digests.iter().filter_map(|digest| Some(Arc::clone(&state.copies.get(digest)?.transfer))).collect();
         let free = state.free();
         let free_on_disk = state.free_on_disk();
         drop(state);

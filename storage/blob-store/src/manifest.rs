@@ -188,14 +188,14 @@ impl Manifest {
 
     /// Returns the configuration and the layers, each blob once, with its size.
     pub fn blobs(&self) -> BTreeMap<Digest, u64> {
-        self.config.iter().chain(&self.layers).map(|it| (it.digest, it.size)).collect()
+        self.config.iter().chain(&self.layers).map(|descriptor| (descriptor.digest, descriptor.size)).collect()
     }
 
     fn check_sizes(&self) -> Result<(), ManifestError> {
         let mut seen = BTreeMap::new();
-        for it in self.config.iter().chain(&self.layers).chain(&self.manifests) {
-            if *seen.entry(it.digest).or_insert(it.size) != it.size {
-                return Err(ManifestError::TwoSizes(it.digest));
+        for descriptor in self.config.iter().chain(&self.layers).chain(&self.manifests) {
+            if *seen.entry(descriptor.digest).or_insert(descriptor.size) != descriptor.size {
+                return Err(ManifestError::TwoSizes(descriptor.digest));
             }
         }
         Ok(())
@@ -229,15 +229,19 @@ impl Received {
         let layers = self.layers.as_deref().unwrap_or_default();
         let config = config.media_type.as_str();
         let types: BTreeSet<_> = layers.iter().map(|layer| layer.media_type.as_str()).collect();
-        Ok(if MODEL.contains(&config) || self.artifact_type.as_deref().is_some_and(|it| MODEL.contains(&it)) {
-            Kind::Model
-        } else if config == COMPONENT_CONFIG || types == BTreeSet::from([COMPONENT]) {
-            Kind::Component
-        } else if IMAGE_CONFIGS.contains(&config) {
-            Kind::Image
-        } else {
-            Kind::Artifact
-        })
+        Ok(
+            if MODEL.contains(&config)
+                || self.artifact_type.as_deref().is_some_and(|artifact_type| MODEL.contains(&artifact_type))
+            {
+                Kind::Model
+            } else if config == COMPONENT_CONFIG || types == BTreeSet::from([COMPONENT]) {
+                Kind::Component
+            } else if IMAGE_CONFIGS.contains(&config) {
+                Kind::Image
+            } else {
+                Kind::Artifact
+            },
+        )
     }
 }
 

@@ -79,7 +79,7 @@ fn read_partial(folder: &Path, state: &mut State) -> io::Result<()> {
         }
     }
     // A crash can leave a note without its transfer.
-    let is_orphan = |note: &PathBuf| ![COPY, UPLOAD].iter().any(|it| note.with_extension(it).exists());
+    let is_orphan = |note: &PathBuf| ![COPY, UPLOAD].iter().any(|extension| note.with_extension(extension).exists());
     notes.into_iter().filter(is_orphan).try_for_each(|note| durable::atomic::remove(&note))
 }
 

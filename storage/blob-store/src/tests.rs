@@ -34,7 +34,10 @@ impl Folder {
 
     /// Returns the names in one of the folders.
     fn names(&self, folder: &str) -> BTreeSet<String> {
-        fs::read_dir(self.path(folder)).unwrap().map(|it| it.unwrap().file_name().into_string().unwrap()).collect()
+        fs::read_dir(self.path(folder))
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+            .collect()
     }
 }
 

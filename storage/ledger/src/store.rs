@@ -285,10 +285,12 @@ impl Store {
                     Some([table, key @ ..]) => (Table(*table), key),
                     _ => (Table(0), &[][..]),
                 };
-                while let Some((t, k, v)) = wanted.next_if(|(t, k, _)| (*t, *k) < (table, key)) {
+                while let Some((t, k, v)) =
+                    wanted.next_if(|(wanted_table, wanted_key, _)| (*wanted_table, *wanted_key) < (table, key))
+                {
                     differences.push(Row::put(t, k, v));
                 }
-                match wanted.next_if(|(t, k, _)| (*t, *k) == (table, key)) {
+                match wanted.next_if(|(wanted_table, wanted_key, _)| (*wanted_table, *wanted_key) == (table, key)) {
                     Some((_, _, v)) if v == &*value => {}
                     Some((_, _, v)) => differences.push(Row::put(table, key, v)),
                     None => differences.push(Row::removed(table, key)),

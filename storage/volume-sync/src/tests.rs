@@ -77,14 +77,27 @@ fn paths(path: &Path) -> Vec<PathBuf> {
 fn describe(folder: &TempDir) -> Vec<String> {
     let mut inodes = BTreeMap::new();
     let lines = paths(folder.path()).into_iter().enumerate().map(|(number, path)| {
-        let it = path.symlink_metadata().unwrap();
-        let content = it.is_file().then(|| digest::<8>(&fs::read(&path).unwrap()));
+        let metadata = path.symlink_metadata().unwrap();
+        let content = metadata.is_file().then(|| digest::<8>(&fs::read(&path).unwrap()));
         let target = fs::read_link(&path).ok();
         let mut note = [0; 4];
         let _ = rustix::fs::lgetxattr(&path, "user.note", &mut note[..]);
-        let first_name = *inodes.entry(it.ino()).or_insert(number);
+        let first_name = *inodes.entry(metadata.ino()).or_insert(number);
         let name = path.strip_prefix(folder).unwrap();
-        format!("{:?}", (name, it.mode(), it.uid(), it.gid(), it.modified(), content, target, note, first_name))
+        format!(
+            "{:?}",
+            (
+                name,
+                metadata.mode(),
+                metadata.uid(),
+                metadata.gid(),
+                metadata.modified(),
+                content,
+                target,
+                note,
+                first_name
+            )
+        )
     });
     lines.collect()
 }

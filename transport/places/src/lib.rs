@@ -118,7 +118,10 @@ impl Taken {
         let count = |origin| counts.get(&origin).copied().unwrap_or(0);
         let own = count(newcomer);
         let now = clock::now();
-        let all = self.occupants.iter().map(|(number, it)| (count(it.origin), *it.idle_from.lock(), *number));
+        let all = self
+            .occupants
+            .iter()
+            .map(|(number, occupant)| (count(occupant.origin), *occupant.idle_from.lock(), *number));
         let weakest = all
             .filter(|(has, idle_from, _)| *has > share && (*has > own + 1 || *has >= own && *idle_from <= now))
             .min_by_key(|(has, idle_from, number)| (Reverse(*has), *idle_from, *number));

@@ -140,7 +140,10 @@ impl Introductions {
     pub(super) fn connected(&mut self, peer: &NodeId) {
         self.failures.remove(peer);
         self.lost.remove(peer);
-        self.circuits.values_mut().filter(|it| it.peer == *peer).for_each(|it| it.stage = Stage::Done);
+        self.circuits
+            .values_mut()
+            .filter(|circuit| circuit.peer == *peer)
+            .for_each(|circuit| circuit.stage = Stage::Done);
     }
 
     /// Forgets all failures, since the node may be behind another router now.
@@ -156,7 +159,7 @@ impl Introductions {
     }
 
     fn plan_after(&mut self, peer: NodeId, pause: Duration) {
-        if self.supernodes.values().any(|it| it.is_accepted) && self.planned.insert(peer) {
+        if self.supernodes.values().any(|supernode| supernode.is_accepted) && self.planned.insert(peer) {
             self.timers.insert(Due::Introduction(peer), pause);
         }
     }
@@ -181,7 +184,8 @@ impl Introductions {
 
     /// Plans a new reservation after one was refused, or has ended with its connection.
     pub(super) fn listener_closed(&mut self, listener: ListenerId) {
-        let Some((supernode, old)) = self.supernodes.iter_mut().find(|(_, it)| it.listener == Some(listener)) else {
+        let Some((supernode, old)) = self.supernodes.iter_mut().find(|(_, state)| state.listener == Some(listener))
+        else {
             return;
         };
         self.timers.insert(Due::Reservation(*supernode), RESERVATION_BACKOFF.wait(old.refusals).to_std());
@@ -219,14 +223,18 @@ impl Driver {
 
     /// Asks a supernode to pass on circuits of other members, if that can lead to holes.
     pub(super) fn reserve(&mut self, supernode: NodeId) {
-        let is_wanted = self.introductions.supernodes.get(&supernode).is_some_and(|it| it.listener.is_none());
+        let is_wanted =
+            self.introductions.supernodes.get(&supernode).is_some_and(|supernode| supernode.listener.is_none());
         if is_wanted && self.links.values().any(|link| link.peer == supernode && self.can_introduce(link)) {
             let listener = self.swarm.listen_on(circuits::through(&supernode)).ok();
             self.introductions.supernodes.entry(supernode).or_default().listener = listener;
         }
         let lacks_quic = self.lacks_quic(&supernode);
-        if let Some(state) =
-            self.introductions.supernodes.get_mut(&supernode).filter(|it| lacks_quic && !it.is_quic_planned)
+        if let Some(state) = self
+            .introductions
+            .supernodes
+            .get_mut(&supernode)
+            .filter(|supernode| lacks_quic && !supernode.is_quic_planned)
         {
             state.is_quic_planned = true;
             self.introductions.timers.insert(Due::Quic(supernode), QUIC_BACKOFF.wait(state.quic_dials).to_std());
@@ -278,7 +286,7 @@ impl Driver {
     /// Returns the addresses at which supernodes and the members of its pools see this node, if others can punch holes there.
     pub(super) fn candidates(&self) -> impl Iterator<Item = &Multiaddr> {
         let is_believed = |peer| self.introductions.is_supernode(peer) || self.relays.is_member(peer);
-        let fitting = self.links.values().filter(move |it| is_believed(&it.peer) && self.can_introduce(it));
+        let fitting = self.links.values().filter(move |link| is_believed(&link.peer) && self.can_introduce(link));
         fitting.filter_map(|link| link.seen_at.as_ref())
     }
 
@@ -287,7 +295,12 @@ impl Driver {
     pub(super) fn offer_candidates(&mut self) {
         for seen in self.candidates().cloned().collect::<Vec<_>>() {
             let candidate = FromSwarm::NewExternalAddrCandidate(NewExternalAddrCandidate { addr: &seen });
-            self.swarm.behaviour_mut().dcutr.as_mut().into_iter().for_each(|it| it.inner.on_swarm_event(candidate));
+            self.swarm
+                .behaviour_mut()
+                .dcutr
+                .as_mut()
+                .into_iter()
+                .for_each(|dcutr| dcutr.inner.on_swarm_event(candidate));
         }
     }
 
@@ -297,7 +310,11 @@ impl Driver {
             Due::Quic(supernode) => self.dial_quic(supernode),
             Due::Introduction(peer) => self.ask_for_introduction(peer),
             Due::End(connection) => self.end_circuit(connection),
-            Due::PauseEnd(peer) => drop(self.introductions.failures.entry(peer).and_modify(|it| it.is_paused = false)),
+            Due::PauseEnd(peer) => {
+                if let Some(failures) = self.introductions.failures.get_mut(&peer) {
+                    failures.is_paused = false;
+                }
+            }
         }
     }
 
@@ -305,14 +322,16 @@ impl Driver {
         let is_needless = self.is_connected(&peer) || self.is_blocked(&peer) || self.is_copy();
         let state = &mut self.introductions;
         state.planned.remove(&peer);
-        let is_paused = state.failures.get(&peer).is_some_and(|it| it.is_paused);
-        let relays = state.supernodes.iter().filter(|(node, it)| it.is_accepted && **node != peer);
+        let is_paused = state.failures.get(&peer).is_some_and(|failure| failure.is_paused);
+        let relays = state.supernodes.iter().filter(|(node, supernode)| supernode.is_accepted && **node != peer);
         let relays: Vec<_> = relays.map(|(node, _)| *node).collect();
-        let is_under_way = state.circuits.values().any(|it| it.peer == peer && it.stage != Stage::Done);
+        let is_under_way = state.circuits.values().any(|circuit| circuit.peer == peer && circuit.stage != Stage::Done);
         if is_needless || is_paused || relays.is_empty() || is_under_way {
             return;
         }
-        if state.circuits.values().filter(|it| it.is_own && it.stage != Stage::Done).count() >= circuits::MAX_OWN {
+        if state.circuits.values().filter(|circuit| circuit.is_own && circuit.stage != Stage::Done).count()
+            >= circuits::MAX_OWN
+        {
             return state.plan(peer);
         }
         state.turn += 1;
@@ -330,7 +349,7 @@ impl Driver {
         let Some(Circuit { peer, stage, .. }) = self.introductions.circuits.remove(&connection) else { return };
         self.swarm.close_connection(connection);
         // Both may have asked at once, and the peer can ask at any time.
-        let is_paused = self.introductions.failures.get(&peer).is_some_and(|it| it.is_paused);
+        let is_paused = self.introductions.failures.get(&peer).is_some_and(|failure| failure.is_paused);
         if stage == Stage::Open && !is_paused && !self.is_connected(&peer) {
             tracing::debug!(%peer, "cannot connect directly through NAT (hole punching failed), so traffic goes \
                 through a supernode");
@@ -338,7 +357,7 @@ impl Driver {
             if failures.len() >= self.shared.config.limits.known_peers {
                 failures.pop_first();
             }
-            let count = failures.get(&peer).map_or(0, |it| it.count.saturating_add(1));
+            let count = failures.get(&peer).map_or(0, |failure| failure.count.saturating_add(1));
             failures.insert(peer, Failures { count, is_paused: true });
             self.introductions.timers.insert(Due::PauseEnd(peer), HOLE_BACKOFF.wait(count).to_std());
         }

@@ -252,7 +252,7 @@ impl Driver {
     /// Continues the round of attempts that a failed dial belongs to, if any.
     pub(super) fn relay_failed(&mut self, dial: ConnectionId) {
         let mut members = self.relays.members.iter_mut();
-        let found = members.find_map(|(peer, member)| Some((*peer, member.round.take_if(|it| it.dial == dial)?)));
+        let found = members.find_map(|(peer, member)| Some((*peer, member.round.take_if(|round| round.dial == dial)?)));
         if let Some((peer, round)) = found {
             self.ask_next_relay(peer, round.untried, round.direct_failure);
         }

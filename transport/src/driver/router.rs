@@ -105,7 +105,7 @@ mod tests {
     async fn mapping_survives_a_lost_search_but_not_a_new_public_address() {
         let [old, new] = ["/ip4/198.51.100.1/tcp/1", "/ip4/198.51.100.2/tcp/1"];
         let mut router = Router::new();
-        assert_eq!([old, old, new].map(|it| router.confirm(&it.parse().unwrap())), [true, false, true]);
+        assert_eq!([old, old, new].map(|address| router.confirm(&address.parse().unwrap())), [true, false, true]);
         (0..MAX_MISSES).for_each(|_| router.begin_search());
         assert_eq!(router.mapped(), [new]);
         router.begin_search();

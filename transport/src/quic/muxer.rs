@@ -69,8 +69,10 @@ impl Drop for Stream {
 pub(super) async fn establish(connecting: Connecting) -> io::Result<(PeerId, StreamMuxerBox)> {
     let connection = connecting.await?;
     let peer = peer_of(&connection).ok_or_else(|| io::Error::other("the peer has no libp2p certificate"))?;
-    let accepted = stream::unfold(connection.clone(), async |it| Some((it.accept_bi().await, it))).boxed();
-    let opened = stream::unfold(connection.clone(), async |it| Some((it.open_bi().await, it))).boxed();
+    let accepted =
+        stream::unfold(connection.clone(), async |connection| Some((connection.accept_bi().await, connection))).boxed();
+    let opened =
+        stream::unfold(connection.clone(), async |connection| Some((connection.open_bi().await, connection))).boxed();
     let muxer = Muxer { connection, accepted, opened, allowed: FIRST_STREAMS as usize, open: Arc::default() };
     Ok((peer, StreamMuxerBox::new(muxer)))
 }

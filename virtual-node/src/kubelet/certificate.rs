@@ -162,7 +162,9 @@ async fn signed(
             if let Some(ByteString(text)) = status.certificate {
                 return Ok(Some((text, pending.swap_remove(number).1)));
             }
-            let is_refused = |it: &CertificateSigningRequestCondition| matches!(it.type_.as_str(), "Denied" | "Failed");
+            let is_refused = |condition: &CertificateSigningRequestCondition| {
+                matches!(condition.type_.as_str(), "Denied" | "Failed")
+            };
             if status.conditions.iter().flatten().any(is_refused) {
                 pending.swap_remove(number);
             }

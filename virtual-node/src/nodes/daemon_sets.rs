@@ -47,8 +47,8 @@ impl DaemonPod {
         let spec = pod.spec.as_mut()?;
         // The controller writes the name of the node there.
         let terms = spec.affinity.iter_mut().filter_map(|affinity| affinity.node_affinity.as_mut());
-        let terms = terms.filter_map(|it| it.required_during_scheduling_ignored_during_execution.as_mut());
-        terms.flat_map(|it| &mut it.node_selector_terms).for_each(|term| term.match_fields = None);
+        let terms = terms.filter_map(|affinity| affinity.required_during_scheduling_ignored_during_execution.as_mut());
+        terms.flat_map(|selector| &mut selector.node_selector_terms).for_each(|term| term.match_fields = None);
         if !tolerates(spec) || avoids(spec) || foreign_label(spec).is_some() {
             return None;
         }
@@ -123,10 +123,10 @@ fn pod(set: DaemonSet) -> Option<Pod> {
 
 /// Returns whether the pod tolerates the taint of virtual nodes.
 fn tolerates(spec: &PodSpec) -> bool {
-    spec.tolerations.iter().flatten().any(|it| {
-        it.key.as_deref().is_none_or(|key| key == TAINT)
-            && it.operator.as_deref() == Some("Exists")
-            && it.effect.as_deref().is_none_or(|effect| effect == "NoSchedule")
+    spec.tolerations.iter().flatten().any(|toleration| {
+        toleration.key.as_deref().is_none_or(|key| key == TAINT)
+            && toleration.operator.as_deref() == Some("Exists")
+            && toleration.effect.as_deref().is_none_or(|effect| effect == "NoSchedule")
     })
 }
 
@@ -135,9 +135,9 @@ fn reaches_liqo(spec: &PodSpec) -> bool {
     let mut rules = node_terms(spec).flat_map(|term| term.match_expressions.iter().flatten());
     let avoids =
         rules.any(|rule| rule.key == "liqo.io/type" && matches!(rule.operator.as_str(), "NotIn" | "DoesNotExist"));
-    let tolerates = spec.tolerations.iter().flatten().any(|it| {
-        it.key.as_deref().is_none_or(|key| key == kubernetes::liqo::TAINT)
-            && it.effect.as_deref().is_none_or(|effect| effect == "NoExecute")
+    let tolerates = spec.tolerations.iter().flatten().any(|toleration| {
+        toleration.key.as_deref().is_none_or(|key| key == kubernetes::liqo::TAINT)
+            && toleration.effect.as_deref().is_none_or(|effect| effect == "NoExecute")
     });
     tolerates && !avoids
 }

@@ -157,7 +157,7 @@ impl Liqo {
             }
             // After a restart, the claim may be for any pod that waits.
             let is_its =
-                |pod: &&Arc<Pod>| uids.as_ref().is_none_or(|uids| pod.uid().is_some_and(|it| uids.contains(&it)));
+                |pod: &&Arc<Pod>| uids.as_ref().is_none_or(|uids| pod.uid().is_some_and(|uid| uids.contains(&uid)));
             let pods: Vec<_> = observed.pending.iter().filter(|pod| needs_node(pod)).filter(is_its).collect();
             let has_slices = self.slices.is_some();
             open.push(async move { (claim, since, choose(context, namespace, has_slices, claim, &pods).await, pods) });

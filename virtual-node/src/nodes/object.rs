@@ -151,14 +151,20 @@ impl NodeTemplate {
         let known = node.status.clone().unwrap_or_default();
         let architecture = node.labels().get("kubernetes.io/arch").cloned().unwrap_or_else(|| "amd64".to_owned());
         let condition = |name: &str, status: &str, reason: &str, message: &str| {
-            let before = known.conditions.iter().flatten().find(|it| it.type_ == name && it.status == status);
+            let before = known
+                .conditions
+                .iter()
+                .flatten()
+                .find(|condition| condition.type_ == name && condition.status == status);
             NodeCondition {
                 type_: name.to_owned(),
                 status: status.to_owned(),
                 reason: Some(reason.to_owned()),
                 message: Some(message.to_owned()),
                 last_heartbeat_time: Some(Time(now)),
-                last_transition_time: before.and_then(|it| it.last_transition_time.clone()).or(Some(Time(now))),
+                last_transition_time: before
+                    .and_then(|condition| condition.last_transition_time.clone())
+                    .or(Some(Time(now))),
             }
         };
         let ready = match &state.problem {
@@ -199,10 +205,10 @@ fn is_same(published: &NodeStatus, status: &NodeStatus) -> bool {
     };
     // Other controllers change them, too: that of routes, if it has none to the node. Some networks only add a reason of their own.
     let has_condition = |condition: &NodeCondition| {
-        let found = published.conditions.iter().flatten().find(|it| it.type_ == condition.type_);
-        found.is_some_and(|it| {
-            let is_same_text = (&it.reason, &it.message) == (&condition.reason, &condition.message);
-            it.status == condition.status && (condition.type_ != "Ready" || is_same_text)
+        let found = published.conditions.iter().flatten().find(|other| other.type_ == condition.type_);
+        found.is_some_and(|other| {
+            let is_same_text = (&other.reason, &other.message) == (&condition.reason, &condition.message);
+            other.status == condition.status && (condition.type_ != "Ready" || is_same_text)
         })
     };
     let version = |status: &NodeStatus| status.node_info.as_ref().map(|info| info.kubelet_version.clone());
@@ -211,7 +217,11 @@ fn is_same(published: &NodeStatus, status: &NodeStatus) -> bool {
         && status.conditions.iter().flatten().all(has_condition)
         && published.daemon_endpoints == status.daemon_endpoints
         && version(published) == version(status)
-        && status.addresses.iter().flatten().all(|address| published.addresses.iter().flatten().any(|it| it == address))
+        && status
+            .addresses
+            .iter()
+            .flatten()
+            .all(|address| published.addresses.iter().flatten().any(|other| other == address))
 }
 
 fn value(amount: &Quantity) -> Option<kernel::Quantity> {

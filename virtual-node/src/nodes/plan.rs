@@ -63,11 +63,12 @@ pub(crate) fn plan(
     let mut too_large = Vec::new();
     for request in requests {
         let CapacityRequest { uid, resources, place, max_price, max_gpu_price, needs_own_node, .. } = request;
-        let is_usable = |it: &&mut Coming| {
-            request.may_use(&it.place, it.gpus.as_ref()) && it.pod.as_ref().is_none_or(|pod| pod == uid)
+        let is_usable = |coming: &&mut Coming| {
+            request.may_use(&coming.place, coming.gpus.as_ref()) && coming.pod.as_ref().is_none_or(|pod| pod == uid)
         };
         let mut usable = coming.iter_mut().filter(is_usable);
-        if let Some((left, found)) = usable.find_map(|it| Some((it.free.checked_sub(resources).ok()?, it))) {
+        if let Some((left, found)) = usable.find_map(|coming| Some((coming.free.checked_sub(resources).ok()?, coming)))
+        {
             found.free = left;
             continue;
         }
@@ -135,7 +136,8 @@ mod tests {
         assert_eq!(purchases.iter().map(|purchase| purchase.pods.len()).collect::<Vec<_>>(), [3, 1]);
         assert_eq!(plan(&[request("a", 9, None)], Vec::new(), &size(), |_| true), (Vec::new(), vec!["a".to_owned()]));
         let memory = Quantity::bytes(1 << 30);
-        let requests = requests.map(|it| CapacityRequest { resources: Resources { memory, ..it.resources }, ..it });
+        let requests =
+            requests.map(|request| CapacityRequest { resources: Resources { memory, ..request.resources }, ..request });
         assert_eq!(plan(&requests, Vec::new(), &Resources { memory, ..size() }, |_| true).0.len(), 4);
     }
 

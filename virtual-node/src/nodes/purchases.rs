@@ -261,13 +261,14 @@ pub fn capacity_intent(id: &IntentId, resources: Resources) -> Intent {
 /// Returns whether a pod needs a virtual node: it tolerates one, and the cluster has no capacity for it, or no node of its kind.
 pub(crate) fn needs_node(pod: &Pod) -> bool {
     let tolerations = pod.spec.iter().flat_map(|spec| spec.tolerations.iter().flatten());
-    let tolerates = tolerations.into_iter().any(|it| it.key.as_deref() == Some(TAINT) && matches_taint(it));
+    let tolerates =
+        tolerations.into_iter().any(|toleration| toleration.key.as_deref() == Some(TAINT) && matches_taint(toleration));
     let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let lacks_node = |message: &String| LACKS_NODE.iter().any(|part| message.contains(part));
-    let is_unschedulable = conditions.into_iter().any(|it| {
-        it.type_ == "PodScheduled"
-            && it.reason.as_deref() == Some("Unschedulable")
-            && it.message.as_ref().is_some_and(lacks_node)
+    let is_unschedulable = conditions.into_iter().any(|condition| {
+        condition.type_ == "PodScheduled"
+            && condition.reason.as_deref() == Some("Unschedulable")
+            && condition.message.as_ref().is_some_and(lacks_node)
     });
     tolerates && is_unschedulable && pod.meta().deletion_timestamp.is_none() && !belongs_to_daemon_set(pod)
 }

@@ -22,7 +22,7 @@ fn api(client: &Client, pod: &Pod) -> Api<Pod> {
 pub(super) async fn publish_status(client: &Client, pod: &Pod, status: &PodStatus) -> Result<(), Error> {
     let mut status = status.clone();
     // Other controllers may be changing theirs.
-    status.conditions.iter_mut().for_each(|all| all.retain(|it| CONDITIONS.contains(&it.type_.as_str())));
+    status.conditions.iter_mut().for_each(|all| all.retain(|condition| CONDITIONS.contains(&condition.type_.as_str())));
     let mut status = json!(status);
     // A merge keeps fields that are only missing.
     for name in ["message", "reason"] {

@@ -215,7 +215,7 @@ impl PodManager {
                 status::as_if_running(pod, &self.address, needs_machine, reason.text(), timestamp(now))
             }
             // It seems to run until the next attempt has succeeded.
-            Progress::Starting(_) if published.is_some_and(|it| it.reason.is_some() && is_ready(pod)) => {
+            Progress::Starting(_) if published.is_some_and(|status| status.reason.is_some() && is_ready(pod)) => {
                 pod.status.clone().unwrap_or_default()
             }
             _ => status::of(pod, &self.address, progress, report.as_ref(), timestamp(now)),

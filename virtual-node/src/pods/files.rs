@@ -31,7 +31,7 @@ impl Files {
                 parts.push(match &file.content {
                     // The numbers and the bytes of a bundle differ from one conversion to the next.
                     Value::Bundled(number) => {
-                        bundle.as_ref().and_then(|it| it.get(*number)).unwrap_or_default().to_vec()
+                        bundle.as_ref().and_then(|bundle| bundle.get(*number)).unwrap_or_default().to_vec()
                     }
                     Value::Text(text) => text.clone().into_bytes(),
                     // These stay the same while the pod exists.

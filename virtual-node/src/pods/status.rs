@@ -45,14 +45,14 @@ pub(crate) fn of(
         container_status(image, report, delay)
     };
     let of = |containers: &[k8s_openapi::api::core::v1::Container]| -> Vec<ContainerStatus> {
-        containers.iter().map(|it| container(&it.name, it.image.as_deref().unwrap_or_default())).collect()
+        containers.iter().map(|spec| container(&spec.name, spec.image.as_deref().unwrap_or_default())).collect()
     };
     let init = of(spec.init_containers.as_deref().unwrap_or_default());
     let containers = of(&spec.containers);
     let has_failed = matches!(progress, Progress::Failed(_));
     let phase = phase(&containers, spec.restart_policy.as_deref().unwrap_or("Always"), has_failed);
     let is_ready = phase == "Running" && *progress == Progress::Running && report.is_none_or(|report| report.is_ready);
-    let is_initialized = phase != "Pending" || containers.iter().any(|it| it.started == Some(true));
+    let is_initialized = phase != "Pending" || containers.iter().any(|container| container.started == Some(true));
     let mut conditions = before.conditions.clone().unwrap_or_default();
     let reason = (phase == "Succeeded" || phase == "Failed").then(|| "PodCompleted".to_owned());
     let passes_gates = missing_gates(pod).next().is_none();
@@ -90,7 +90,7 @@ pub(crate) fn missing_gates(pod: &Pod) -> impl Iterator<Item = &str> {
     let conditions = || pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let gates = pod.spec.iter().flat_map(|spec| spec.readiness_gates.iter().flatten());
     let gates = gates.map(|gate| gate.condition_type.as_str());
-    gates.filter(move |gate| !conditions().any(|it| it.type_ == **gate && it.status == "True"))
+    gates.filter(move |gate| !conditions().any(|condition| condition.type_ == **gate && condition.status == "True"))
 }
 
 /// Returns the phase that follows from the containers, as kubelets compute it; `has_failed` if none will start again.
@@ -224,7 +224,7 @@ mod tests {
     }
 
     fn phase(status: &PodStatus) -> (&str, bool) {
-        let ready = status.conditions.iter().flatten().find(|it| it.type_ == "Ready").unwrap();
+        let ready = status.conditions.iter().flatten().find(|condition| condition.type_ == "Ready").unwrap();
         (status.phase.as_deref().unwrap(), ready.status == "True")
     }
 
@@ -266,8 +266,13 @@ mod tests {
             let pod = json!({"metadata": {}, "spec": spec, "status": {"conditions": conditions}});
             let pod = serde_json::from_value(pod).unwrap();
             let status = of(&pod, "10.0.0.1", &Progress::Running, None, Timestamp::UNIX_EPOCH);
-            let holds =
-                |name: &str| status.conditions.iter().flatten().any(|it| it.type_ == name && it.status == "True");
+            let holds = |name: &str| {
+                status
+                    .conditions
+                    .iter()
+                    .flatten()
+                    .any(|condition| condition.type_ == name && condition.status == "True")
+            };
             (holds("ContainersReady"), holds("Ready"))
         };
         assert_eq!((of("False"), of("True")), ((true, false), (true, true)));

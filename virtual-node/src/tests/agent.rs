@@ -160,7 +160,7 @@ impl State {
             state: ContainerState::Running { since: 1 },
             ..ContainerReport::default()
         };
-        let containers = pod.containers.iter().map(|it| container(&it.name)).collect();
+        let containers = pod.containers.iter().map(|spec| container(&spec.name)).collect();
         let claim = intent.within.and_then(|claim| self.claims.get(&claim));
         let Some(contract) = claim.and_then(|claim| claim.contract) else { return };
         self.running.insert(workload.clone(), Run { contract, report: PodReport { is_ready: true, containers } });

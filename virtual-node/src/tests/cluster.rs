@@ -184,7 +184,7 @@ impl Cluster {
         };
         if timeout(DEADLINE, waiting).await.is_err() {
             let state = |path: &str| {
-                self.api.list(path).iter().map(|it| it["status"]["conditions"].to_string()).collect::<Vec<_>>()
+                self.api.list(path).iter().map(|object| object["status"]["conditions"].to_string()).collect::<Vec<_>>()
             };
             panic!("not yet: {claim}; pods: {:#?}, nodes: {:#?}", state("/api/v1/pods"), state(NODES));
         }

@@ -224,7 +224,7 @@ async fn pod_gets_a_node_of_this_program_and_the_reason_if_liqo_cannot_run_it() 
         (|cluster| cluster.agent.state().liqo = Some(Err(Obstacle::Off)), "runtime.liqo"),
         (|cluster| cluster.agent.state().liqo = Some(Err(Obstacle::Relay)), "relayed through another node"),
         (|cluster| cluster.agent.state().liqo = None, "isn't responding"),
-        (|cluster| cluster.api.edit(BETA, |it| it["status"]["role"] = json!("Consumer")), "has not peered"),
+        (|cluster| cluster.api.edit(BETA, |object| object["status"]["role"] = json!("Consumer")), "has not peered"),
         (|cluster| cluster.liqo = Some("elsewhere".to_owned()), "can't find Liqo"),
         (|cluster| cluster.api.fail(|call| call.contains("liqo.io").then_some(Fault::Refused(404))), "can't find Liqo"),
     ];

@@ -46,11 +46,13 @@ async fn tables_are_visible_although_the_api_server_failed_at_the_start() {
         failures += u32::from(call == "GET /apis/tombolo.io/v1");
         (call == "GET /apis/tombolo.io/v1" && failures <= 2).then_some(Fault::Refused(500))
     });
-    cluster.api.paths(INTENTS).iter().for_each(|path| cluster.api.edit(path, |it| it["spec"] = json!({})));
+    cluster.api.paths(INTENTS).iter().for_each(|path| cluster.api.edit(path, |object| object["spec"] = json!({})));
     cluster.restart().await;
     let has_row = |path: &String| cluster.api.find(path).unwrap()["spec"]["id"].is_string();
     cluster
-        .until("the intents are up to date", || cluster.api.paths(INTENTS).iter().filter(|it| has_row(it)).count() == 2)
+        .until("the intents are up to date", || {
+            cluster.api.paths(INTENTS).iter().filter(|path| has_row(path)).count() == 2
+        })
         .await;
 }
 

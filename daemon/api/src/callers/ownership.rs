@@ -23,7 +23,7 @@ pub(crate) fn claim(state: &State, intent: &mut Intent) -> Result<(), Problem> {
     }
     // Workloads with the same name in a network receive each other's connections.
     let scheduled = intent.schedules.iter().flat_map(|schedule| &schedule.workloads);
-    if intent.workloads.iter().chain(scheduled).any(|it| !it.shared.is_empty()) {
+    if intent.workloads.iter().chain(scheduled).any(|workload| !workload.shared.is_empty()) {
         deny_to_users(state, "share a port in a federation's network")?;
     }
     Ok(())

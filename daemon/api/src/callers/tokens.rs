@@ -118,7 +118,12 @@ impl Tokens {
     /// Returns the user of each valid token that has one, except for browser logins.
     pub(crate) fn users(&self) -> Vec<UserName> {
         let now = (self.clock)();
-        self.stored.read().iter().filter(|it| it.code.is_none() && it.expires > now).filter_map(|it| it.user).collect()
+        self.stored
+            .read()
+            .iter()
+            .filter(|token| token.code.is_none() && token.expires > now)
+            .filter_map(|token| token.user)
+            .collect()
     }
 
     /// Waits until a token is revoked or expires.
@@ -279,8 +284,8 @@ pub(crate) async fn revoke(state: State, Path(name): Path<String>) -> Answer<Rev
     let user = state.0.tokens.stored.read().iter().find(|token| token.name == name).and_then(|token| token.user);
     state.0.tokens.revoke(&name)?;
     let all = state.0.reader.intents().await?;
-    let active = all.views().filter(|it| user.is_some() && it.user == user && !it.phase.has_ended());
-    Ok(axum::Json(Revoked { name, user, revoked: true, intents: active.map(|it| it.full_name()).collect() }))
+    let active = all.views().filter(|intent| user.is_some() && intent.user == user && !intent.phase.has_ended());
+    Ok(axum::Json(Revoked { name, user, revoked: true, intents: active.map(|intent| intent.full_name()).collect() }))
 }
 
 #[cfg(test)]

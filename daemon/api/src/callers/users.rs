@@ -40,7 +40,8 @@ pub(crate) async fn limit(state: State, Path(name): Path<String>, Json(change): 
 async fn rows(state: &State, extra: Option<UserName>) -> Result<Vec<User>, Problem> {
     let tokens = state.0.tokens.users();
     let intents = state.0.reader.intents().await?;
-    let intents: Vec<_> = intents.views().filter(|it| !it.phase.has_ended()).map(|it| it.user).collect();
+    let intents: Vec<_> =
+        intents.views().filter(|intent| !intent.phase.has_ended()).map(|intent| intent.user).collect();
     let read = move |managers: &Managers, _| {
         let intents: Vec<_> =
             intents.iter().filter_map(|user| managers.federation.rosters().node_user().or(*user)).collect();
@@ -51,8 +52,8 @@ async fn rows(state: &State, extra: Option<UserName>) -> Result<Vec<User>, Probl
             limits.keys().chain(members.values()).chain(&tokens).chain(&intents).copied().chain(extra).collect();
         let row = |name| User {
             name,
-            tokens: tokens.iter().filter(|it| **it == name).count(),
-            intents: intents.iter().filter(|it| **it == name).count(),
+            tokens: tokens.iter().filter(|token| **token == name).count(),
+            intents: intents.iter().filter(|intent| **intent == name).count(),
             used: Amounts(managers.orchestrator.held_by(name).saturating_add(&managers.contract.sold_to(name))),
             limit: limits.get(&name).map(limited_amounts).unwrap_or_default(),
         };
@@ -68,7 +69,7 @@ fn limit_of(managers: &Managers, user: UserName) -> Resources {
 fn limited_amounts(limit: &Resources) -> AmountsBody {
     let mut amounts = AmountsBody::default();
     for resource in Resource::ALL {
-        *amounts.of_mut(resource) = Some(limit.of(resource)).filter(|it| *it != Quota::UNLIMITED);
+        *amounts.of_mut(resource) = Some(limit.of(resource)).filter(|amount| *amount != Quota::UNLIMITED);
     }
     amounts
 }

@@ -85,12 +85,12 @@ fn federation(own: Option<&Federator>, partner: &DomainKey, link: &PartnerLink) 
         "federationid": federation_id(partner, link),
         "operatorid": theirs.operator,
         "countrycode": theirs.country,
-        "mcc": network.and_then(|it| it.mcc.as_ref()),
-        "mnc": network.map(|it| &it.mnc),
-        "locatorendpoint": network.and_then(|it| it.locator.as_ref()),
+        "mcc": network.and_then(|network| network.mcc.as_ref()),
+        "mnc": network.map(|network| &network.mnc),
+        "locatorendpoint": network.and_then(|network| network.locator.as_ref()),
         "PartnerRoleShareZonesWithSelf": is_registered(Role::Consumer),
         "PartnerRoleAccessToSelfZones": is_registered(Role::Provider),
-        "revision": link.request(Role::Consumer, None).or(link.request(Role::Provider, None)).map(|it| it.to_string()),
+        "revision": link.request(Role::Consumer, None).or(link.request(Role::Provider, None)).map(|request| request.to_string()),
     })
 }
 
@@ -98,7 +98,7 @@ pub(super) async fn show_shared(state: State, filter: Filter) -> Answer {
     let query = |managers: &Managers, _: Time| {
         let interconnect = managers.federation.interconnect();
         let shared =
-            interconnect.links().flat_map(|(_, link)| link.statement().shares.values().map(move |it| (link, it)));
+            interconnect.links().flat_map(|(_, link)| link.statement().shares.values().map(move |share| (link, share)));
         shared.map(|(link, zone)| registration(interconnect.federator(), link, Role::Provider, zone)).collect()
     };
     Ok(axum::Json(filter.of(state.0.agent.read(query).await?)))
@@ -120,6 +120,6 @@ fn registration(own: Option<&Federator>, link: &PartnerLink, role: Role, zone: &
     shown["federationname"] = json!(link.written_name());
     shown["selfoperatorid"] = json!(own.map(|own| &own.operator));
     shown["Registered"] = json!(link.registration(role, &zone.id) == Phase::Registered);
-    shown["revision"] = json!(link.request(role, Some(&zone.id)).map(|it| it.to_string()));
+    shown["revision"] = json!(link.request(role, Some(&zone.id)).map(|request| request.to_string()));
     shown
 }

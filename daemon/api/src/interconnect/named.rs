@@ -105,7 +105,11 @@ impl InterconnectBody {
             let interconnect = managers.federation.interconnect();
             let domain = interconnect.named(&wanted)?;
             let link = interconnect.link(&domain)?;
-            Some((NamedPartner::of(link), federation_id(&domain, link), link.description().and_then(|it| it.operator)))
+            Some((
+                NamedPartner::of(link),
+                federation_id(&domain, link),
+                link.description().and_then(|description| description.operator),
+            ))
         };
         let Some((partner, known_id, known_operator)) = state.0.agent.read(query).await? else {
             // If there is no partner of that name, the command itself will report it.

@@ -33,11 +33,11 @@ pub(crate) async fn list(state: State) -> Answer<Vec<Eviction>> {
 
 pub(crate) async fn evict(state: State, Json(body): Json<EvictBody>) -> Answer<Vec<Eviction>> {
     let mut guests = state.0.agent.read(daemon_views::ps::here).await?;
-    guests.retain(|it| !it.own);
-    let chosen = select(guests, &body.workload, |it| Label {
-        owner: &it.owner,
-        name: &it.name,
-        id: it.contract.map(|id| id.to_string()).unwrap_or_default(),
+    guests.retain(|guest| !guest.own);
+    let chosen = select(guests, &body.workload, |guest| Label {
+        owner: &guest.owner,
+        name: &guest.name,
+        id: guest.contract.map(|id| id.to_string()).unwrap_or_default(),
     })?;
     if !chosen.is_empty() {
         check_data(&state, &chosen).await?;
@@ -72,9 +72,12 @@ pub(crate) async fn undo(state: State, Path(name): Path<String>) -> Answer<Vec<E
 /// Evicts the workloads of a contract or an allocation, if it is part of a loan and has any.
 pub(crate) async fn evict_borrower(state: &State, id: [u8; 16]) -> Result<Option<Vec<Eviction>>, Problem> {
     let borrowed = move |managers: &Managers, now| {
-        let sale = managers.rear.guests().find(|it| it.id.0 == id || it.contract.is_some_and(|it| it.0 == id))?;
+        let sale = managers
+            .rear
+            .guests()
+            .find(|sale| sale.id.0 == id || sale.contract.is_some_and(|contract| contract.0 == id))?;
         let mut rows = daemon_views::ps::here(managers, now);
-        rows.retain(|it| it.allocation == Some(sale.id));
+        rows.retain(|row| row.allocation == Some(sale.id));
         (sale.share()?.is_loan && !rows.is_empty()).then_some(rows)
     };
     let Some(rows) = state.0.agent.read(borrowed).await? else { return Ok(None) };
@@ -83,13 +86,13 @@ pub(crate) async fn evict_borrower(state: &State, id: [u8; 16]) -> Result<Option
 
 /// Refuses an eviction that would delete volumes.
 async fn check_data(state: &State, workloads: &[RunningWorkload]) -> Result<(), Problem> {
-    let ids: BTreeSet<_> = workloads.iter().filter_map(|it| it.allocation).collect();
+    let ids: BTreeSet<_> = workloads.iter().filter_map(|workload| workload.allocation).collect();
     let endangered = move |managers: &Managers, _| {
         managers
             .vfabric
             .provider()
             .with_data()
-            .find(|it| ids.contains(&it.allocation) && !managers.rear.keeps_data(&it.allocation))
+            .find(|replica| ids.contains(&replica.allocation) && !managers.rear.keeps_data(&replica.allocation))
     };
     let Some(instance) = state.0.agent.read(endangered).await? else { return Ok(()) };
     let text = format!(
@@ -106,7 +109,8 @@ async fn stop(
     reason: Option<String>,
 ) -> Result<Vec<Eviction>, Problem> {
     let workloads = state.0.agent.read(move |managers, _| as_services(managers, workloads)).await?;
-    let by_allocation: BTreeMap<_, _> = workloads.iter().filter_map(|it| Some((it.allocation?, it.clone()))).collect();
+    let by_allocation: BTreeMap<_, _> =
+        workloads.iter().filter_map(|workload| Some((workload.allocation?, workload.clone()))).collect();
     let calls = by_allocation.into_iter().map(|(allocation, RunningWorkload { owner, name, .. })| {
         let reason = reason.clone();
         state.0.agent.call(move |agent: &mut Agent, now, ticket| {
@@ -118,7 +122,9 @@ async fn stop(
     // A replica may have left meanwhile, through the eviction of another one.
     let mut refusals: Vec<_> = join_all(calls).await.into_iter().filter_map(Result::err).collect();
     let mut evicted = all(state).await?;
-    evicted.retain(|eviction| workloads.iter().any(|it| it.owner == eviction.owner && it.name == eviction.name));
+    evicted.retain(|eviction| {
+        workloads.iter().any(|workload| workload.owner == eviction.owner && workload.name == eviction.name)
+    });
     refusals.retain(|refusal| refusal.code() != Code::NotFound || evicted.is_empty());
     refusals.pop().map_or(Ok(evicted), |refusal| Err(refusal.into()))
 }
@@ -127,7 +133,8 @@ async fn stop(
 fn as_services(managers: &Managers, mut workloads: Vec<RunningWorkload>) -> Vec<RunningWorkload> {
     for row in &mut workloads {
         let key = row.allocation.and_then(|id| managers.rear.allocation(&id)?.workload);
-        let is_replica = |it: &&rear::Allocation| it.workload == key && it.status != rear::Status::Kept;
+        let is_replica =
+            |allocation: &&rear::Allocation| allocation.workload == key && allocation.status != rear::Status::Kept;
         if key.is_some() && managers.rear.living().filter(is_replica).count() > 1 {
             row.name = daemon_views::ps::name(row.application.as_deref(), without_number(&row.workload));
         }
@@ -143,23 +150,26 @@ fn without_number(name: &str) -> &str {
 async fn all(state: &State) -> Result<Vec<Eviction>, Problem> {
     let read = |managers: &Managers, _| managers.rear.evictions().map(Eviction::from).collect::<Vec<_>>();
     let mut evictions = state.0.agent.read(read).await?;
-    evictions.sort_by_key(|it| it.since);
+    evictions.sort_by_key(|eviction| eviction.since);
     Ok(evictions)
 }
 
 async fn named(state: &State, wanted: &str) -> Result<Vec<Eviction>, Problem> {
-    select(all(state).await?, wanted, |it| Label { owner: &it.owner, name: &it.name, id: it.id.to_string() })
+    select(all(state).await?, wanted, |row| Label { owner: &row.owner, name: &row.name, id: row.id.to_string() })
 }
 
 /// Returns the rows of the workload or application that a user means.
 fn select<T>(mut rows: Vec<T>, wanted: &str, label: fn(&T) -> Label<'_>) -> Result<Vec<T>, Problem> {
     let is_exact = rows.iter().any(|row| label(row).matches(wanted));
     rows.retain(|row| if is_exact { label(row) } else { label(row).of_service() }.matches(wanted));
-    let names: BTreeSet<_> = rows.iter().map(label).map(|it| (it.owner, it.name)).collect();
+    let names: BTreeSet<_> = rows.iter().map(label).map(|label| (label.owner, label.name)).collect();
     let owners: BTreeSet<_> = names.iter().map(|(owner, _)| owner).collect();
     if owners.len() > 1 || names.len() < rows.len() {
-        let choices: Vec<_> =
-            rows.iter().map(label).map(|it| format!("{}/{} (id {:.12})", it.owner, it.name, it.id)).collect();
+        let choices: Vec<_> = rows
+            .iter()
+            .map(label)
+            .map(|label| format!("{}/{} (id {:.12})", label.owner, label.name, label.id))
+            .collect();
         return Err(Problem::malformed(format!(
             "'{wanted}' is ambiguous: use one of these names or ids: {}",
             choices.join(", ")

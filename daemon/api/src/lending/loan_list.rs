@@ -42,7 +42,8 @@ pub(crate) async fn list(state: State) -> Result<Page<Vec<LoanStatus>>, Problem>
     }
     let me = state.0.id;
     let read = move |managers: &Managers, now: Time| {
-        let partners: Partners = managers.federation.partners(now).map(|it| (it.name.clone(), it)).collect();
+        let partners: Partners =
+            managers.federation.partners(now).map(|partner| (partner.name.clone(), partner)).collect();
         let mut rows = lent(managers, now, me, &partners);
         rows.sort_by(|a, b| a.partner.cmp(&b.partner));
         rows.extend(partners.values().flat_map(|lender| borrowed(managers, now, lender)));
@@ -70,7 +71,7 @@ fn lent(managers: &Managers, now: Time, me: NodeId, partners: &Partners) -> Vec<
             let state = match invited_until {
                 Some(_) => LoanState::Invited,
                 None if loan.has_joined => {
-                    state(partner, partner.is_none_or(|it| it.state == PartnerState::On), closed)
+                    state(partner, partner.is_none_or(|partner| partner.state == PartnerState::On), closed)
                 }
                 None if loan.is_partner => LoanState::Pending,
                 None => continue,
@@ -102,17 +103,18 @@ fn borrowed(managers: &Managers, now: Time, lender: &PartnerView) -> Vec<LoanSta
     let link = managers.federation.interconnect().link(&lender.domain.key);
     let Some(link) = link.filter(|link| link.federation(Role::Consumer) != Phase::Planned) else { return Vec::new() };
     let is_lender = |node: NodeId| lender.supernodes.iter().any(|(party, _)| party.node == node);
-    let bought = managers.contract.contracts().filter(|it| it.state.is_live() && it.role == Side::Consumer);
-    let bought: Vec<_> = bought.filter(|it| is_lender(it.seller)).collect();
-    let offers = managers.discovery.candidates(now).map(|it| it.flavour);
-    let offers: Vec<_> = offers.filter(|it| is_lender(it.provider.node)).collect();
+    let bought =
+        managers.contract.contracts().filter(|contract| contract.state.is_live() && contract.role == Side::Consumer);
+    let bought: Vec<_> = bought.filter(|contract| is_lender(contract.seller)).collect();
+    let offers = managers.discovery.candidates(now).map(|candidate| candidate.flavour);
+    let offers: Vec<_> = offers.filter(|offer| is_lender(offer.provider.node)).collect();
     let granted = link.offered().filter_map(|(zone, _)| Some((zone, link.granted(zone)?)));
     let rows = granted.enumerate().map(|(number, (zone, grant))| {
         // Only the offer says which zone a contract is in. Once that has expired, the contract counts for the first one.
         let is_inside = |seller: NodeId, offer| {
             managers.discovery.zone_of(&seller, offer).map_or(number == 0, |found| found == zone.as_str())
         };
-        let contracts = bought.iter().filter(|it| is_inside(it.seller, it.flavour));
+        let contracts = bought.iter().filter(|contract| is_inside(contract.seller, contract.flavour));
         let inside = offers.iter().copied().filter(|offer| is_inside(offer.provider.node, offer.id));
         let closed = pause(inside.clone());
         LoanStatus {
@@ -122,7 +124,9 @@ fn borrowed(managers: &Managers, now: Time, lender: &PartnerView) -> Vec<LoanSta
             machine: None,
             state: state(Some(lender), lender.grants_access != Some(false), closed),
             limit: limits(&grant.quota.limit),
-            used: Amounts(contracts.fold(Resources::default(), |sum, it| sum.saturating_add(&it.partition))),
+            used: Amounts(
+                contracts.fold(Resources::default(), |sum, contract| sum.saturating_add(&contract.partition)),
+            ),
             stored_bytes: None,
             invited_until: None,
             pool: None,
@@ -161,11 +165,11 @@ fn pause<'a>(offers: impl Iterator<Item = &'a Flavour>) -> Option<Closed> {
 
 /// Returns the state of a loan that its borrower has accepted.
 fn state(partner: Option<&PartnerView>, has_access: bool, closed: Option<Closed>) -> LoanState {
-    if !has_access || partner.is_some_and(|it| it.ban_reason.is_some()) {
+    if !has_access || partner.is_some_and(|partner| partner.ban_reason.is_some()) {
         LoanState::Suspended
     } else if closed.is_some() {
         LoanState::Paused
-    } else if partner.is_some_and(|it| it.supernodes.iter().all(|(_, is_connected)| !is_connected)) {
+    } else if partner.is_some_and(|partner| partner.supernodes.iter().all(|(_, is_connected)| !is_connected)) {
         LoanState::Offline
     } else {
         LoanState::Active

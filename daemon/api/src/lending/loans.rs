@@ -83,10 +83,11 @@ pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Len
         other_zones.retain(|zone| zone != id.as_str());
         reconnection = invitations::reconnection(&state, loan.to.clone(), body.ttl()).await?.filter(|_| loan.joined);
         let name = loan.to.clone();
-        inherits =
-            !loan.partner && state.0.agent.read(move |it, _| !it.federation.predecessors(&name).is_empty()).await?;
+        inherits = !loan.partner
+            && state.0.agent.read(move |managers, _| !managers.federation.predecessors(&name).is_empty()).await?;
     }
-    let addresses = token.as_ref().or(reconnection.as_ref().map(|(token, _)| token)).map(|it| &it.inviter.addresses);
+    let addresses =
+        token.as_ref().or(reconnection.as_ref().map(|(token, _)| token)).map(|token| &token.inviter.addresses);
     Ok(axum::Json(Lent {
         loan,
         other_zones,
@@ -184,14 +185,18 @@ pub(crate) async fn end(state: State, Json(body): Json<EndLoanBody>) -> Answer<L
     let borrower = to.clone();
     let count = move |managers: &Managers, _: Time| {
         let keys = keys_of(managers, &borrower);
-        managers.rear.kept().filter(|it| it.share().is_some_and(|share| keys.contains(&share.partner))).count()
+        managers
+            .rear
+            .kept()
+            .filter(|allocation| allocation.share().is_some_and(|share| keys.contains(&share.partner)))
+            .count()
     };
     let kept = if node == state.0.id { Some(state.0.agent.read(count).await?) } else { None };
     let mut other_zones = shared_zones(&state, node, to.clone()).await?;
     let id = zone.clone();
     let borrower = to.clone();
     let query = move |managers: &Managers, _| {
-        managers.federation.loans(&id).into_iter().find(|it| it.borrower == borrower)?.pool
+        managers.federation.loans(&id).into_iter().find(|loan| loan.borrower == borrower)?.pool
     };
     let through_pool = state.0.agent.read(query).await?;
     other_zones.retain(|other| through_pool.is_none() || other != zone.as_str());
@@ -231,7 +236,8 @@ async fn end_for_pool(state: &State, zone: ZoneId, pool: PoolView) -> Answer<Loa
     // The loan has ended either way.
     let _ = timeout(END_TIMEOUT, ended).await;
     let (_, others) = find(state, &zone, Borrower::Pool(&pool.name)).await?;
-    let still_lent_to = others.into_iter().filter(|it| it.partner && !it.is_pool).map(|it| it.to).collect();
+    let still_lent_to =
+        others.into_iter().filter(|other| other.partner && !other.is_pool).map(|other| other.to).collect();
     let to = pool.name;
     let other_zones = Vec::new();
     Ok(axum::Json(LoanEnded {
@@ -259,9 +265,10 @@ async fn sales(state: &State, borrower: &str, zone: &ZoneId) -> Result<Vec<Alloc
     let zone = zone.clone();
     let query = move |managers: &Managers, _: Time| {
         let keys = keys_of(managers, &borrower);
-        let is_meant =
-            |it: &&rear::Allocation| it.share().is_some_and(|it| keys.contains(&it.partner) && it.zone == zone);
-        managers.rear.living().filter(is_meant).map(|it| it.id).collect()
+        let is_meant = |allocation: &&rear::Allocation| {
+            allocation.share().is_some_and(|share| keys.contains(&share.partner) && share.zone == zone)
+        };
+        managers.rear.living().filter(is_meant).map(|allocation| allocation.id).collect()
     };
     Ok(state.0.agent.read(query).await?)
 }
@@ -302,7 +309,8 @@ enum Borrower<'a> {
 /// Returns the loan to a borrower, and the zone's other loans. A pool stands for all of its members.
 async fn find(state: &State, zone: &ZoneId, borrower: Borrower<'_>) -> Result<(Option<Loan>, Vec<Loan>), Problem> {
     let id = zone.clone();
-    let (loans, pools) = state.0.agent.read(move |it, _| (it.federation.loans(&id), it.federation.pools())).await?;
+    let (loans, pools) =
+        state.0.agent.read(move |managers, _| (managers.federation.loans(&id), managers.federation.pools())).await?;
     let is_named = |name: &str| matches!(borrower, Borrower::Named(Some(to)) if to == name);
     let named = loans.into_iter().filter(|loan| loan.pool.is_none() || is_named(&loan.borrower)).map(|loan| Loan {
         to: loan.borrower,
@@ -331,7 +339,8 @@ async fn shared_zones(state: &State, node: NodeId, partner: String) -> Result<Ve
         let interconnect = managers.federation.interconnect();
         let offers = offers_of(managers, node, me);
         let link = interconnect.named(&partner).and_then(|partner| interconnect.link(&partner));
-        let shared = interconnect.zones().filter(|(id, _)| link.is_some_and(|link| link.shared().any(|it| it == *id)));
+        let shared =
+            interconnect.zones().filter(|(id, _)| link.is_some_and(|link| link.shared().any(|shared| shared == *id)));
         let with_machine = shared.filter(|(_, zone)| offers.iter().any(|offer| zone.nodes.contain(offer)));
         with_machine.map(|(id, _)| id.to_string()).collect()
     };

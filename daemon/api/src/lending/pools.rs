@@ -45,7 +45,8 @@ pub(crate) async fn invite(
     let reconnection = invitations::reconnection(&state, body.to, ttl).await?;
     let is_partner = reconnection.is_some();
     let reconnection = reconnection.filter(|_| token.is_none());
-    let addresses = token.as_ref().or(reconnection.as_ref().map(|(token, _)| token)).map(|it| &it.inviter.addresses);
+    let addresses =
+        token.as_ref().or(reconnection.as_ref().map(|(token, _)| token)).map(|token| &token.inviter.addresses);
     Ok(axum::Json(PoolInvitation {
         pool: find(&state, pool).await?,
         warning: addresses.and_then(|addresses| invitations::partner_warning(addresses)),

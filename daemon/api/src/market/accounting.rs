@@ -36,15 +36,21 @@ pub(crate) async fn receipts(state: State, UrlQuery(query): UrlQuery<ReceiptQuer
     let from = from.map_err(Problem::malformed)?;
     let to = to.map_err(Problem::malformed)?;
     let read = move |managers: &Managers, now: Time| {
-        let is_meant = |it: &federation::receipt::UsageStatement| {
-            from.is_none_or(|from| from <= it.month)
-                && to.is_none_or(|to| it.month <= to)
-                && (query.partner.is_none() || query.partner == partner_name(managers, now, &it.with.1))
+        let is_meant = |statement: &federation::receipt::UsageStatement| {
+            from.is_none_or(|from| from <= statement.month)
+                && to.is_none_or(|to| statement.month <= to)
+                && (query.partner.is_none() || query.partner == partner_name(managers, now, &statement.with.1))
         };
-        managers.federation.receipts().latest().filter(|it| it.own().is_some_and(is_meant)).cloned().collect::<Vec<_>>()
+        managers
+            .federation
+            .receipts()
+            .latest()
+            .filter(|pair| pair.own().is_some_and(is_meant))
+            .cloned()
+            .collect::<Vec<_>>()
     };
     let mut receipts = state.0.agent.read(read).await?;
-    receipts.sort_by_key(|it| it.own().map(|own| own.month));
+    receipts.sort_by_key(|receipt| receipt.own().map(|own| own.month));
     let shown = receipts.iter().map(Receipt::try_from).collect::<Result<_, _>>();
     Ok(axum::Json(shown.map_err(|error| Problem::internal(format!("a stored receipt is invalid: {error}")))?))
 }
@@ -61,7 +67,11 @@ pub(crate) async fn sign(state: State) -> Answer<UsageSigned> {
 
 /// Returns the name of the partner that a supernode belongs or belonged to.
 fn partner_name(managers: &Managers, now: Time, node: &NodeId) -> Option<String> {
-    let present =
-        || managers.federation.partners(now).find(|it| it.supernodes.iter().any(|(party, _)| party.node == *node));
+    let present = || {
+        managers
+            .federation
+            .partners(now)
+            .find(|partner| partner.supernodes.iter().any(|(party, _)| party.node == *node))
+    };
     managers.contract.usage().peer(node).map(|peer| peer.name.clone()).or_else(|| Some(present()?.name))
 }

@@ -66,16 +66,17 @@ fn read_map(managers: &Managers, now: Time) -> Map {
         node(own.node, name, own.role.name(), true, Some(now))
     });
     let members = managers.federation.members().filter(|member| !member.revoked);
-    let members = members.map(|it| node(it.node, it.name, it.role.name(), it.connected, it.last_heard));
+    let members =
+        members.map(|member| node(member.node, member.name, member.role.name(), member.connected, member.last_heard));
     let live: Vec<_> = managers.contract.contracts().filter(|contract| contract.state.is_live()).collect();
     let domains = partners::table(managers, now).into_iter().map(|partner| {
         let partner = partner.partner;
         let is_with = |node: NodeId| partner.supernodes.iter().any(|supernode| supernode.node == node);
-        let bought = live.iter().filter(|it| it.role == Side::Consumer);
-        let sold = live.iter().filter(|it| it.role == Side::Provider);
+        let bought = live.iter().filter(|contract| contract.role == Side::Consumer);
+        let sold = live.iter().filter(|contract| contract.role == Side::Provider);
         MapDomain {
-            borrowed: bought.filter(|it| is_with(it.seller)).count(),
-            lent: sold.filter(|it| is_with(it.buyer)).count(),
+            borrowed: bought.filter(|contract| is_with(contract.seller)).count(),
+            lent: sold.filter(|contract| is_with(contract.buyer)).count(),
             offers: offers.get(&partner.key).copied().unwrap_or_default(),
             name: partner.name,
             state: partner.state,
@@ -86,7 +87,7 @@ fn read_map(managers: &Managers, now: Time) -> Map {
 
 pub(crate) async fn hosted(state: State) -> Result<Page<Vec<HostedWorkload>>, Problem> {
     let read = |managers: &Managers, _: Time| {
-        let contracts: BTreeMap<_, _> = managers.contract.contracts().map(|it| (it.id, it)).collect();
+        let contracts: BTreeMap<_, _> = managers.contract.contracts().map(|contract| (contract.id, contract)).collect();
         let hosted: Vec<_> =
             managers.vfabric.provider().workloads().filter(|workload| workload.contract.is_some()).collect();
         let row = move |workload: &vfabric::WorkloadView| {

@@ -59,10 +59,11 @@ fn calls(document: &Value) -> String {
     // The document sorts by path; the routes have the order of their importance.
     for route in calls::all().into_iter().filter(|route| route.group != ELSEWHERE) {
         let operation = &document["paths"][&route.path][route.method.as_str().to_lowercase()];
-        let query = operation["parameters"].as_array().into_iter().flatten().filter(|it| it["in"] == "query");
+        let query =
+            operation["parameters"].as_array().into_iter().flatten().filter(|parameter| parameter["in"] == "query");
         // All lists have the same ones, which the text explains.
         let of_lists = ["state", "after", "limit"];
-        let names: Vec<_> = query.filter_map(|it| it["name"].as_str()).collect();
+        let names: Vec<_> = query.filter_map(|parameter| parameter["name"].as_str()).collect();
         let query = if names.len() == 3 && names.iter().all(|name| of_lists.contains(name)) {
             String::new()
         } else {
@@ -141,7 +142,8 @@ fn kind(schema: &Value, page: &str) -> (String, bool) {
     }
     if let Some(variants) = schema["anyOf"].as_array().or_else(|| schema["oneOf"].as_array()) {
         let is_null = |variant: &&Value| variant["type"] == "null";
-        let kinds: Vec<_> = variants.iter().filter(|it| !is_null(it)).map(|variant| kind(variant, page).0).collect();
+        let kinds: Vec<_> =
+            variants.iter().filter(|variant| !is_null(variant)).map(|variant| kind(variant, page).0).collect();
         return (kinds.join(" or "), variants.iter().any(|variant| is_null(&variant)));
     }
     if let Some(values) = schema["enum"].as_array() {

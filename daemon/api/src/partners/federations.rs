@@ -70,7 +70,8 @@ async fn of_supernode(state: &State, which: Option<FederationId>) -> Result<Opti
 pub(crate) async fn added_to_status(state: &State, page: Page<[Status; 1]>) -> Page<[Status; 1]> {
     let rows: serde_json::Value = serde_json::from_slice(&page.clone().into_bytes()).unwrap_or_default();
     let Ok(mut status) = Status::deserialize(&rows[0]) else { return page };
-    let can_ask = status.role != Some(NodeRole::Supernode) && status.supernodes.iter().any(|it| it.connected);
+    let can_ask =
+        status.role != Some(NodeRole::Supernode) && status.supernodes.iter().any(|supernode| supernode.connected);
     // The members of a federation are partners.
     if !can_ask || status.partners == 0 {
         return page;
@@ -78,7 +79,10 @@ pub(crate) async fn added_to_status(state: &State, page: Page<[Status; 1]>) -> P
     let Ok(Ok(Some(known))) = tokio::time::timeout(STATUS_TIMEOUT, of_supernode(state, None)).await else {
         return page;
     };
-    status.federations = known.into_iter().map(|it| FederationState { name: it.name, state: it.state }).collect();
+    status.federations = known
+        .into_iter()
+        .map(|federation| FederationState { name: federation.name, state: federation.state })
+        .collect();
     Page::of(&[status])
 }
 
@@ -88,10 +92,10 @@ pub(crate) async fn show(state: State, Path(which): Path<String>) -> Answer<Fede
     if let Some(known) = of_supernode(&state, None).await? {
         let known: Vec<_> = known
             .into_iter()
-            .map(|it| NamedObject {
-                name: it.name,
-                liveness: liveness(&it.state),
-                ..NamedObject::new(it.id, it.state.name())
+            .map(|federation| NamedObject {
+                name: federation.name,
+                liveness: liveness(&federation.state),
+                ..NamedObject::new(federation.id, federation.state.name())
             })
             .collect();
         let id = resolve::resolve("federation", &which, &known)?;

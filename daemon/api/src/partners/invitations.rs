@@ -39,7 +39,7 @@ pub(crate) async fn reconnection(
 ) -> Result<Option<(PartnerToken, bool)>, Problem> {
     let query = move |managers: &Managers, now: Time| {
         let token = managers.federation.reconnection(&partner, now + ttl)?;
-        let view = managers.federation.partners(now).find(|it| it.name == partner)?;
+        let view = managers.federation.partners(now).find(|candidate| candidate.name == partner)?;
         Some((token, view.supernodes.iter().any(|(_, is_connected)| *is_connected)))
     };
     Ok(state.0.agent.read(query).await?)

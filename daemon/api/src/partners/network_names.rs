@@ -29,7 +29,7 @@ fn addresses(NetworkName { name, ports }: &NetworkName) -> Vec<String> {
 /// Checks that this domain belongs to the networks that an intent names. The intent passes if no supernode can tell.
 pub(crate) async fn check(state: &State, intent: &Intent) -> Result<(), Problem> {
     let Some(surroundings) = &state.0.surroundings else { return Ok(()) };
-    let named = intent.workloads.iter().flat_map(|it| it.networks.iter().chain(it.shared.values()));
+    let named = intent.workloads.iter().flat_map(|workload| workload.networks.iter().chain(workload.shared.values()));
     let named: BTreeSet<&String> = named.collect();
     let results = join_all(named.into_iter().map(|network| surroundings.tunnels.network_names(network))).await;
     let unknown = results.into_iter().filter_map(Result::err).find(|refusal| refusal.code() == Code::NotFound);

@@ -161,14 +161,14 @@ pub(crate) async fn request(state: State, Json(body): Json<RequestBody>) -> Answ
 pub(crate) async fn requests(state: State) -> Answer<Vec<PartnershipRequest>> {
     let query = |managers: &Managers, now: Time| {
         let all = managers.federation.partner_requests().applications();
-        all.map(|it| PartnershipRequest {
-            domain: it.domain.name,
-            key: it.domain.key,
-            message: it.message,
-            supernode: it.from,
-            since_s: now.since(it.since).as_secs(),
-            since: Some(it.since),
-            state: if it.is_rejected { "Rejected".into() } else { "Waiting".into() },
+        all.map(|application| PartnershipRequest {
+            domain: application.domain.name,
+            key: application.domain.key,
+            message: application.message,
+            supernode: application.from,
+            since_s: now.since(application.since).as_secs(),
+            since: Some(application.since),
+            state: if application.is_rejected { "Rejected".into() } else { "Waiting".into() },
         })
         .collect()
     };
@@ -217,11 +217,11 @@ async fn ping_by_http(state: &State, name: &str) -> Result<Option<Span>, Problem
 pub(crate) async fn known(state: State) -> Answer<Vec<IntroducedDomain>> {
     let query = |managers: &Managers, _: Time| {
         let all = managers.federation.introduced_domains().into_iter();
-        all.map(|it| IntroducedDomain {
-            address: it.at.addresses.first().map(|address| format!("{address}/p2p/{}", it.at.node)),
-            domain: it.domain.name,
-            federation_id: it.domain.key,
-            via: it.via,
+        all.map(|introduction| IntroducedDomain {
+            address: introduction.at.addresses.first().map(|address| format!("{address}/p2p/{}", introduction.at.node)),
+            domain: introduction.domain.name,
+            federation_id: introduction.domain.key,
+            via: introduction.via,
         })
         .collect()
     };

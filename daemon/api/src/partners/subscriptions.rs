@@ -59,7 +59,7 @@ pub(crate) async fn remove(state: State, Path(id): Path<u64>) -> Answer<schema::
 pub(crate) async fn run(state: State, Path(id): Path<u64>) -> Answer<Subscription> {
     drop(follow(&state, PullCommand::Run(PullId(id))).await?);
     let query = move |managers: &Managers, now: Time| {
-        managers.discovery.pulls().get(PullId(id)).map(|it| subscription(managers, now, PullId(id), it))
+        managers.discovery.pulls().get(PullId(id)).map(|pull| subscription(managers, now, PullId(id), pull))
     };
     let shown = state.0.agent.read(query).await?;
     shown.map(axum::Json).ok_or_else(|| Problem::not_found(format!("there is no subscription {id}")))
@@ -74,33 +74,33 @@ async fn follow(state: &State, what: PullCommand) -> Answer<schema::Subscription
 
 /// Returns the rows of the table of subscriptions.
 fn table(managers: &Managers, now: Time) -> Vec<Subscription> {
-    managers.discovery.pulls().iter().map(|(id, it)| subscription(managers, now, *id, it)).collect()
+    managers.discovery.pulls().iter().map(|(id, pull)| subscription(managers, now, *id, pull)).collect()
 }
 
-fn subscription(managers: &Managers, now: Time, id: PullId, it: &PullState) -> Subscription {
-    let partner = managers.federation.partners(now).find(|partner| partner.domain.key == it.pull.partner);
-    let (last, failure) = match &it.last {
+fn subscription(managers: &Managers, now: Time, id: PullId, pull: &PullState) -> Subscription {
+    let partner = managers.federation.partners(now).find(|partner| partner.domain.key == pull.pull.partner);
+    let (last, failure) = match &pull.last {
         None => (None, None),
         Some(Ok(last)) => (Some(changes(last)), None),
         Some(Err(failure)) => (None, Some(failure.0.clone())),
     };
     Subscription {
         id: id.0,
-        partner: partner.map_or_else(|| it.pull.partner.to_string(), |partner| partner.name),
-        selector: it.pull.selector.to_string(),
-        flavour: it.pull.flavour,
-        interval: match it.pull.interval {
+        partner: partner.map_or_else(|| pull.pull.partner.to_string(), |partner| partner.name),
+        selector: pull.pull.selector.to_string(),
+        flavour: pull.pull.flavour,
+        interval: match pull.pull.interval {
             Interval::Manual => "manual".to_owned(),
             Interval::Once => "once".to_owned(),
             Interval::Every(span) => span.to_string(),
         },
-        detail: match it.pull.detail {
+        detail: match pull.pull.detail {
             Detail::Names => "names".into(),
             Detail::Offers => "offers".into(),
         },
-        ran_s_ago: it.processed.map(|at| now.since(at).as_secs()),
-        ran_at: it.processed,
-        offers: it.seen.len(),
+        ran_s_ago: pull.processed.map(|at| now.since(at).as_secs()),
+        ran_at: pull.processed,
+        offers: pull.seen.len(),
         last,
         failure,
     }

@@ -311,7 +311,7 @@ fn table(managers: &Managers) -> Vec<Zone> {
             reason,
             limit: grant.map(|grant| limits(&grant.quota.limit)),
             guaranteed: grant.map(|grant| limits(&grant.quota.guaranteed)),
-            request: link.request(Role::Consumer, Some(id)).map(|it| it.to_string()),
+            request: link.request(Role::Consumer, Some(id)).map(|request| request.to_string()),
         };
         Zone { home: grant.map(|grant| grant.supernode), offered: Some(offered), ..shown }
     });

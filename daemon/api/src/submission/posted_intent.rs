@@ -37,8 +37,9 @@ pub(crate) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Proble
     if let Some(library) = &state.0.library {
         library.pin(intent, &state.0.cache).await?;
         // An image of the library may turn out to be a component, which has no disk.
-        let components = intent.workloads.iter_mut().filter(|it| matches!(it.workload.image, Image::Wasm { .. }));
-        components.for_each(|it| it.workload.data = DataRules::default());
+        let components =
+            intent.workloads.iter_mut().filter(|workload| matches!(workload.workload.image, Image::Wasm { .. }));
+        components.for_each(|component| component.workload.data = DataRules::default());
     }
     if intent.can_do_without_worker() && super::runnable::lacks_workers(state, intent).await? {
         intent.drop_worker();
@@ -48,7 +49,10 @@ pub(crate) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Proble
 
 /// Returns whether a tag of an intent meant no image on this machine.
 pub(crate) fn lacks_images(intent: &Intent) -> bool {
-    intent.workloads.iter().any(|it| it.workload.images.is_none() && !movable(&it.workload.image).is_empty())
+    intent
+        .workloads
+        .iter()
+        .any(|workload| workload.workload.images.is_none() && !movable(&workload.workload.image).is_empty())
 }
 
 /// Notes which images the tags of an intent mean on this machine.

@@ -35,7 +35,7 @@ pub(crate) async fn check_images(state: &State, intent: &Intent) -> Result<(), P
 
 /// Rejects new images if all providers have the wrong architecture for one of them, unless the user has asked to wait longer.
 async fn check_architectures(state: &State, intent: &Intent) -> Result<(), Problem> {
-    let is_free = |it: &Component| intent.architectures(&it.workload.name).is_empty();
+    let is_free = |component: &Component| intent.architectures(&component.workload.name).is_empty();
     let posted = intent.clone();
     if intent.wait.is_some_and(|wait| wait > DEFAULT_WAIT)
         || intent.workloads.iter().all(is_free)
@@ -48,7 +48,7 @@ async fn check_architectures(state: &State, intent: &Intent) -> Result<(), Probl
         return Ok(());
     }
     let providers = survey::take(state).await?;
-    let may_return = providers.iter().any(|it| matches!(it.access, Access::Offline | Access::Draining));
+    let may_return = providers.iter().any(|provider| matches!(provider.access, Access::Offline | Access::Draining));
     let offered = architectures(&providers);
     let Some(((name, needed), offered)) = unsuitable(intent, &offered).zip(offered.first()).filter(|_| !may_return)
     else {
@@ -63,14 +63,17 @@ async fn check_architectures(state: &State, intent: &Intent) -> Result<(), Probl
 
 /// Returns the architectures of the offers for containers.
 fn architectures(providers: &[Provider]) -> Vec<&str> {
-    let offers = providers.iter().flat_map(|it| &it.offers).filter(|offer| runs(&offer.flavour, RUNTIME));
+    let offers = providers.iter().flat_map(|provider| &provider.offers).filter(|offer| runs(&offer.flavour, RUNTIME));
     offers.filter_map(|offer| offer.flavour.kind.architecture()).collect()
 }
 
 /// Returns a workload that none of these architectures can run, and those that can.
 fn unsuitable<'a>(intent: &'a Intent, offered: &[&str]) -> Option<(&'a str, &'a [String])> {
-    let mut needs = intent.workloads.iter().map(|it| (&*it.workload.name, intent.architectures(&it.workload.name)));
-    needs.find(|(_, needed)| !needed.is_empty() && !needed.iter().any(|it| offered.contains(&it.as_str())))
+    let mut needs = intent
+        .workloads
+        .iter()
+        .map(|workload| (&*workload.workload.name, intent.architectures(&workload.workload.name)));
+    needs.find(|(_, needed)| !needed.is_empty() && !needed.iter().any(|runtime| offered.contains(&runtime.as_str())))
 }
 
 /// Rejects container images if neither a known offer nor a queried node can run containers. A job can wait for any other node.
@@ -87,9 +90,11 @@ pub(crate) async fn check_runtimes(state: &State, intent: &Intent) -> Result<(),
     // A full provider matches no search, and one that is offline or draining has no offers.
     let providers = survey::take(state).await?;
     let is_patient = intent.wait_limit() > DEFAULT_WAIT || intent.job().is_some();
-    let is_away = |it: &Provider| it.access == Access::Draining || !it.is_of_domain && it.access != Access::Unshared;
-    let is_full = providers.iter().flat_map(|it| &it.offers).any(|offer| runs(&offer.flavour, RUNTIME));
-    let may_return = providers.iter().any(|it| it.offers.is_empty() && (is_patient || is_away(it)));
+    let is_away = |provider: &Provider| {
+        provider.access == Access::Draining || !provider.is_of_domain && provider.access != Access::Unshared
+    };
+    let is_full = providers.iter().flat_map(|provider| &provider.offers).any(|offer| runs(&offer.flavour, RUNTIME));
+    let may_return = providers.iter().any(|provider| provider.offers.is_empty() && (is_patient || is_away(provider)));
     let has_others = |managers: &Managers, now| !daemon_views::survey::others(managers, now).is_empty();
     if is_full || may_return || intent.job().is_some() && state.0.agent.read(has_others).await? {
         return Ok(());

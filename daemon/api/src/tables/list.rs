@@ -125,7 +125,9 @@ impl Part {
         }
         let first = self.after.map_or(Ok(0), |after| behind(&labels, &after, row_type.key)).map_err(malformed)?;
         let is_meant = |Label(.., known): &Label| {
-            self.state.as_ref().is_none_or(|state| known.as_ref().is_some_and(|it| it.eq_ignore_ascii_case(state)))
+            self.state
+                .as_ref()
+                .is_none_or(|state| known.as_ref().is_some_and(|known| known.eq_ignore_ascii_case(state)))
         };
         let rows = labels.iter().zip(values).skip(first).filter(|(label, _)| is_meant(label));
         Ok(rows.map(|(_, value)| value).take(self.limit.unwrap_or(usize::MAX)).collect())

@@ -69,7 +69,9 @@ pub(crate) async fn partner(state: &State, name: &str) -> Result<Option<Domain>,
     let wanted = name.to_owned();
     let query = move |managers: &Managers, now: Time| {
         let mut partners = managers.federation.partners(now);
-        partners.find(|partner| partner.name == wanted || partner.domain.key.to_string() == wanted).map(|it| it.domain)
+        partners
+            .find(|partner| partner.name == wanted || partner.domain.key.to_string() == wanted)
+            .map(|partner| partner.domain)
     };
     Ok(state.0.agent.read(query).await?)
 }
@@ -401,7 +403,7 @@ mod tests {
         };
         let mut all = vec![at(1, "Running", 10), at(2, "Running", 30), at(3, "Running", 20), at(4, "Failed", 40)];
         assert_eq!(found("intent", "hello", &all), Ok(2));
-        all.retain(|it| it.state == "Failed");
+        all.retain(|row| row.state == "Failed");
         all.push(at(5, "Failed", 50));
         assert_eq!(found("intent", "hello", &all), Ok(5));
     }

@@ -32,7 +32,7 @@ pub(crate) async fn list(state: State) -> Answer<Vec<ApplicationBackups>> {
 }
 
 pub(crate) async fn read(state: State, Path(name): Path<String>) -> Answer<ApplicationBackups> {
-    let found = visible(&state)?.into_iter().find(|it| it.application == state.short_name(&name));
+    let found = visible(&state)?.into_iter().find(|schedule| schedule.application == state.short_name(&name));
     let missing = || Problem::not_found(format!("'{name}' has no backups: see `tombolo volume backups`"));
     found.map(axum::Json).ok_or_else(missing)
 }
@@ -129,20 +129,25 @@ impl Write for Pieces {
 /// Fails if only users' applications of this name have backups, and the caller hasn't named a user.
 fn suggest_user(state: &State, name: &str) -> Result<(), Problem> {
     let all = visible(state)?;
-    let namesakes = all.iter().map(|it| split_name(&it.application)).filter(|(known, _)| *known == name);
+    let namesakes = all.iter().map(|schedule| split_name(&schedule.application)).filter(|(known, _)| *known == name);
     let options: Option<Vec<_>> = namesakes.map(|(_, user)| Some(format!("`--user {}`", user?))).collect();
-    let Some(options) = options.filter(|it| !it.is_empty()) else { return Ok(()) };
+    let Some(options) = options.filter(|options| !options.is_empty()) else { return Ok(()) };
     Err(Problem::not_found(format!("the backups of '{name}' belong to a user: add {}", options.join(" or "))))
 }
 
 /// Returns the backups that the caller may see.
 fn visible(state: &State) -> Result<Vec<ApplicationBackups>, Problem> {
     let mut all = backups(state)?.list();
-    all.retain(|it| state.has_access(split_name(&it.application).1));
-    all.iter_mut().for_each(|it| it.application = state.short_name(&it.application).to_owned());
+    all.retain(|schedule| state.has_access(split_name(&schedule.application).1));
+    all.iter_mut().for_each(|schedule| schedule.application = state.short_name(&schedule.application).to_owned());
     Ok(all)
 }
 
 fn backups(state: &State) -> Result<&Arc<Backups>, Problem> {
-    state.0.surroundings.as_ref().map(|it| &it.backups).ok_or_else(|| Problem::not_found("this node has no backups"))
+    state
+        .0
+        .surroundings
+        .as_ref()
+        .map(|surroundings| &surroundings.backups)
+        .ok_or_else(|| Problem::not_found("this node has no backups"))
 }

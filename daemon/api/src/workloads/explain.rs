@@ -131,7 +131,11 @@ async fn workload(
     let matching = candidates.clone();
     let read = move |managers: &Managers, now: Time| {
         let own = managers.federation.status(now).map(|own| (own.node, own.domain.key));
-        let latencies = managers.discovery.endpoints().filter_map(|it| Some((it.node, it.round_trip_ms?))).collect();
+        let latencies = managers
+            .discovery
+            .endpoints()
+            .filter_map(|endpoint| Some((endpoint.node, endpoint.round_trip_ms?)))
+            .collect();
         let lost = managers.federation.members().filter(|member| !member.connected && !member.revoked);
         let neighbours = Neighbours {
             own,
@@ -151,11 +155,12 @@ async fn workload(
     let is_there = |offer: &Candidate| {
         !neighbours.lost.contains(&offer.flavour.provider.node) && has_image(offer.flavour.provider.node)
     };
-    ranked.retain(|it| is_there(&it.candidate));
+    ranked.retain(|offer| is_there(&offer.candidate));
     let excluded = ruled_out.into_iter().filter(|(_, why)| matches!(why, Why::Mismatch(_)));
     let all = candidates.into_iter().chain(excluded.map(|(candidate, _)| candidate)).filter(is_there);
-    let surveyed = state.0.agent.read(daemon_views::survey::others).await?.into_iter().flat_map(|it| it.offers);
-    let limits: BTreeMap<_, _> = surveyed.filter_map(|it| Some((it.flavour.id, it.limit?))).collect();
+    let surveyed =
+        state.0.agent.read(daemon_views::survey::others).await?.into_iter().flat_map(|provider| provider.offers);
+    let limits: BTreeMap<_, _> = surveyed.filter_map(|offer| Some((offer.flavour.id, offer.limit?))).collect();
     let offers = all.map(|Candidate { flavour, .. }| Offer {
         place: neighbours.place(&flavour),
         is_lent: neighbours.own.is_some_and(|(_, domain)| domain != flavour.domain.key),
@@ -169,7 +174,7 @@ async fn workload(
     let replica_count =
         Replicas { placed: nodes.len(), waiting: replicas.len().saturating_sub(nodes.len()), has_given_up };
     let own_capacity = own.iter().map(|(fit, flavour)| remedies::capacity(flavour, &fit.partition));
-    let capacity = ranked.iter().map(|it| remedies::capacity(&it.candidate.flavour, &it.fit.partition));
+    let capacity = ranked.iter().map(|offer| remedies::capacity(&offer.candidate.flavour, &offer.fit.partition));
     let capacity: usize = own_capacity.chain(capacity).sum();
     let disconnected = nodes.iter().filter(|node| neighbours.lost.contains(node)).copied().collect();
     let lost = neighbours.lost.iter().take(MAX_LOST).map(|node| neighbours.member(node));
@@ -193,7 +198,8 @@ async fn workload(
     };
     let known = offers.len() + own.len();
     let own = own.into_iter().map(|(fit, flavour)| (flavour.provider.node, fit.price, "own capacity".to_owned()));
-    let others = ranked.into_iter().map(|it| (it.candidate.flavour.provider.node, it.fit.price, it.why.to_string()));
+    let others =
+        ranked.into_iter().map(|offer| (offer.candidate.flavour.provider.node, offer.fit.price, offer.why.to_string()));
     let matching = own.chain(others).take(MAX_MATCHING);
     let matching = matching.map(|(node, price, why)| MatchingOffer { node, price: (&price).into(), why });
     let failed = remedies::failed(&selector, &offers).into_iter();

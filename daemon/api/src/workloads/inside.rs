@@ -128,7 +128,7 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
     });
     let (deployment, on, workload) =
         placed.min_by_key(|(deployment, ..)| !deployment.has_containers()).ok_or_else(|| {
-            if let Some(hint) = managers.orchestrator.waiting_hint(id, place.as_ref().map(|it| &*it.workload)) {
+            if let Some(hint) = managers.orchestrator.waiting_hint(id, place.as_ref().map(|place| &*place.workload)) {
                 return missing(hint);
             }
             if let Some(service) = wanted.filter(|_| services::is_compose(managers, id)) {
@@ -202,7 +202,8 @@ impl FromRequestParts<State> for WebSocket {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &State) -> Result<Self, Problem> {
-        let is_asked = parts.headers.get("upgrade").is_some_and(|it| it.as_bytes().eq_ignore_ascii_case(b"websocket"));
+        let is_asked =
+            parts.headers.get("upgrade").is_some_and(|header| header.as_bytes().eq_ignore_ascii_case(b"websocket"));
         let connection = parts.extensions.remove::<OnUpgrade>().filter(|_| is_asked);
         let connection = connection.ok_or_else(|| Problem::malformed("this call needs a WebSocket"))?;
         let headers = parts.headers.iter().filter(|(name, _)| is_passed(name.as_str()));
@@ -400,8 +401,8 @@ async fn restart_alone(state: &State, id: IntentId, workload: String, service: S
     let find = move |managers: &Managers, _| {
         let replicas = managers.orchestrator.workloads(&id).into_iter();
         let first = managers.orchestrator.log_of(&id, Some(&workload)).map(|log| log.replica);
-        let named = replicas.filter(|it| first == Some(&it.name) || it.component == workload);
-        let targets = named.filter(|it| placement(managers, &id, it).is_some()).map(|replica| {
+        let named = replicas.filter(|replica| first == Some(&replica.name) || replica.component == workload);
+        let targets = named.filter(|replica| placement(managers, &id, replica).is_some()).map(|replica| {
             let name = current_name(&replica.name, &replica.component);
             target(managers, &id, Some(name), Some(service.clone())).map_err(|_| services::stopped(&service))
         });

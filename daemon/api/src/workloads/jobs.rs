@@ -49,7 +49,7 @@ pub(crate) fn jobs(state: &State) -> Result<&Jobs, Problem> {
         .0
         .surroundings
         .as_ref()
-        .map(|it| &it.jobs)
+        .map(|surroundings| &surroundings.jobs)
         .ok_or_else(|| Problem::not_found("this node does not store job results"))
 }
 

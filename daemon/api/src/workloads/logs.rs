@@ -66,7 +66,8 @@ async fn read(state: &State, intent: IntentId, name: Option<String>, from: u64, 
             Ok(Some(place))
         }
     };
-    let (workload, service) = state.0.agent.read(find).await??.map(|it| (it.workload, it.container)).unzip();
+    let (workload, service) =
+        state.0.agent.read(find).await??.map(|service| (service.workload, service.container)).unzip();
     let service = service.flatten();
     let mut log = read_chunk(state, intent, workload.clone(), service.as_deref(), from, wait).await?;
     // Clients take a response without lines for the end of the log.

@@ -21,10 +21,11 @@ pub(crate) async fn with_services(state: State, Path(id): Path<String>) -> Answe
     let id = resolve::intent(&state, &id).await?;
     let services = state.0.agent.read(move |managers, _| {
         let components = managers.orchestrator.definition(&id).into_iter().flat_map(|intent| &intent.workloads);
-        let services = components.flat_map(|it| {
-            it.service_names()
+        let services = components.flat_map(|component| {
+            component
+                .service_names()
                 .into_iter()
-                .map(|name| IntentService { name: name.to_owned(), workload: it.workload.name.clone() })
+                .map(|name| IntentService { name: name.to_owned(), workload: component.workload.name.clone() })
         });
         services.collect()
     });
@@ -110,7 +111,7 @@ fn select(ports: Vec<PublishedPort>, body: &PortBody) -> Result<PublishedPort, P
             && body.port.as_ref().is_none_or(|text| is_named(port, text))
     });
     let listed = |ports: &[PublishedPort]| {
-        Vec::from_iter(ports.iter().map(|it| format!("`{} {}`", it.service, it.name))).join(", ")
+        Vec::from_iter(ports.iter().map(|port| format!("`{} {}`", port.service, port.name))).join(", ")
     };
     match &matching[..] {
         [only] => Ok(only.clone()),

@@ -14,7 +14,11 @@ pub(crate) fn find(managers: &Managers, id: &IntentId, name: &str) -> Result<Ser
     }
     if !is_compose(managers, id)
         || intent.component(name).is_some()
-        || managers.orchestrator.workloads(id).iter().any(|it| current_name(&it.name, &it.component) == name)
+        || managers
+            .orchestrator
+            .workloads(id)
+            .iter()
+            .any(|workload| current_name(&workload.name, &workload.component) == name)
     {
         return Ok(unchanged);
     }
@@ -29,7 +33,7 @@ pub(crate) fn is_compose(managers: &Managers, id: &IntentId) -> bool {
     managers
         .orchestrator
         .definition(id)
-        .is_some_and(|intent| intent.workloads.iter().any(|it| it.workload.data.resumes))
+        .is_some_and(|intent| intent.workloads.iter().any(|workload| workload.workload.data.resumes))
 }
 
 /// Returns the refusal for a service that has no container at a provider.

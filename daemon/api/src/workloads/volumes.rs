@@ -78,7 +78,7 @@ impl FromRequestParts<State> for Upgrade {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &State) -> Result<Self, Problem> {
-        let is_asked = parts.headers.get(header::UPGRADE).is_some_and(|it| it == VOLUME_PROTOCOL);
+        let is_asked = parts.headers.get(header::UPGRADE).is_some_and(|header| header == VOLUME_PROTOCOL);
         let connection = parts.extensions.remove().filter(|_| is_asked);
         connection.map(Self).ok_or_else(|| Problem::malformed(format!("this call needs `Upgrade: {VOLUME_PROTOCOL}`")))
     }

@@ -180,7 +180,8 @@ impl SoldServices {
     pub fn close(self: &Arc<Self>, instance: &Instance, deletion: Option<Deletion>) -> bool {
         let mut sales = self.sales.lock();
         // After a restart, only the row tells of the service.
-        let is_stored = self.accounts.get(&instance.allocation).is_some_and(|it| it.workload == instance.workload);
+        let is_stored =
+            self.accounts.get(&instance.allocation).is_some_and(|account| account.workload == instance.workload);
         if !sales.contains_key(instance) && !is_stored {
             return false;
         }
@@ -215,7 +216,9 @@ impl SoldServices {
     /// Returns whether an allocation has an account that no other buyer uses.
     fn has_own_account(&self, allocation: AllocationId) -> bool {
         let stored = self.accounts.get(&allocation);
-        stored.is_some_and(|it| it.account.is_some() && matches!(it.access.account, AccountSource::Commands { .. }))
+        stored.is_some_and(|account| {
+            account.account.is_some() && matches!(account.access.account, AccountSource::Commands { .. })
+        })
     }
 
     /// Returns the instances that have an account.
@@ -230,7 +233,10 @@ impl SoldServices {
 
     /// Removes the shared and the unfinished accounts of contracts that ended while the node was down.
     pub(crate) fn remove_leftovers(self: &Arc<Self>, is_gone: &IsGone<'_>) {
-        for instance in self.stored().filter(|it| is_gone(&it.to_string()) && !self.has_own_account(it.allocation)) {
+        for instance in self
+            .stored()
+            .filter(|instance| is_gone(&instance.to_string()) && !self.has_own_account(instance.allocation))
+        {
             // One that is here already is closed by the agent's order.
             let is_new = {
                 let mut sales = self.sales.lock();

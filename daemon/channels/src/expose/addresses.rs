@@ -84,8 +84,9 @@ impl Expose {
     fn keep_open(&self, intent: IntentId, wanted: SpreadPort, old: &mut Vec<Served>) -> Served {
         let SpreadPort { workload, port, local, host, backends } = wanted;
         let chosen = matches!(local, LocalPort::Chosen(_)).then_some(local);
-        let is_same =
-            |it: &Served| (&it.workload, &it.port, it.chosen) == (&workload, &port, chosen) && !it.stop.is_cancelled();
+        let is_same = |served: &Served| {
+            (&served.workload, &served.port, served.chosen) == (&workload, &port, chosen) && !served.stop.is_cancelled()
+        };
         if let Some(at) = old.iter().position(is_same) {
             old[at].spread.update(backends);
             return old.swap_remove(at);

@@ -75,7 +75,7 @@ impl PublicPorts {
 
     /// Returns the address at which the user has opened a port.
     pub fn address(&self, intent: &IntentId, service: &str, port: &str) -> Option<IpAddr> {
-        self.stored.get(intent)?.iter().find(|it| it.is(service, port)).map(|it| it.address)
+        self.stored.get(intent)?.iter().find(|entry| entry.is(service, port)).map(|entry| entry.address)
     }
 
     /// Returns why a local port isn't open to other machines, although it should be.
@@ -90,7 +90,7 @@ impl PublicPorts {
     pub async fn change(&self, intent: IntentId, service: &str, port: &str, address: Option<IpAddr>) -> io::Result<()> {
         let change = |all: &mut BTreeMap<_, Vec<PublicPort>>| {
             let ports = all.entry(intent).or_default();
-            ports.retain(|it| !it.is(service, port));
+            ports.retain(|entry| !entry.is(service, port));
             ports.extend(address.map(|address| PublicPort {
                 service: service.to_owned(),
                 port: port.to_owned(),
@@ -143,9 +143,10 @@ impl PublicPorts {
     ) -> Option<IpAddr> {
         let all = Some(self.stored.all()).filter(|all| !all.is_empty())?;
         let find = move |managers: &Managers, _| {
-            let mut ports = all.iter().flat_map(|(intent, ports)| ports.iter().map(move |it| (intent, it)));
-            ports.find_map(|(intent, it)| {
-                serves(managers, intent, &it.component(managers, intent)?.workload.name, &it.port).then_some(it.address)
+            let mut ports = all.iter().flat_map(|(intent, ports)| ports.iter().map(move |entry| (intent, entry)));
+            ports.find_map(|(intent, entry)| {
+                serves(managers, intent, &entry.component(managers, intent)?.workload.name, &entry.port)
+                    .then_some(entry.address)
             })
         };
         self.agent.read(find).await.ok()?.filter(|address| self.needs_listener(*address))
@@ -194,7 +195,7 @@ pub(super) fn bind_beside<S: From<OwnedFd>>(local: impl AsFd, address: SocketAdd
     let is_tcp = kind == SocketType::STREAM;
     sockopt::set_socket_reuseaddr(&socket, is_tcp)?;
     let share =
-        |is_on| [local.as_fd(), socket.as_fd()].into_iter().try_for_each(|it| sockopt::set_socket_reuseport(it, is_on));
+        |is_on| [local.as_fd(), socket.as_fd()].into_iter().try_for_each(|fd| sockopt::set_socket_reuseport(fd, is_on));
     share(true)?;
     // The system lowers the backlog to its own limit.
     let bound = rustix::net::bind(&socket, &address)

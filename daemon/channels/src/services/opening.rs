@@ -61,8 +61,9 @@ impl WorkloadNetwork {
             User::Own(Instance { allocation, workload }) => {
                 if let Some(known) = self.0.known(id)
                     && let Some(backends) = known.backends(name, protocol, port)
-                    && let Some(here) =
-                        backends.iter().find_map(|it| Some((known.here.get(&it.token)?.clone(), it.port)))
+                    && let Some(here) = backends
+                        .iter()
+                        .find_map(|backend| Some((known.here.get(&backend.token)?.clone(), backend.port)))
                 {
                     return Ok(Destination::Saved(here));
                 }
@@ -81,7 +82,7 @@ impl WorkloadNetwork {
                     None => parts.find_here(contract, &known.list, &known.more).await.remove(&token),
                 };
                 to.backend = Some(token);
-                Ok(Destination::Customer { here: instance.map(|it| (it, port)), contract, workload, to })
+                Ok(Destination::Customer { here: instance.map(|instance| (instance, port)), contract, workload, to })
             }
         }
     }

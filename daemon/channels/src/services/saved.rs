@@ -48,8 +48,9 @@ impl ServiceNetwork {
         if changed.is_empty() {
             return Some(());
         }
-        let existing =
-            parts.agent.read(|managers, _| managers.vfabric.provider().stored().map(|it| it.to_string()).collect());
+        let existing = parts
+            .agent
+            .read(|managers, _| managers.vfabric.provider().stored().map(|instance| instance.to_string()).collect());
         let existing: BTreeSet<String> = existing.await.ok()?;
         let update = parts.saved.update(|all| {
             all.retain(|id, _| existing.contains(id));

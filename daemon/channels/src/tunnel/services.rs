@@ -85,10 +85,17 @@ impl Tunnels {
             address: *address,
             backends: backends.iter().filter_map(backend).collect(),
         };
-        let more = services.services.iter().filter(|it| !it.udp_ports.is_empty() || it.all_ports.is_some()).map(|it| {
-            let more = ListedMore { udp: it.udp_ports.iter().map(port).collect(), all: it.all_ports.as_ref().map(all) };
-            (it.name.clone(), more)
-        });
+        let more = services
+            .services
+            .iter()
+            .filter(|service| !service.udp_ports.is_empty() || service.all_ports.is_some())
+            .map(|service| {
+                let more = ListedMore {
+                    udp: service.udp_ports.iter().map(port).collect(),
+                    all: service.all_ports.as_ref().map(all),
+                };
+                (service.name.clone(), more)
+            });
         let mut list = ServiceList {
             namespace: services.namespace.clone(),
             services: services

@@ -64,7 +64,8 @@ fn own_content(entry: &Entry, bytes: &[u8], existing: &BTreeMap<String, Option<D
         return Err(format!("it has the content of {other}"));
     }
     // These change while the node runs.
-    let is_json = serde_json::from_slice::<serde_json::Value>(bytes).is_ok_and(|it| it.is_object() || it.is_array());
+    let is_json =
+        serde_json::from_slice::<serde_json::Value>(bytes).is_ok_and(|value| value.is_object() || value.is_array());
     let is_address = bytes.starts_with(b"/ip4/") || bytes.starts_with(b"/ip6/") || bytes.starts_with(b"http://");
     if is_json || is_address { Err("it has the content of another file".to_owned()) } else { Ok(()) }
 }

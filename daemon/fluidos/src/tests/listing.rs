@@ -11,7 +11,7 @@ fn sizes(flavours: &[Value]) -> String {
     let size = |flavour: &Value| {
         let has = &flavour["type"]["data"]["charateristics"];
         [&has["cpu"], &has["memory"], &has["pods"], &flavour["price"]["amount"]]
-            .map(|it| it.as_str().unwrap())
+            .map(|value| value.as_str().unwrap())
             .join(" ")
     };
     flavours.iter().map(size).collect::<Vec<_>>().join(", ")

@@ -179,8 +179,11 @@ fn another_offer_must_have_the_standards_of_the_reserved_one() {
         let reserved = shop.reserve_first(core()).unwrap();
         shop.offers.insert(0, offer(2));
         shop.offers[0].properties.security_standards.clone_from(&standards);
-        let stated = shop.purchase(&reserved).map(|it| it["flavor"]["type"]["data"]["properties"].clone());
-        assert_eq!(stated.ok().map(|it| it["securityStandards"].clone()), is_sold.then(|| json!(standards)));
+        let stated = shop.purchase(&reserved).map(|contract| contract["flavor"]["type"]["data"]["properties"].clone());
+        assert_eq!(
+            stated.ok().map(|contract| contract["securityStandards"].clone()),
+            is_sold.then(|| json!(standards))
+        );
     }
 }
 

@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn an_address_may_have_a_path_and_need_not_have_a_port() {
-        let read = |text: &str| text.parse::<Address>().map(|it| (it.host, it.port, it.base)).ok();
+        let read = |text: &str| text.parse::<Address>().map(|address| (address.host, address.port, address.base)).ok();
         let is = |host: &str, port, base: &str| Some((host.to_owned(), port, base.to_owned()));
         assert_eq!(read("https://192.0.2.1:7443"), is("192.0.2.1", 7443, ""));
         assert_eq!(read("https://op.example/"), is("op.example", 443, ""));

@@ -124,7 +124,7 @@ impl ListedChange {
                 Change::Withdrawn { item: item.parse()?, revision: revision.parse()?, reason }
             }
             Self::Gone { item, revision } => {
-                Change::Gone { item: item.parse()?, revision: revision.map(|it| it.parse()).transpose()? }
+                Change::Gone { item: item.parse()?, revision: revision.map(|revision| revision.parse()).transpose()? }
             }
             Self::Unknown => return Ok(None),
         }))

@@ -61,7 +61,9 @@ impl Recognition {
             Some((partner, interconnect.link(&partner)?.web()?.certificates.current().is_some()))
         };
         match (self.agent.read(find).await.ok().flatten(), renewal::presented(chain)) {
-            (Some((partner, _)), _) if expected.is_some_and(|it| it != partner) => Err(refused(NoRenewal::Ambiguous)),
+            (Some((partner, _)), _) if expected.is_some_and(|expected| expected != partner) => {
+                Err(refused(NoRenewal::Ambiguous))
+            }
             (Some((partner, false)), Some(first)) => {
                 self.report(partner, GatewayReport::Presented(Box::new(first))).await;
                 Ok(partner)
@@ -146,7 +148,8 @@ fn choose(
     now: Time,
     expected: Option<DomainKey>,
 ) -> Result<(Namesake, RenewalProof), NoRenewal> {
-    let has_key = |it: &Namesake| it.certificates.current().is_some_and(|current| current.key == next.facts.key);
+    let has_key =
+        |namesake: &Namesake| namesake.certificates.current().is_some_and(|current| current.key == next.facts.key);
     // A key tells partners apart that have the same names and authority.
     if namesakes.iter().any(has_key) {
         namesakes.retain(has_key);
@@ -156,13 +159,13 @@ fn choose(
     for namesake in namesakes {
         match renewal::prove(namesake.certificates.vouched_chain(), next, roots, partners, now) {
             Ok(proof) => proven.push((namesake, proof)),
-            Err(reason) if expected.is_none_or(|it| it == namesake.partner) => why = reason,
+            Err(reason) if expected.is_none_or(|expected| expected == namesake.partner) => why = reason,
             Err(_) => {}
         }
     }
     match (proven.pop(), proven.is_empty()) {
         (None, _) => Err(why),
-        (Some((only, proof)), true) if expected.is_none_or(|it| it == only.partner) => {
+        (Some((only, proof)), true) if expected.is_none_or(|expected| expected == only.partner) => {
             if only.certificates.may_follow(&next.facts, proof) {
                 Ok((only, proof))
             } else if only.certificates.is_ambiguous(&next.facts) {

@@ -124,7 +124,8 @@ pub(super) fn prove(
         [facts.starts, facts.expires.min(now)].into_iter().any(|at| is_issued(old, authority, issuers, &[], at))
     };
     // Anybody can send any certificate, so one of a chain counts only if its key has signed the known certificate itself.
-    let direct = old_issuers.iter().chain(new_issuers).filter(|it| was_issued(it, &[])).map(|it| (it, &[][..]));
+    let direct =
+        old_issuers.iter().chain(new_issuers).filter(|issuer| was_issued(issuer, &[])).map(|issuer| (issuer, &[][..]));
     // Only the known chain leads to a root: any root could sign the key of the known issuer afterwards.
     let rooted = roots.iter().filter(|root| was_issued(root, old_issuers)).map(|root| (root, new_issuers));
     let authorities: Vec<_> = direct.chain(rooted).filter(|(authority, _)| !have_same_key(authority, old)).collect();
@@ -159,7 +160,8 @@ fn is_issued(
     let at = UnixTime::since_unix_epoch(std::time::Duration::from_millis(at.0));
     let check = |path: &VerifiedPath<'_>| {
         let mut between = path.intermediate_certificates();
-        let is_excluded = between.any(|issuer| excluded.iter().any(|it| have_same_key(it, &issuer.der())));
+        let is_excluded =
+            between.any(|issuer| excluded.iter().any(|certificate| have_same_key(certificate, &issuer.der())));
         if is_excluded { Err(webpki::Error::UnknownIssuer) } else { Ok(()) }
     };
     // A partner has one certificate for both roles, but public authorities name only that of a server.

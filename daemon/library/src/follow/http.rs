@@ -138,7 +138,7 @@ async fn list_changes(
     };
     // Harbor answers each unknown path with the page of its portal.
     let is_page =
-        response.headers().get(header::CONTENT_TYPE).is_some_and(|it| it.as_bytes().starts_with(b"text/html"));
+        response.headers().get(header::CONTENT_TYPE).is_some_and(|header| header.as_bytes().starts_with(b"text/html"));
     let body = collected(response, MAX_CHANGES).await.map_err(|error| refusal(&error.into()))?;
     if is_page {
         return Ok(None);

@@ -51,7 +51,8 @@ pub(super) fn has(path: &str) -> bool {
 
 /// Answers a client of the hub.
 pub(super) async fn respond(library: &Library, login: &Login, request: Request) -> Response {
-    let sent = request.headers().get(header::AUTHORIZATION).and_then(|it| it.as_bytes().strip_prefix(b"Bearer "));
+    let sent =
+        request.headers().get(header::AUTHORIZATION).and_then(|header| header.as_bytes().strip_prefix(b"Bearer "));
     let is_sent = |token: &str| daemon_http::secrets::same(sent.unwrap_or_default(), token.as_bytes());
     if !is_sent(&login.hub_token()) && !is_sent(&login.hub_secret()) && !is_sent(&login.token) {
         let text = "the token is missing or wrong: set HF_TOKEN to the token that `tombolo library login --hub` prints";
@@ -188,9 +189,10 @@ async fn refs(library: &Library, snapshot: &Snapshot) -> Result<Value, Failure> 
     let item = snapshot.item.clone();
     let query = move |managers: &Managers, _: Time| {
         let all = managers.library.item(&item).into_iter().flat_map(|item| &item.revisions);
-        let usable =
-            all.filter(|(name, it)| subject(name).is_none() && matches!(it.state, State::Draft | State::Released(_)));
-        usable.filter_map(|(name, it)| Some((name.clone(), it.manifest()?))).collect::<Vec<_>>()
+        let usable = all.filter(|(name, revision)| {
+            subject(name).is_none() && matches!(revision.state, State::Draft | State::Released(_))
+        });
+        usable.filter_map(|(name, revision)| Some((name.clone(), revision.manifest()?))).collect::<Vec<_>>()
     };
     let tags = library.0.agent.read(query).await.map_err(|_| Refusal::from(Code::Unavailable))?;
     let tags: Vec<_> = tags.iter().map(|(name, digest)| entry("tags", name.as_ref(), &commit(*digest))).collect();

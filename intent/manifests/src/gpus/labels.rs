@@ -84,7 +84,7 @@ pub fn gpu_label_filters(label: &str, value: &str) -> Option<Vec<GpuFilter>> {
 /// Returns the conditions that a pod's rules for these labels stand for, each with its field.
 pub(crate) fn read(rules: &[(Rule, At)]) -> Vec<(GpuFilter, &At)> {
     let only_value = |fact: Fact| {
-        let mut rules = rules.iter().map(|(rule, _)| rule).filter(|it| fact_of(&it.key) == Some(fact));
+        let mut rules = rules.iter().map(|(rule, _)| rule).filter(|rule| fact_of(&rule.key) == Some(fact));
         rules.find_map(|rule| rule.values.as_ref().filter(|all| rule.operator == "In" && all.len() == 1)?.first())
     };
     let capability = only_value(Fact::ComputeMajor).zip(only_value(Fact::ComputeMinor));
@@ -201,7 +201,7 @@ fn split_product(product: &str) -> (String, Vec<GpuFilter>) {
 
 /// Returns the lowest and the highest value.
 fn span(values: &[String], read: fn(&str) -> Result<u32, String>) -> Result<(u32, u32), String> {
-    values.iter().try_fold((u32::MAX, 0), |(low, high), text| read(text).map(|it| (low.min(it), high.max(it))))
+    values.iter().try_fold((u32::MAX, 0), |(low, high), text| read(text).map(|value| (low.min(value), high.max(value))))
 }
 
 /// Returns the lowest and the highest value, if none between them is missing.

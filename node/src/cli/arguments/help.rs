@@ -121,7 +121,7 @@ mod tests {
     fn each_command_is_in_one_group() {
         let command = Cli::command();
         let mut shown: Vec<_> =
-            command.get_subcommands().filter(|it| !it.is_hide_set()).map(Command::get_name).collect();
+            command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()).map(Command::get_name).collect();
         let mut grouped: Vec<_> = GROUPS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
         shown.sort_unstable();
         grouped.sort_unstable();

@@ -11,23 +11,28 @@ fn commands(page: &str) -> Vec<String> {
     let code = page.split("```").enumerate().flat_map(|(number, part)| -> Vec<&str> {
         if number % 2 == 0 { part.split('`').skip(1).step_by(2).collect() } else { part.lines().collect() }
     });
-    let starts =
-        code.flat_map(|code| code.split(['$', '(', '|', '&', ';'])).map(|it| it.trim().trim_start_matches("sudo "));
+    let starts = code
+        .flat_map(|code| code.split(['$', '(', '|', '&', ';']))
+        .map(|command| command.trim().trim_start_matches("sudo "));
     let ends = ['#', '<', '>', ')', '\'', '"', '[', '\\', '…'];
-    starts.filter(|it| it.starts_with("tombolo ")).filter_map(|it| it.split(ends).next()).map(str::to_owned).collect()
+    starts
+        .filter(|command| command.starts_with("tombolo "))
+        .filter_map(|command| command.split(ends).next())
+        .map(str::to_owned)
+        .collect()
 }
 
 /// Returns whether the program lacks the command, or one of its options. Values are often placeholders, and aren't checked.
 fn is_unknown(command: &str) -> bool {
     let words: Vec<_> = command.split_whitespace().take_while(|word| *word != "COMMAND").map(OsString::from).collect();
     crate::cli::parse(&words)
-        .is_err_and(|it| matches!(it.kind(), ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand))
+        .is_err_and(|error| matches!(error.kind(), ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand))
 }
 
 #[test]
 fn a_mistake_is_found_in_a_block_and_in_a_sentence() {
     let page = "Run `tombolo stauts`.\n```sh\n$ tombolo status | tombolo logs a \\\n --folow\n```";
-    assert_eq!(commands(page).iter().map(|it| is_unknown(it)).collect::<Vec<_>>(), [true, false, true]);
+    assert_eq!(commands(page).iter().map(|command| is_unknown(command)).collect::<Vec<_>>(), [true, false, true]);
 }
 
 #[test]
@@ -36,9 +41,14 @@ fn the_manual_uses_only_commands_and_options_that_exist() {
     let folders = ["docs/guides", "docs/concepts"].map(|folder| fs::read_dir(root.join(folder)).unwrap());
     let pages = folders.into_iter().flatten().map(|entry| entry.unwrap().path()).chain([root.join("README.md")]);
     let mut unknown = Vec::new();
-    for page in pages.filter(|page| page.extension().is_some_and(|it| it == "md")) {
+    for page in pages.filter(|page| page.extension().is_some_and(|extension| extension == "md")) {
         let commands = commands(&fs::read_to_string(&page).unwrap());
-        unknown.extend(commands.iter().filter(|it| is_unknown(it)).map(|it| format!("{}: {it}", page.display())));
+        unknown.extend(
+            commands
+                .iter()
+                .filter(|command| is_unknown(command))
+                .map(|command| format!("{}: {command}", page.display())),
+        );
     }
     assert!(unknown.is_empty(), "{unknown:#?}");
 }

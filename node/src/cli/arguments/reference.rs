@@ -32,7 +32,7 @@ fn write(command: &Command, page: &mut String) {
         let usage = usage.trim_start_matches("Usage: ").split_whitespace().collect::<Vec<_>>().join(" ");
         let name = command.get_bin_name().unwrap_or_default();
         let about = command.get_long_about().or_else(|| command.get_about()).unwrap_or_default().to_string();
-        let about = about.split("\n\n").map(|it| it.trim_end_matches('.')).collect::<Vec<_>>().join(". ");
+        let about = about.split("\n\n").map(|paragraph| paragraph.trim_end_matches('.')).collect::<Vec<_>>().join(". ");
         write!(page, "\n## {name}\n{}.\n```text\n{usage}\n```\n", escape(&about)).unwrap();
         let own = |argument: &&Arg| {
             !argument.is_hide_set()

@@ -36,11 +36,11 @@ pub(crate) async fn evict(global: &Global, args: EvictArgs) -> anyhow::Result<()
     } else {
         client.post("/v1/evictions", &EvictBody { workload, reason: args.reason }).await?
     };
-    let line = |it: &Eviction| {
+    let line = |eviction: &Eviction| {
         if args.undo {
-            format!("{} of {} may run here again", it.name.cell(), it.owner.cell())
+            format!("{} of {} may run here again", eviction.name.cell(), eviction.owner.cell())
         } else {
-            outcome(global, it)
+            outcome(global, eviction)
         }
     };
     print_response(global, &response, |all: Vec<Eviction>| all.iter().map(line).collect::<Vec<_>>().join("\n"))

@@ -187,12 +187,14 @@ async fn describe_loan(
 /// Waits until the lender has offers for this node. Returns the free ones, and those that are full or paused.
 async fn offers_of(client: &Client, lender: &Partner) -> anyhow::Result<(Vec<Flavour>, Vec<Flavour>)> {
     let query = DiscoverBody { selector: format!("kind=K8Slice, domain={}", lender.key), limit: None, explain: true };
-    let is_lenders = |offer: &Flavour| lender.supernodes.iter().any(|it| it.node == offer.owner);
+    let is_lenders = |offer: &Flavour| lender.supernodes.iter().any(|supernode| supernode.node == offer.owner);
     loop {
         let found: Discovered = response::read(&client.post("/v1/discover", &query).await?)?;
         let free: Vec<_> = found.candidates.into_iter().map(|candidate| candidate.seen.flavour).collect();
-        let others = found.ruled_out.into_iter().filter(|it| it.filter.is_some()).map(|it| it.candidate.flavour);
-        let busy: Vec<_> = others.filter(|it| is_lenders(it) && it.characteristics.runtimes.is_some()).collect();
+        let others =
+            found.ruled_out.into_iter().filter(|offer| offer.filter.is_some()).map(|offer| offer.candidate.flavour);
+        let busy: Vec<_> =
+            others.filter(|flavour| is_lenders(flavour) && flavour.characteristics.runtimes.is_some()).collect();
         if !free.is_empty() || !busy.is_empty() {
             return Ok((free, busy));
         }

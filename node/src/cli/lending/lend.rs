@@ -161,7 +161,8 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
     let is_new = node.can_be_supernode() && pool::is_new(&node.client()?, name, args.yes).await?;
     let offers: Vec<Flavour> = node.client()?.read("/v1/flavours").await?;
     // A cluster's offers come and go with its free capacity.
-    let has_offer = node.status.cluster.is_some() || offers.iter().any(|it| it.characteristics.runtimes.is_some());
+    let has_offer =
+        node.status.cluster.is_some() || offers.iter().any(|offer| offer.characteristics.runtimes.is_some());
     let lends = args.to.is_none() || is_new && !args.no_offer && (has_offer || args.has_terms());
     if !lends && args.has_terms() && node.can_be_supernode() {
         let text = format!(

@@ -210,7 +210,7 @@ impl<'a> ReadyNode<'a> {
         };
         let launch = LocalDaemon::find(data).await?.and_then(|daemon| daemon.launch);
         // Any other daemon may have a supervisor already.
-        let is_ours = launch.is_some_and(|it| it.detached || it.service && system_node::has_service(data));
+        let is_ours = launch.is_some_and(|launch| launch.detached || launch.service && system_node::has_service(data));
         if is_ours { autostart::offer(self.global, data) } else { Ok(None) }
     }
 }

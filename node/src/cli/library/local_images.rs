@@ -119,7 +119,7 @@ impl Plan {
         let builds = self
             .builds
             .iter()
-            .map(|it| format!("would build {} from {}, and send it to providers", it.image, it.context));
+            .map(|build| format!("would build {} from {}, and send it to providers", build.image, build.context));
         let others = self.images.iter().filter_map(|(name, local)| match local {
             Local::Archive(_) | Local::Requested(_) => {
                 Some(format!("would send the local image {} to providers", unescaped(name)))
@@ -217,10 +217,11 @@ impl Plan {
         };
         let id = |local: &Local| if let Local::Present(image) = local { Some(image.id.clone()) } else { None };
         let present: BTreeMap<_, _> =
-            self.images.iter().filter_map(|(name, it)| Some((name.clone(), id(it)?))).collect();
+            self.images.iter().filter_map(|(name, image)| Some((name.clone(), id(image)?))).collect();
         let missing = self.images.iter().filter(|(_, local)| replace && matches!(local, Local::Missing));
         let missing: Vec<_> = missing.map(|(name, _)| name.clone()).collect();
-        let buildable: Vec<_> = self.builds.iter().filter(|it| it.is_optional).map(|it| it.image.clone()).collect();
+        let buildable: Vec<_> =
+            self.builds.iter().filter(|build| build.is_optional).map(|build| build.image.clone()).collect();
         if present.is_empty() && buildable.is_empty() && missing.is_empty() {
             return Ok(LocalImages::default());
         }

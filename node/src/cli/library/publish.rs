@@ -61,7 +61,7 @@ pub(super) async fn publish(global: &Global, client: &Client, args: PublishArgs)
     let files = count(body.files.len(), "file");
     // The size in the list includes the manifest, and counts equal files once.
     let listed: Vec<Revision> = client.read("/v1/library").await?;
-    let stored = listed.iter().find(|it| it.item == revision.item && it.revision == revision.revision);
+    let stored = listed.iter().find(|other| other.item == revision.item && other.revision == revision.revision);
     let size = stored.map(|stored| format!(", {}", size(stored.bytes))).unwrap_or_default();
     print_confirmation(global, &response, &format!("{revision} {state}: {files}{size}"))
 }

@@ -143,7 +143,7 @@ fn csv_line(by: &[Group], row: &UsageSum) -> String {
         Group::Partner | Group::User => group.of(row).map(csv_text).unwrap_or_default(),
     });
     let hours = [row.core_hours, row.gib_hours, row.gpu_hours].map(|hours| hours.to_string());
-    let money = [row.amount.to_string(), row.currency.map(|it| it.to_string()).unwrap_or_default()];
+    let money = [row.amount.to_string(), row.currency.map(|currency| currency.to_string()).unwrap_or_default()];
     groups.chain([csv_text(&row.direction)]).chain(hours).chain(money).collect::<Vec<_>>().join(",")
 }
 
@@ -152,7 +152,7 @@ fn csv_text(name: &str) -> String {
     // In many countries, spreadsheets split lines at semicolons, and then ignore the quotes.
     let text = terminal::escape_controls(name).replace('\t', " ").replace(';', ";'");
     let text = if looks_like_value(&text) { format!("'{text}") } else { text };
-    if text.chars().all(|it| it.is_alphanumeric() || "'-_.".contains(it)) {
+    if text.chars().all(|c| c.is_alphanumeric() || "'-_.".contains(c)) {
         return text;
     }
     format!("\"{}\"", text.replace('"', "\"\""))
@@ -162,7 +162,7 @@ fn csv_text(name: &str) -> String {
 fn looks_like_value(name: &str) -> bool {
     const MONTHS: &str = "january february march april may june july august september october november december";
     let name = name.to_lowercase();
-    let word = name.trim_end_matches(|it: char| !it.is_alphabetic());
+    let word = name.trim_end_matches(|c: char| !c.is_alphabetic());
     let is_date = (3..name.len()).contains(&word.len()) && MONTHS.split(' ').any(|month| month.starts_with(word));
     !name.starts_with(char::is_alphabetic) || is_date || matches!(&*name, "true" | "false")
 }

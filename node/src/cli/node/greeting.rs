@@ -21,7 +21,8 @@ pub(super) async fn print(global: &Global, daemon: &Daemon) -> anyhow::Result<()
         })
         .await?;
     let mut facts = vec![("node", name.map_or_else(|| id.to_string(), |name| format!("{name} ({id})")))];
-    facts.extend(status.map(|it| ("domain", format!("{}, as a {}", it.domain.name.cell(), it.role.name()))));
+    facts
+        .extend(status.map(|status| ("domain", format!("{}, as a {}", status.domain.name.cell(), status.role.name()))));
     let widest = daemon.addresses.iter().rev().max_by_key(|address| Reach::of_address(address));
     facts.extend(widest.map(|address| ("address", address.clone())));
     let slices = offers.iter().filter(|offer| offer.characteristics.runtimes.is_some());

@@ -63,9 +63,9 @@ pub(crate) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<
     let is_running = daemon.is_some();
     let holdings = Holdings::read(&data);
     let is_in_cluster =
-        Config::read(&data.used_config()).is_ok_and(|it| it.runtime.containers == ContainerEngine::Kubernetes);
+        Config::read(&data.used_config()).is_ok_and(|config| config.runtime.containers == ContainerEngine::Kubernetes);
     let needs_daemon =
-        is_in_cluster && !args.skip_containers && holdings.as_ref().is_ok_and(|it| !it.hosted.is_empty());
+        is_in_cluster && !args.skip_containers && holdings.as_ref().is_ok_and(|holdings| !holdings.hosted.is_empty());
     ensure!(
         is_running || !needs_daemon,
         "only the daemon can delete the node's pods and volumes in the cluster: start it, or add --skip-containers"
@@ -125,7 +125,7 @@ pub(crate) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<
     }
     let files = erase(&data).context(unfinished)?;
     kept.push(("files that the node didn't create", files.iter().map(|path| path.display().to_string()).collect()));
-    if holdings.is_ok_and(|it| it.members > 0) {
+    if holdings.is_ok_and(|holdings| holdings.members > 0) {
         terminal::eprint_line(&format!(
             "note: to end this node's membership of the domain, run `tombolo domain remove {node}` on another node"
         ));

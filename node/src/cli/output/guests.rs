@@ -17,7 +17,8 @@ pub(crate) fn summary(lending: &LendingStatus) -> impl Iterator<Item = String> {
         });
     let hours = lending.hours.as_deref().map(|text| format!("the machine is lent {}", hours(text)));
     let withheld = Some(lending.withheld.0).filter(|amounts| *amounts != Resources::default());
-    let withheld = withheld.map(|it| format!("capacity reserved for programs outside Tombolo: {}", capacity(&it, &[])));
+    let withheld = withheld
+        .map(|resources| format!("capacity reserved for programs outside Tombolo: {}", capacity(&resources, &[])));
     [closure(lending), hours, running, leaving(lending), staying(lending), withheld].into_iter().flatten()
 }
 

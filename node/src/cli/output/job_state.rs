@@ -39,7 +39,7 @@ pub(crate) fn obstacle(job: &Intent, tasks: &Tasks) -> Option<String> {
     let starting = || {
         job.workloads
             .iter()
-            .find_map(|it| it.node)
+            .find_map(|workload| workload.node)
             .filter(|_| !has_begun)
             .map(|node| format!("starting on {}", short_node_id(&node)))
     };
@@ -53,7 +53,7 @@ fn outcome(job: &Intent, tasks: &Tasks) -> String {
     let mut text = format!("{} succeeded", tasks.succeeded);
     if let Some(first) = tasks.failures.first() {
         let alike = tasks.failures.iter().filter(|other| other.failure == first.failure).take(NAMED_FAILURES);
-        let mut numbers: Vec<_> = alike.map(|it| it.task.to_string()).collect();
+        let mut numbers: Vec<_> = alike.map(|failure| failure.task.to_string()).collect();
         numbers.extend((tasks.failed as usize > numbers.len()).then(|| "…".to_owned()));
         if tasks.count == 1 {
             return first.failure.reason.cell();

@@ -282,8 +282,10 @@ async fn note_open_removal(client: &Client, response: &Value, is_absent: bool) -
 /// Returns the id of the only activated federation; with a name, of the only one that has such a network.
 async fn only_federation(global: &Global, network: Option<&str>) -> anyhow::Result<String> {
     let mut fitting: Vec<Federation> = Client::find(global)?.read("/v1/federations").await?;
-    let has_network = |it: &Federation| network.is_none_or(|name| it.networks.iter().any(|it| it.name == name));
-    fitting.retain(|it| it.state == FederationPhase::Activated && has_network(it));
+    let has_network = |federation: &Federation| {
+        network.is_none_or(|name| federation.networks.iter().any(|network| network.name == name))
+    };
+    fitting.retain(|federation| federation.state == FederationPhase::Activated && has_network(federation));
     match (fitting.as_slice(), network) {
         ([only], _) => Ok(only.id.to_string()),
         ([], Some(name)) => {
@@ -294,7 +296,7 @@ async fn only_federation(global: &Global, network: Option<&str>) -> anyhow::Resu
              `tombolo federation propose create NAME --members PARTNERS`"
         ),
         (several, _) => {
-            let names: Vec<String> = several.iter().map(|it| it.name.cell()).collect();
+            let names: Vec<String> = several.iter().map(|federation| federation.name.cell()).collect();
             Err(WrongUsage(format!("several federations match: choose {} with --federation", names.join(" or ")))
                 .into())
         }
@@ -322,7 +324,7 @@ fn show(shown: &Federation) -> anyhow::Result<()> {
     print_section(&tables::FELLOWS, &shown.members)?;
     print_section(&tables::NETWORKS, &shown.networks)?;
     print_section(&tables::PROPOSALS, &shown.proposals)?;
-    for id in shown.proposals.iter().filter(|it| it.stalled).map(|it| short_id(&it.id)) {
+    for id in shown.proposals.iter().filter(|proposal| proposal.stalled).map(|proposal| short_id(&proposal.id)) {
         terminal::print_line(&format!(
             "proposal {id} can no longer pass, because too many of its voters have left: propose it again if it is \
              still needed"
@@ -358,7 +360,7 @@ fn verify(global: &Global, file: &Path) -> anyhow::Result<()> {
         chronicle.append(decision).map_err(|flaw| invalid_decision(number + 2, &flaw))?;
     }
     let membership = chronicle.membership();
-    let members: Vec<String> = membership.members.values().map(|it| it.domain.name.clone()).collect();
+    let members: Vec<String> = membership.members.values().map(|member| member.domain.name.clone()).collect();
     let epoch = membership.epoch.to_string();
     if shown.get("epoch").and_then(Value::as_str).is_some_and(|claimed| claimed != epoch) {
         anyhow::bail!(

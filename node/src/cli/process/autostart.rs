@@ -152,7 +152,7 @@ pub(crate) fn state(data: &DataDir) -> Starts {
         Starts::AtLogin(Launcher::Launchd)
     } else if has(cron::is_enabled) {
         Starts::AtBoot(Launcher::Cron)
-    } else if has(|it| systemd::is_enabled(&systemd::unit(it))) || has_packaged_entry(data) {
+    } else if has(|scope| systemd::is_enabled(&systemd::unit(scope))) || has_packaged_entry(data) {
         if systemd::lingers() { Starts::AtBoot(Launcher::Systemd) } else { Starts::AtLogin(Launcher::Systemd) }
     } else {
         Starts::Manually

@@ -134,10 +134,9 @@ pub(crate) async fn stop_command(global: &Global) -> anyhow::Result<()> {
 /// Names the workloads on this machine that outlive the daemon.
 fn survivors(workloads: Vec<RunningWorkload>) -> Option<String> {
     let mut by_owner = BTreeMap::<_, Vec<_>>::new();
-    for workload in workloads
-        .into_iter()
-        .filter(|it| it.allocation.is_some() && it.has_containers && it.state != RunState::Stopping)
-    {
+    for workload in workloads.into_iter().filter(|workload| {
+        workload.allocation.is_some() && workload.has_containers && workload.state != RunState::Stopping
+    }) {
         by_owner
             .entry(if workload.own { "your own".to_owned() } else { workload.owner })
             .or_default()
@@ -321,8 +320,9 @@ pub(crate) async fn stop(
         }
     };
     let seconds = CHANGE_TIMEOUT.as_secs();
-    let kill =
-        daemon.process.map_or_else(|| "kill its process".to_owned(), |it| format!("run `kill -9 {}`", it.as_raw_pid()));
+    let kill = daemon
+        .process
+        .map_or_else(|| "kill its process".to_owned(), |process| format!("run `kill -9 {}`", process.as_raw_pid()));
     let mut latest = None;
     let late = async {
         follow_shutdowns(global, daemon.process, &mut latest).await;
@@ -339,14 +339,16 @@ async fn follow_shutdowns(global: &Global, process: Option<Pid>, latest: &mut Op
     loop {
         sleep(SHUTDOWN_INTERVAL).await;
         let Some(workloads) = workloads(global).await else { return };
-        let stopping = workloads.iter().filter(|it| it.allocation.is_some() && it.state == RunState::Stopping);
-        let names: Vec<_> = stopping.map(|it| it.name.clone()).collect();
+        let stopping =
+            workloads.iter().filter(|workload| workload.allocation.is_some() && workload.state == RunState::Stopping);
+        let names: Vec<_> = stopping.map(|intent| intent.name.clone()).collect();
         let is_first = latest.replace(workloads).is_none();
         if names.is_empty() {
             return;
         }
         if is_first {
-            let hint = process.map(|it| format!("; to stop the daemon at once, run `kill -INT {}`", it.as_raw_pid()));
+            let hint = process
+                .map(|process| format!("; to stop the daemon at once, run `kill -INT {}`", process.as_raw_pid()));
             terminal::eprint_line(&format!("waiting for {} to shut down{}", listed(&names), hint.unwrap_or_default()));
         }
     }

@@ -33,7 +33,8 @@ impl LocalDaemon {
         };
         let folder = fs::canonicalize(data.path())?;
         // A copy of a data directory has the address and the token of the original's daemon.
-        let (api, reported) = ask(data).await.filter(|(_, it)| it.data_dir == folder.to_string_lossy()).unzip();
+        let (api, reported) =
+            ask(data).await.filter(|(_, reported)| reported.data_dir == folder.to_string_lossy()).unzip();
         let named = number.and_then(|number| Pid::from_raw(number.try_into().ok()?));
         let mut daemon = Self {
             process: Badge::holder(&data.daemon_lock()).filter(|holder| Some(*holder) == named),
@@ -73,7 +74,7 @@ impl LocalDaemon {
 
     /// Returns whether it is the first process of a container.
     pub(crate) fn is_init(&self) -> bool {
-        self.process.is_some_and(Pid::is_init) || self.launch.as_ref().is_some_and(|it| it.process_id == 1)
+        self.process.is_some_and(Pid::is_init) || self.launch.as_ref().is_some_and(|launch| launch.process_id == 1)
     }
 
     pub(crate) fn has_ended(&self) -> bool {
@@ -83,7 +84,9 @@ impl LocalDaemon {
     /// Returns whether it can restart itself as well as a command could.
     pub(crate) fn restarts_in_place(&self) -> bool {
         let is_this_program = |path: &str| system::program::path().is_ok_and(|own| own.to_string_lossy() == path);
-        self.launch.as_ref().is_some_and(|it| !it.detached && !it.overrides_role && is_this_program(&it.program))
+        self.launch
+            .as_ref()
+            .is_some_and(|launch| !launch.detached && !launch.overrides_role && is_this_program(&launch.program))
     }
 
     pub(crate) async fn request_restart(&self) -> anyhow::Result<()> {

@@ -128,6 +128,6 @@ impl Settings {
 
 /// Returns whether a file must not, or can't, be replaced. Root could replace one that nobody may write.
 fn is_read_only(file: &Path) -> bool {
-    let is_protected = fs::metadata(file).is_ok_and(|it| it.permissions().readonly());
+    let is_protected = fs::metadata(file).is_ok_and(|metadata| metadata.permissions().readonly());
     is_protected || file.ancestors().take(2).any(|path| access(path, Access::WRITE_OK).is_err())
 }

@@ -94,7 +94,7 @@ async fn print_deleted(global: &Global, client: &Client, id: IntentId, word: &st
     client.learn_names().await;
     let mut notes = deleted.as_ref().map(notes_of_kept).unwrap_or_default();
     // Its only possible problem is a deletion of data that is still pending.
-    notes.extend(deleted.filter(|it| it.phase == Phase::Deleted).and_then(|it| it.problem));
+    notes.extend(deleted.filter(|intent| intent.phase == Phase::Deleted).and_then(|intent| intent.problem));
     notes.iter().for_each(|note| terminal::eprint_line(&format!("note: {note}")));
     Ok(())
 }

@@ -35,9 +35,11 @@ fn lines(explanation: &Explanation, is_verbose: bool) -> Vec<String> {
             None => format!("It has been waiting for {waited}, and is still trying."),
         });
     }
-    lines.extend(position.as_ref().map(|it| format!("It is {}.", crate::cli::cells::position(it))));
+    lines.extend(position.as_ref().map(|position| format!("It is {}.", crate::cli::cells::position(position))));
     lines.extend(reason.as_ref().map(|reason| format!("Reason: {}", names::in_text(&reason.cell()))));
-    lines.extend(explanation.schedules.iter().map(|it| format!("Schedule: {}", crate::cli::cells::schedule(it))));
+    lines.extend(
+        explanation.schedules.iter().map(|schedule| format!("Schedule: {}", crate::cli::cells::schedule(schedule))),
+    );
     let has_ended = phase.has_ended();
     for workload in workloads {
         lines.push(String::new());

@@ -86,7 +86,7 @@ pub(crate) async fn warn_of_lost_access(global: &Global) -> anyhow::Result<()> {
         return Ok(());
     }
     let status: Vec<Status> = Client::find(global)?.read("/v1/status").await.unwrap_or_default();
-    for warning in status.iter().flat_map(|it| &it.warnings) {
+    for warning in status.iter().flat_map(|status| &status.warnings) {
         if warning.is(WarningKind::Access) || warning.is(WarningKind::Removed) {
             terminal::eprint_line(&format!("warning: {}; see `tombolo status`", warning.text.cell()));
         }
@@ -129,10 +129,9 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     if let Some(problem) = cells::problem(&intent) {
         terminal::print_line(&format!("{}: {problem}", cells::state(&intent.state, "reason")))?;
     }
-    intent
-        .position
-        .iter()
-        .try_for_each(|it| terminal::print_line(&format!("position: {}", crate::cli::cells::position(it))))?;
+    intent.position.iter().try_for_each(|position| {
+        terminal::print_line(&format!("position: {}", crate::cli::cells::position(position)))
+    })?;
     for schedule in &intent.schedules {
         terminal::print_line(&format!("schedule: {}", cells::schedule(schedule)))?;
     }
@@ -144,7 +143,7 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     let services = services::of(&client, intent.id).await;
     for workload in &intent.workloads {
         let name = services::name_of(&services, workload).cell();
-        let usage = usage.iter().flat_map(|usage| &usage.replicas).find(|it| it.workload == workload.name);
+        let usage = usage.iter().flat_map(|usage| &usage.replicas).find(|replica| replica.workload == workload.name);
         terminal::print_line(&format!("{name}: {}", describe(workload, usage)))?;
         if let Some(names) = services::sharing(&services, &workload.workload) {
             terminal::print_line(&format!("{name}: runs the services {names}"))?;
@@ -194,14 +193,14 @@ pub(crate) fn notes_of_kept(intent: &Intent) -> Vec<String> {
 pub(crate) async fn named(client: &Client, name: &str) -> anyhow::Result<Vec<Intent>> {
     let mut all: Vec<Intent> = client.read(ApiPath::from("/v1/intents").with_query("name", name)?).await?;
     // The daemon of an earlier version sends all of them.
-    all.retain(|it| it.name == name);
+    all.retain(|intent| intent.name == name);
     Ok(all)
 }
 
 /// One that is still being deleted has its earlier phase, but only stopped replicas.
 pub(crate) fn is_deleted(intent: &Intent) -> bool {
     intent.phase == Phase::Deleted
-        || !intent.workloads.is_empty() && intent.workloads.iter().all(|it| it.state == Condition::Stopped)
+        || !intent.workloads.is_empty() && intent.workloads.iter().all(|workload| workload.state == Condition::Stopped)
 }
 
 pub(crate) fn is_live(intent: &Intent) -> bool {
@@ -218,7 +217,7 @@ async fn restore(global: &Global, id: &str) -> anyhow::Result<()> {
     let Submitted { id } = read(&response)?;
     terminal::print_line(&id.to_string())?;
     let Intent { name, .. } = client.read(path(&id.to_string())?).await?;
-    for other in named(&client, &name).await?.iter().filter(|it| it.id != id && is_live(it)) {
+    for other in named(&client, &name).await?.iter().filter(|other| other.id != id && is_live(other)) {
         terminal::eprint_line(&format!(
             "note: another workload named '{}' is running without the restored data. Commands that use this name act on \
              whichever workload is newer, so use an id to choose one. To remove the one without the data: tombolo delete \
@@ -234,9 +233,10 @@ async fn restore(global: &Global, id: &str) -> anyhow::Result<()> {
 fn describe(replica: &Workload, usage: Option<&ReplicaUsage>) -> String {
     let place = cells::provider(replica).map(|provider| format!(" on {provider}")).unwrap_or_default();
     let restarts = (replica.restarts > 0).then(|| cells::count(replica.restarts as usize, "restart"));
-    let cpu = usage.and_then(|it| Some(format!("cpu {}m of {}m", it.millicores?, it.reserved_millicores)));
-    let memory =
-        usage.and_then(|it| Some(format!("memory {} of {}", size(it.memory_bytes?), size(it.reserved_memory_bytes))));
+    let cpu = usage.and_then(|usage| Some(format!("cpu {}m of {}m", usage.millicores?, usage.reserved_millicores)));
+    let memory = usage.and_then(|usage| {
+        Some(format!("memory {} of {}", size(usage.memory_bytes?), size(usage.reserved_memory_bytes)))
+    });
     let details: String = [restarts, cpu, memory].into_iter().flatten().map(|detail| format!(", {detail}")).collect();
     let reason = replica.reason.as_ref().map(|reason| format!(": {}", reason.cell())).unwrap_or_default();
     format!("{}{place}{details}{reason}", cells::state(&replica.state, replica.status.name()))

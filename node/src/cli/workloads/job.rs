@@ -221,9 +221,9 @@ mod tests {
     #[test]
     fn selections_have_numbers_and_ranges() {
         let selection = |text: &str| text.parse::<Selection>();
-        assert_eq!(selection("a-1/17, 230-240").map(|it| it.ranges), Ok(vec![17..=17, 230..=240]));
-        assert_eq!(selection("a-1/17").map(|it| it.single()), Ok(Some(17)));
-        assert!(selection("a-1").is_ok_and(|it| it.has(5)));
+        assert_eq!(selection("a-1/17, 230-240").map(|selection| selection.ranges), Ok(vec![17..=17, 230..=240]));
+        assert_eq!(selection("a-1/17").map(|selection| selection.single()), Ok(Some(17)));
+        assert!(selection("a-1").is_ok_and(|selection| selection.has(5)));
         assert!(selection("a/").is_err());
         assert!(selection("a/9-3").is_err());
     }

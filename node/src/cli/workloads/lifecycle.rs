@@ -84,7 +84,7 @@ impl Services {
             read(&client.post(intents::path(&self.id)?.push("services").push(action), &body).await?)?;
         let after: Intent = client.read(intents::path(&id.to_string())?).await?;
         let mut all = services::of(client, id).await;
-        all.services.retain(|service| after.workloads.iter().any(|it| it.workload == service.workload));
+        all.services.retain(|service| after.workloads.iter().any(|workload| workload.workload == service.workload));
         services::print_restarts(&all, &before.stopped, &after.stopped);
         Ok(id)
     }

@@ -91,8 +91,9 @@ pub(crate) async fn logs(global: &Global, args: &LogsArgs) -> anyhow::Result<()>
         };
         let Some(response) = response else { return Ok(()) };
         let log: Logs = read(&response)?;
-        let replica = source.intent.workloads.iter().find(|it| Some(&it.name) == log.workload.as_ref());
-        let replica = replica.map(|it| services::name_of(&services, it)).filter(|name| workload != Some(*name));
+        let replica = source.intent.workloads.iter().find(|workload| Some(&workload.name) == log.workload.as_ref());
+        let replica =
+            replica.map(|replica| services::name_of(&services, replica)).filter(|name| workload != Some(*name));
         if let Some(replica) = replica.filter(|_| !std::mem::replace(&mut has_noted, true)) {
             note(&format!(
                 "this is the log of '{replica}', one of {replicas} replicas; use --workload NAME to see another"
@@ -226,7 +227,7 @@ impl Source<'_> {
     fn expects_lines(&self) -> bool {
         let is_chosen = |replica: &str| {
             let workload = replica.rsplit_once('-').filter(|(_, number)| number.parse::<u16>().is_ok());
-            self.workload.is_none_or(|name| name == replica || workload.is_some_and(|it| it.0 == name))
+            self.workload.is_none_or(|name| name == replica || workload.is_some_and(|workload| workload.0 == name))
         };
         !self.intent.phase.has_ended()
             && self.intent.workloads.iter().any(|replica| is_chosen(&replica.name) || is_chosen(&replica.workload))
@@ -314,7 +315,7 @@ mod tests {
     fn lines_of_other_services_are_not_missing() {
         let shared = |skipped| Logs { next: 9, skipped: Some(skipped), ..log("web", 3..5) };
         assert_eq!(
-            [7, 5].map(|it| Position::default().advance(&shared(it), None)),
+            [7, 5].map(|length| Position::default().advance(&shared(length), None)),
             [Progress::Whole, Progress::Missing(2)]
         );
     }

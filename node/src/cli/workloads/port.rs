@@ -64,9 +64,9 @@ async fn list(global: &Global, id: &str, service: Option<&str>) -> anyhow::Resul
     let IntentServices { services, mut ports } =
         Client::find(global)?.read(intents::path(id)?.push("services")).await?;
     if let Some(name) = service {
-        let known: Vec<_> = services.iter().map(|it| it.name.cell()).collect();
+        let known: Vec<_> = services.iter().map(|service| service.name.cell()).collect();
         anyhow::ensure!(
-            known.iter().any(|it| label(it) == label(name)),
+            known.iter().any(|known| label(known) == label(name)),
             "'{id}' has no service '{name}'; it has {}",
             known.join(", ")
         );
@@ -87,7 +87,7 @@ async fn list(global: &Global, id: &str, service: Option<&str>) -> anyhow::Resul
 
 async fn change(global: &Global, call: &'static str, args: PortArgs, address: Option<IpAddr>) -> anyhow::Result<()> {
     let PortArgs { id, mut service, port } = args;
-    let is_number = |word: &mut String| word.split('/').next().is_some_and(|it| it.parse::<u16>().is_ok());
+    let is_number = |word: &mut String| word.split('/').next().is_some_and(|number| number.parse::<u16>().is_ok());
     let port = port.or_else(|| service.take_if(is_number));
     let path = intents::path(&id)?.push("ports").push(call);
     let response = Client::find(global)?.post(path, &PortBody { service, port, address }).await?;

@@ -27,15 +27,16 @@ pub(super) fn workload_of<'a>(all: &'a IntentServices, name: &'a str) -> &'a str
 
 /// Returns the name by which commands find a replica.
 pub(super) fn name_of<'a>(all: &IntentServices, Workload { name, workload, .. }: &'a Workload) -> &'a str {
-    if all.services.iter().any(|it| it.workload == *workload) { current_name(name, workload) } else { name }
+    if all.services.iter().any(|service| service.workload == *workload) { current_name(name, workload) } else { name }
 }
 
 /// Names the services that restart because the list of stopped ones has changed.
 pub(super) fn print_restarts(IntentServices { services, .. }: &IntentServices, before: &[String], after: &[String]) {
-    for service in services.iter().filter(|it| !before.contains(&it.name) && !after.contains(&it.name)) {
-        let mut changed = services.iter().filter(|it| before.contains(&it.name) != after.contains(&it.name));
-        if let Some(other) = changed.find(|it| it.workload == service.workload) {
-            let [name, other] = [service, other].map(|it| it.name.cell());
+    for service in services.iter().filter(|service| !before.contains(&service.name) && !after.contains(&service.name)) {
+        let mut changed =
+            services.iter().filter(|service| before.contains(&service.name) != after.contains(&service.name));
+        if let Some(other) = changed.find(|other| other.workload == service.workload) {
+            let [name, other] = [service, other].map(|service| service.name.cell());
             terminal::eprint_line(&format!("note: {name} will restart too, because it shares a workload with {other}"));
         }
     }
@@ -43,7 +44,8 @@ pub(super) fn print_restarts(IntentServices { services, .. }: &IntentServices, b
 
 /// Lists the services of a workload, if it has several.
 pub(super) fn sharing(all: &IntentServices, workload: &str) -> Option<String> {
-    let names: Vec<_> = all.services.iter().filter(|it| it.workload == workload).map(|it| it.name.cell()).collect();
+    let names: Vec<_> =
+        all.services.iter().filter(|service| service.workload == workload).map(|service| service.name.cell()).collect();
     (names.len() > 1).then(|| names.join(", "))
 }
 

@@ -131,7 +131,9 @@ impl SubmitArgs {
     /// Returns how long the command waits for an intent.
     fn patience(&self, intent: &Intent) -> Patience {
         // Its earlier version may have to stop first.
-        let grace = |it: &Component| if let Image::Pod(pod) = &it.workload.image { pod.grace_seconds } else { None };
+        let grace = |component: &Component| {
+            if let Image::Pod(pod) = &component.workload.image { pod.grace_seconds } else { None }
+        };
         let grace = Span::secs(intent.workloads.iter().filter_map(grace).max().unwrap_or(0).into());
         match self.timeout {
             Some(timeout) => Patience::exactly(timeout),
@@ -175,7 +177,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         Some(document) => (vec![document.described()?], Components::new()),
         None => read_all(args, &files)?,
     };
-    intents.iter_mut().try_for_each(|it| args.image.constrain(&mut it.intent.place))?;
+    intents.iter_mut().try_for_each(|intent| args.image.constrain(&mut intent.intent.place))?;
     let folder = files.first().and_then(|file| file.parent()).unwrap_or(Path::new(""));
     let mut images = Vec::new();
     for Described { intent, sent, .. } in &intents {
@@ -300,8 +302,11 @@ async fn refuse_taken_names(client: &Client, intents: &[Described]) -> anyhow::R
 /// Asks before an application starts empty although providers still have the data of its deleted predecessor.
 async fn confirm_empty_start(client: &Client, name: &str) -> anyhow::Result<()> {
     let all = intents::named(client, name).await?;
-    let latest = all.iter().max_by_key(|it| (intents::is_live(it) && !intents::is_deleted(it), it.created_at));
-    let Some(deleted) = latest.filter(|it| intents::is_deleted(it) && !it.kept.is_empty()) else { return Ok(()) };
+    let latest =
+        all.iter().max_by_key(|intent| (intents::is_live(intent) && !intents::is_deleted(intent), intent.created_at));
+    let Some(deleted) = latest.filter(|intent| intents::is_deleted(intent) && !intent.kept.is_empty()) else {
+        return Ok(());
+    };
     eprint!("'{}' was deleted, but its data still exists. Start with empty volumes anyway? [y/N] ", name.cell());
     let answer = io::stdin().lines().next().transpose()?.unwrap_or_default();
     if !matches!(&*answer.trim().to_lowercase(), "y" | "yes") {
@@ -340,28 +345,31 @@ async fn print_notes(
 ) -> anyhow::Result<()> {
     let all = intents::named(client, &intent.name).await?;
     let name = intent.name.cell();
-    if !matches!(origin, Origin::Application { .. }) && all.iter().filter(|it| intents::is_live(it)).count() > 1 {
+    if !matches!(origin, Origin::Application { .. }) && all.iter().filter(|intent| intents::is_live(intent)).count() > 1
+    {
         terminal::eprint_line(&format!(
             "note: another workload named '{name}' is still active, but the name now refers to the new one; pass \
              `--replace` to update an existing workload instead"
         ));
     }
-    for failure in all.iter().filter(|it| ids.contains(&it.id)).filter_map(|it| it.move_failure.as_ref()) {
+    for failure in
+        all.iter().filter(|intent| ids.contains(&intent.id)).filter_map(|intent| intent.move_failure.as_ref())
+    {
         terminal::eprint_line(&format!("note: {name}: {}", failure.cell()));
     }
-    if !waits && all.iter().any(|it| it.moving && ids.contains(&it.id)) {
+    if !waits && all.iter().any(|intent| intent.moving && ids.contains(&intent.id)) {
         terminal::eprint_line(&format!(
             "note: the change takes effect once the volumes have been copied: check the progress with `tombolo intents show {name}`"
         ));
     }
     // A command that waits prints these as they come.
-    for replica in all.iter().filter(|it| !waits && ids.contains(&it.id)).flat_map(|it| &it.workloads) {
+    for replica in all.iter().filter(|intent| !waits && ids.contains(&intent.id)).flat_map(|intent| &intent.workloads) {
         replica
             .notes
             .iter()
             .for_each(|note| terminal::eprint_line(&format!("note: {}: {}", replica.name.cell(), note.cell())));
     }
-    for note in all.iter().filter(|it| !ids.contains(&it.id)).flat_map(intents::notes_of_kept) {
+    for note in all.iter().filter(|intent| !ids.contains(&intent.id)).flat_map(intents::notes_of_kept) {
         terminal::eprint_line(&format!("note: an earlier '{name}' left data behind: {note}"));
     }
     Ok(())
@@ -466,7 +474,7 @@ fn default_name(paths: &[PathBuf]) -> String {
 
 /// Returns the valid name that is nearest to a text.
 fn valid_name(text: &str) -> String {
-    let letter = |it: char| if it.is_ascii_alphanumeric() { it } else { '-' };
+    let letter = |c: char| if c.is_ascii_alphanumeric() { c } else { '-' };
     let name: String = text.to_lowercase().chars().map(letter).take(63).collect();
     let name = name.trim_matches('-');
     if name.is_empty() { "app".to_owned() } else { name.to_owned() }
@@ -477,7 +485,9 @@ fn valid_name(text: &str) -> String {
 async fn adapt_to_earlier_daemon(client: &Client, intent: &mut Intent) -> anyhow::Result<()> {
     let mut plain = without_privilege_requests(intent.clone());
     // It would refuse these fields.
-    for component in plain.workloads.iter_mut().chain(plain.schedules.iter_mut().flat_map(|it| &mut it.workloads)) {
+    for component in
+        plain.workloads.iter_mut().chain(plain.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads))
+    {
         component.depends_on.clear();
         component.port_sources.clear();
         component.volume_names.clear();

@@ -20,16 +20,17 @@ type Identity = (u64, u64, i64, i64);
 
 impl Written {
     pub(super) fn add(&mut self, path: &Path) {
-        if let Some(file) = fs::symlink_metadata(path).ok().filter(|it| !it.is_dir()) {
+        if let Some(file) = fs::symlink_metadata(path).ok().filter(|metadata| !metadata.is_dir()) {
             self.files.insert(identity(&file));
             self.paths.insert(folded(path), path.to_owned());
         }
     }
 
     pub(super) fn contains(&self, path: &Path, file: &Metadata) -> bool {
-        let state = |it: &Metadata| (it.len(), it.modified().ok(), it.ctime(), it.ctime_nsec());
-        let namesake = self.paths.get(&folded(path)).and_then(|it| fs::symlink_metadata(it).ok());
-        self.files.contains(&identity(file)) || namesake.is_some_and(|it| state(&it) == state(file))
+        let state =
+            |metadata: &Metadata| (metadata.len(), metadata.modified().ok(), metadata.ctime(), metadata.ctime_nsec());
+        let namesake = self.paths.get(&folded(path)).and_then(|path| fs::symlink_metadata(path).ok());
+        self.files.contains(&identity(file)) || namesake.is_some_and(|namesake| state(&namesake) == state(file))
     }
 }
 

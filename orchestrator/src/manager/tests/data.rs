@@ -111,13 +111,19 @@ pub(super) fn grant(harness: &mut Harness, request: u64) -> Vec<Effect> {
 /// Returns what stays of each stopped replica.
 pub(super) fn keeps(out: &[Effect]) -> Vec<Keep> {
     out.iter()
-        .filter_map(|it| if let Effect::Vfabric(ToVfabric::Undeploy { keep, .. }) = it { Some(*keep) } else { None })
+        .filter_map(
+            |effect| if let Effect::Vfabric(ToVfabric::Undeploy { keep, .. }) = effect { Some(*keep) } else { None },
+        )
         .collect()
 }
 
 pub(super) fn options(out: &[Effect]) -> DataOptions {
     out.iter()
-        .find_map(|it| if let Effect::Vfabric(ToVfabric::Deploy { options, .. }) = it { Some(*options) } else { None })
+        .find_map(
+            |effect| {
+                if let Effect::Vfabric(ToVfabric::Deploy { options, .. }) = effect { Some(*options) } else { None }
+            },
+        )
         .unwrap()
 }
 

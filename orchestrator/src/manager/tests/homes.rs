@@ -12,7 +12,7 @@ fn cluster(number: u8) -> ClusterId {
 
 fn together(workloads: &[(&[&str], &[&str])]) -> Intent {
     let mut intent = application(workloads);
-    intent.workloads.iter_mut().for_each(|it| it.workload.all_ports = true);
+    intent.workloads.iter_mut().for_each(|workload| workload.workload.all_ports = true);
     intent
 }
 
@@ -44,7 +44,7 @@ fn within(number: u8) -> (String, Option<Together>) {
 }
 
 fn deploys(out: &[Effect]) -> usize {
-    out.iter().filter(|it| matches!(it, Effect::Vfabric(ToVfabric::Deploy { .. }))).count()
+    out.iter().filter(|effect| matches!(effect, Effect::Vfabric(ToVfabric::Deploy { .. }))).count()
 }
 
 fn running_in_cluster(intent: Intent) -> Harness {
@@ -135,7 +135,7 @@ fn services_with_listed_ports_may_run_anywhere() {
 fn in_a_cluster_a_service_does_not_start_before_one_that_it_depends_on() {
     let mut intent = together(&[(&["db"], &["data"]), (&["api"], &[]), (&["proxy"], &[])]);
     intent.workloads[1].after.insert("db".into(), crate::intent::Condition::Ready);
-    intent.workloads[1..].iter_mut().for_each(|it| it.workload.data = Default::default());
+    intent.workloads[1..].iter_mut().for_each(|component| component.workload.data = Default::default());
     // Links may form a cycle.
     for dependent in [0, 2] {
         let name = intent.workloads[dependent].workload.name.clone();
@@ -152,8 +152,9 @@ fn in_a_cluster_a_service_does_not_start_before_one_that_it_depends_on() {
     }
     super::preemption::give_notice(&mut harness);
     let mut lose = |request| {
-        let look_up =
-            |it: &Effect| if let Effect::Rear(ToRear::LookUp { request, .. }) = it { Some(request.0) } else { None };
+        let look_up = |effect: &Effect| {
+            if let Effect::Rear(ToRear::LookUp { request, .. }) = effect { Some(request.0) } else { None }
+        };
         harness.handle(ended(RequestId(request))).iter().find_map(look_up)
     };
     let proxy = [1, 2, 3].map(&mut lose)[2].unwrap();

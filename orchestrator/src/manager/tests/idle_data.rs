@@ -54,7 +54,7 @@ fn overdue_data_is_remembered_until_its_provider_knows_of_the_deletion() {
         assert!(harness.view().kept[0].becomes_overdue);
         assert_eq!(harness.manager.data_at_risk(harness.now).count(), 1);
         delete(&mut harness, deletes_data);
-        let asks_for_nothing = |it: &Effect| matches!(it, Effect::Rear(ToRear::Acquire { selector, .. }) if selector.to_string() == "kind=K8Slice");
+        let asks_for_nothing = |effect: &Effect| matches!(effect, Effect::Rear(ToRear::Acquire { selector, .. }) if selector.to_string() == "kind=K8Slice");
         assert!(harness.restart().iter().any(asks_for_nothing));
         send(&mut harness, ToOrchestrator::Failed { request: RequestId(1), refusal: no_capacity() });
         assert_eq!(asked(&harness.wake()), Some((RequestId(2), 5)));

@@ -85,6 +85,6 @@ fn old_replica_only_makes_room_for_an_image_that_its_provider_can_run() {
             out.extend(requests_in(&harness.handle(refused)));
             harness.wake();
         }
-        assert_eq!(out.iter().any(|it| it.starts_with("undeploy 1")), stops, "{out:?}");
+        assert_eq!(out.iter().any(|line| line.starts_with("undeploy 1")), stops, "{out:?}");
     }
 }

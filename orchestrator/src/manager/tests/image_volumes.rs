@@ -122,7 +122,7 @@ fn replica_under_an_earlier_name_has_an_address_that_leads_only_to_itself() {
     scale(&mut harness, 2);
     let address = |reader, name: &str| {
         let services = harness.manager.services(RequestId(reader)).unwrap().services;
-        services.into_iter().find(|it| it.name == name).unwrap().all_ports.unwrap().address
+        services.into_iter().find(|service| service.name == name).unwrap().all_ports.unwrap().address
     };
     assert_eq!(address(1, "db"), address(2, "db-1"));
     assert_ne!(address(1, "db"), address(2, "db"));
@@ -241,7 +241,7 @@ fn a_deletion_reaches_the_files_at_a_provider_that_was_away() {
     harness.handle(Input::Delete { ticket: Ticket(2), id: ID, deletes_data: true });
     send(&mut harness, ToOrchestrator::Undeployed { request: RequestId(1), is_confirmed: false });
     send(&mut harness, ToOrchestrator::Released { request: RequestId(1) });
-    assert!(harness.view().standing.problem.is_some_and(|it| it.contains("will be deleted")));
+    assert!(harness.view().standing.problem.is_some_and(|problem| problem.contains("will be deleted")));
     assert_eq!(keeps(&sell(&mut harness, 2, 5)), [DELETED]);
     confirm(&mut harness, 2);
     assert!(harness.rows.is_empty());

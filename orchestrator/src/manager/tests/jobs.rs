@@ -154,8 +154,8 @@ fn job_ends_while_service_keeps_running() {
     assert_eq!(out, ["undeploy 2 web contract 2", "release 2", "look up 3"]);
     assert_eq!(harness.manager.log_of(&ID, Some("job")).unwrap().replica, "job");
     let out = requests_in(&harness.restart());
-    assert!(!out.iter().any(|it| it.contains("job")), "{out:?}");
-    assert_eq!(out.iter().filter(|it| it.starts_with("look up")).count(), 1, "{out:?}");
+    assert!(!out.iter().any(|line| line.contains("job")), "{out:?}");
+    assert_eq!(out.iter().filter(|line| line.starts_with("look up")).count(), 1, "{out:?}");
 }
 
 /// Returns an application of pods.

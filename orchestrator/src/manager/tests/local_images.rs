@@ -67,7 +67,7 @@ fn pinned_workload_never_asks_other_nodes() {
     let mut harness = Harness::new();
     harness.submit_intent(web(&pinned()));
     let out = harness.handle(Input::Manager(ToOrchestrator::LookedUp { request: RequestId(1), local: None }));
-    assert!(!out.iter().any(|it| matches!(it, Effect::Rear(ToRear::Acquire { .. }))), "{out:?}");
+    assert!(!out.iter().any(|effect| matches!(effect, Effect::Rear(ToRear::Acquire { .. }))), "{out:?}");
     let problem = harness.view().standing.problem.unwrap();
     assert!(problem.starts_with("this node"), "{problem}");
     assert!(problem.ends_with("docker-daemon:app"), "{problem}");
@@ -86,7 +86,7 @@ fn pinned_job_ends_when_this_node_cannot_start_it() {
         let status = Status::Failed { reason: Reason::new(Cause::NotStarted, "the build is gone") };
         harness.handle(Input::Manager(ToOrchestrator::Status { request, status }));
         let out = harness.handle(Input::Manager(ToOrchestrator::LastLines { request, lines: Vec::new() }));
-        assert!(!out.iter().any(|it| matches!(it, Effect::Rear(ToRear::Avoid { .. }))), "{out:?}");
+        assert!(!out.iter().any(|effect| matches!(effect, Effect::Rear(ToRear::Avoid { .. }))), "{out:?}");
         let later = harness.now + Span::secs(60);
         while harness.manager.next_wake().is_some_and(|wake| wake.0 <= later) {
             harness.wake();

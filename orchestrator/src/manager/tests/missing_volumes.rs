@@ -12,7 +12,7 @@ use crate::{
 };
 
 fn states(harness: &Harness) -> Vec<VolumeUse> {
-    harness.manager.volumes().iter().map(|it| it.state).collect()
+    harness.manager.volumes().iter().map(|volume| volume.state).collect()
 }
 
 fn list(harness: &mut Harness, keys: &[&str]) {
@@ -45,7 +45,10 @@ fn a_refused_empty_order_means_missing_data_unless_the_provider_is_too_old_for_i
         control(&mut harness, ExecutorReport::OpenData { access: 1, place, writes: false });
         send(&mut harness, ToOrchestrator::Failed { request: RequestId(2), refusal: Code::BelowMinimum.into() });
         let access = harness.manager.data_access(&ID, 1);
-        assert_eq!(matches!(access, DataAccess::Failed(it) if it.code() == Code::NotFound), expected == Missing);
+        assert_eq!(
+            matches!(access, DataAccess::Failed(refusal) if refusal.code() == Code::NotFound),
+            expected == Missing
+        );
         assert_eq!(states(&harness), [expected]);
     }
 }
@@ -54,6 +57,6 @@ fn a_refused_empty_order_means_missing_data_unless_the_provider_is_too_old_for_i
 fn a_volume_that_is_listed_by_its_id_is_recognised() {
     let mut harness = at_engine(shop());
     list(&mut harness, &["3a6eb0790f39"]);
-    let volumes: Vec<_> = harness.manager.volumes().into_iter().map(|it| (it.key, it.used)).collect();
+    let volumes: Vec<_> = harness.manager.volumes().into_iter().map(|volume| (volume.key, volume.used)).collect();
     assert_eq!(volumes, [("data".into(), Some(1))]);
 }

@@ -8,7 +8,7 @@ use crate::volumes::CopySource;
 fn finish_copy(harness: &mut Harness, is_final: bool, result: Result<(), CopyFailure>) -> Vec<Effect> {
     let [CopyAttempt { copy, .. }] = &harness.copies[..] else { panic!("expected one copy") };
     let CopySource::Replica(from, _) = copy.from else { panic!("expected a replica") };
-    assert_eq!([from, copy.to.0], [5, 6].map(|it| Placement::Remote(contract(it))));
+    assert_eq!([from, copy.to.0], [5, 6].map(|number| Placement::Remote(contract(number))));
     assert_eq!(copy.is_final, is_final);
     harness.end_copy(result)
 }
@@ -42,7 +42,7 @@ fn a_move_starts_on_the_copy_and_keeps_the_original() {
     assert_eq!(asked(&harness.wake()), Some((RequestId(2), 6)));
     sell(&mut harness, 2, 6);
     assert!(options(&confirm(&mut harness, 2)).expects_data);
-    let volumes: Vec<_> = harness.manager.volumes().into_iter().map(|it| (it.name, it.node.0[0])).collect();
+    let volumes: Vec<_> = harness.manager.volumes().into_iter().map(|volume| (volume.name, volume.node.0[0])).collect();
     assert_eq!(volumes, [("data".into(), 6), ("data.old".into(), 5)]);
     // The file allows any provider.
     assert_eq!(requests_in(&update(&mut harness, shop())), ["respond 2"]);
@@ -147,7 +147,7 @@ fn places(harness: &Harness) -> Vec<String> {
         .manager
         .volumes()
         .iter()
-        .map(|it| format!("{} {} {} {}", it.name, it.key, it.workload, it.node.0[0]))
+        .map(|volume| format!("{} {} {} {}", volume.name, volume.key, volume.workload, volume.node.0[0]))
         .collect()
 }
 

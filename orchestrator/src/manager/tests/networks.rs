@@ -24,9 +24,9 @@ fn only_shared_ports_are_announced_until_their_workload_ends() {
     let mut after = |message| {
         harness.handle(Input::Manager(message));
         let names = harness.manager.shared_names();
-        let ports = names.iter().flat_map(|it| it.ports.iter().map(move |port| (it, port)));
+        let ports = names.iter().flat_map(|name| name.ports.iter().map(move |port| (name, port)));
         ports
-            .map(|(it, port)| format!("{} {}:{} {}", it.network, it.name, port.port, port.backends.len()))
+            .map(|(name, port)| format!("{} {}:{} {}", name.network, name.name, port.port, port.backends.len()))
             .collect::<Vec<_>>()
     };
     assert_eq!(after(status(Status::Starting)), ["lab web:80 0"]);
@@ -41,7 +41,7 @@ fn names_of_the_intent_come_before_those_of_a_network() {
     assert_eq!(services.networks, ["ward"]);
     let found = |services: &crate::services::Services, names: &[&str]| -> Vec<String> {
         let names = names.iter().map(|name| NetworkName { name: (*name).to_owned(), ports: Vec::new() });
-        services.clone().with_network_names(names.collect()).network_names.into_iter().map(|it| it.name).collect()
+        services.clone().with_network_names(names.collect()).network_names.into_iter().map(|name| name.name).collect()
     };
     assert_eq!(found(&services, &[]), ["ward"], "the list must not be empty");
     services.services.push(crate::services::ServiceView::new("db".to_owned(), Vec::new()));

@@ -197,7 +197,7 @@ fn stop_order_follows_the_longest_chain_of_dependents_and_tolerates_cycles() {
         harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
         for effect in harness.handle(ready(request, number)) {
             if let Effect::Vfabric(ToVfabric::Deploy { options, .. }) = effect {
-                ranks.push(options.stop_order.map(|it| it.rank));
+                ranks.push(options.stop_order.map(|order| order.rank));
             }
         }
     }

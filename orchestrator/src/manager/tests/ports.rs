@@ -61,7 +61,7 @@ fn name_of_a_replica_leads_to_it_from_its_start_and_that_of_its_workload_to_runn
     let services = harness.manager.services(requests[0]).unwrap().services;
     let behind = |name: &str, protocol| {
         let backends = services.iter().find(|service| service.name == name).unwrap().backends(protocol, 4711)?;
-        Some(backends.iter().map(|it| format!("{}:{}", it.workload, it.port)).collect::<String>())
+        Some(backends.iter().map(|backend| format!("{}:{}", backend.workload, backend.port)).collect::<String>())
     };
     assert_eq!(behind("worker", Protocol::Tcp).unwrap(), "worker-1:4711");
     assert_eq!(behind("worker-2", Protocol::Tcp).unwrap(), "worker-2:4711");
@@ -203,7 +203,7 @@ fn alias_has_the_address_of_its_workload_and_leads_to_unready_replicas_only_with
     }
     let behind = |harness: &Harness| {
         let services = harness.manager.services(RequestId(3)).unwrap().services;
-        let all = |name: &str| services.iter().find(|it| it.name == name).unwrap().all_ports.clone().unwrap();
+        let all = |name: &str| services.iter().find(|service| service.name == name).unwrap().all_ports.clone().unwrap();
         assert_eq!(all("my_db.local"), all("db"));
         all("db").backends.into_iter().map(|backend| backend.workload).collect::<Vec<_>>()
     };

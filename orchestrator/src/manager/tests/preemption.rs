@@ -78,7 +78,9 @@ fn an_intent_stops_preempting_if_one_of_its_replicas_cannot_fit() {
     assert_eq!(refuse(&mut harness, 2, None), ["end standby"]);
     harness.wake();
     let out = send(&mut harness, ToOrchestrator::LookedUp { request: RequestId(3), local: None });
-    assert!(out.iter().any(|it| matches!(it, Effect::Rear(ToRear::Acquire { options, .. }) if !options.stands_by)));
+    assert!(
+        out.iter().any(|effect| matches!(effect, Effect::Rear(ToRear::Acquire { options, .. }) if !options.stands_by))
+    );
 }
 
 #[test]
@@ -162,9 +164,9 @@ fn submit_job(harness: &mut Harness, number: u8, cores: u64) -> Vec<Effect> {
 fn a_turn_reserves_one_machine_where_only_new_intents_preempt() {
     let last_reservation = |out: Vec<Effect>| {
         out.iter()
-            .filter_map(
-                |it| if let Effect::Rear(ToRear::LookUp { options, .. }) = it { options.reservation } else { None },
-            )
+            .filter_map(|effect| {
+                if let Effect::Rear(ToRear::LookUp { options, .. }) = effect { options.reservation } else { None }
+            })
             .next_back()
     };
     let mut harness = Harness::new();

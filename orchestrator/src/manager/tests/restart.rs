@@ -116,7 +116,9 @@ fn open_requests_restart_after_restart() {
 fn the_origin_of_a_replica_is_the_same_after_a_restart_and_unlike_any_others() {
     let origins = |out: &[Effect]| -> Vec<_> {
         out.iter()
-            .filter_map(|e| if let Effect::Rear(ToRear::LookUp { origin, .. }) = e { Some(*origin) } else { None })
+            .filter_map(
+                |effect| if let Effect::Rear(ToRear::LookUp { origin, .. }) = effect { Some(*origin) } else { None },
+            )
             .collect()
     };
     let mut harness = Harness::new();

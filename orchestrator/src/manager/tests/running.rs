@@ -124,7 +124,7 @@ fn repeated_losses_before_first_run_fail_intent() {
             out = harness.wake();
         }
         if let Some(Effect::Rear(ToRear::LookUp { request: next, .. })) =
-            out.iter().find(|e| matches!(e, Effect::Rear(ToRear::LookUp { .. })))
+            out.iter().find(|effect| matches!(effect, Effect::Rear(ToRear::LookUp { .. })))
         {
             request = *next;
         }

@@ -66,7 +66,7 @@ impl Harness {
     /// Returns the local port of the address, and the replicas behind it; `None` if a single replica holds it.
     fn spread(&self) -> Option<(LocalPort, String)> {
         let port = self.manager.spread_ports(&ID).pop()?;
-        Some((port.local, port.backends.into_iter().map(|it| it.workload).collect::<Vec<_>>().join(" ")))
+        Some((port.local, port.backends.into_iter().map(|backend| backend.workload).collect::<Vec<_>>().join(" ")))
     }
 }
 
@@ -151,7 +151,7 @@ fn only_ready_replicas_get_connections_and_old_ones_until_they_are_replaced() {
     changed.workloads[0].workload.ports[0].port = 81;
     harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent: changed });
     let old = harness.manager.spread_ports(&ID).remove(0).backends;
-    assert_eq!(old.iter().map(|it| (&*it.workload, it.port)).collect::<Vec<_>>(), [("web-3", 80)]);
+    assert_eq!(old.iter().map(|endpoint| (&*endpoint.workload, endpoint.port)).collect::<Vec<_>>(), [("web-3", 80)]);
 }
 
 #[test]
@@ -218,7 +218,7 @@ fn address_passes_to_a_new_single_replica_only_when_that_is_ready() {
     harness.scale("web", 1);
     harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
     harness.handle(ready(request, 3));
-    let claim = |it: &Manager| (it.local_port(request, "http"), it.replicas_with(&ID, "web", request));
+    let claim = |manager: &Manager| (manager.local_port(request, "http"), manager.replicas_with(&ID, "web", request));
     assert_eq!(claim(&harness.manager), (LocalPort::Chosen(5000), None));
     assert_eq!(harness.spread().unwrap().1, "web-1");
     let out = harness.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Running }));

@@ -96,7 +96,8 @@ fn an_intent_has_the_most_urgent_state_of_its_replicas() {
     harness.report(requests[1], backing_off(Cause::Crashed, &"é\n".repeat(1000)));
     let view = harness.view();
     let (condition, _, problem) = harness.says();
-    let replicas: Vec<_> = view.workloads.iter().map(|it| (&*it.component, it.standing.condition)).collect();
+    let replicas: Vec<_> =
+        view.workloads.iter().map(|workload| (&*workload.component, workload.standing.condition)).collect();
     assert_eq!(replicas, [("web", Condition::Running), ("web", Condition::Restarting)]);
     assert_eq!(condition, Condition::Restarting);
     assert!(problem.len() < 300, "{problem}");

@@ -39,15 +39,15 @@ fn a_stop_survives_a_restart_and_leads_back_to_volumes_and_files() {
 fn one_service_of_a_shared_pod_stops_alone() {
     let mut harness = at_engine(application(&[(&["db", "backup"], &["data"])]));
     control(&mut harness, UserCommand::Stop(vec!["db".into()]));
-    let deployed = confirm(&mut harness, 1).into_iter().find_map(|it| {
-        if let Effect::Vfabric(ToVfabric::Deploy { workload, .. }) = it {
+    let deployed = confirm(&mut harness, 1).into_iter().find_map(|effect| {
+        if let Effect::Vfabric(ToVfabric::Deploy { workload, .. }) = effect {
             Some(workload.original().clone())
         } else {
             None
         }
     });
     let Some(Image::Pod(text)) = deployed else { panic!("expected a pod") };
-    assert!(Pod::from_json(&text).unwrap().all_containers().map(|it| &it.name).eq(["backup"]));
+    assert!(Pod::from_json(&text).unwrap().all_containers().map(|container| &container.name).eq(["backup"]));
 }
 
 #[test]

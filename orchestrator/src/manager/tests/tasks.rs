@@ -117,8 +117,9 @@ impl Batch {
 
     /// Returns what stays of each closed slot.
     fn kept(&self) -> Vec<Keep> {
-        let keep =
-            |it: &Effect| if let Effect::Vfabric(ToVfabric::Undeploy { keep, .. }) = it { Some(*keep) } else { None };
+        let keep = |effect: &Effect| {
+            if let Effect::Vfabric(ToVfabric::Undeploy { keep, .. }) = effect { Some(*keep) } else { None }
+        };
         self.effects.iter().filter_map(keep).collect()
     }
 
@@ -274,7 +275,8 @@ fn fail_pull(batch: &mut Batch, seconds: u64) {
 fn slot_that_cannot_start_is_deleted_before_its_contract_ends() {
     let mut batch = Batch::with("count: 1", |batch, _| batch.status = Status::Starting);
     (1..=3).for_each(|seconds| fail_pull(&mut batch, seconds));
-    let is_released = |batch: &Batch| batch.effects.iter().any(|it| matches!(it, Effect::Rear(ToRear::Release { .. })));
+    let is_released =
+        |batch: &Batch| batch.effects.iter().any(|effect| matches!(effect, Effect::Rear(ToRear::Release { .. })));
     assert_eq!((batch.kept(), batch.slots.len()), (vec![data::DELETED], 2));
     assert!(!is_released(&batch));
     batch.handle(Input::Manager(ToOrchestrator::Undeployed { request: batch.slots[0], is_confirmed: true }));

@@ -14,7 +14,7 @@ use crate::{
 pub(super) fn application(workloads: &[(&[&str], &[&str])]) -> Intent {
     let component = |(services, volumes): &(&[&str], &[&str])| {
         let mut component = database().workloads.remove(0);
-        let names = volumes.iter().map(|it| it.split_once('=').unwrap_or((it, it)));
+        let names = volumes.iter().map(|volume| volume.split_once('=').unwrap_or((volume, volume)));
         component.volume_names = names.map(|(key, name)| (key.into(), name.into())).collect();
         let keys = || component.volume_names.keys();
         let mount = |key: &String| Mount { volume: key.clone(), path: format!("/{key}"), ..Mount::default() };
@@ -230,8 +230,8 @@ fn readers_are_told_when_they_lose_sight_of_written_files() {
         pod.containers[0].mounts[0].read_only = true;
     }
     update(&mut harness, readers);
-    let notes = harness.view().workloads.into_iter().flat_map(|it| it.notes);
-    assert_eq!(notes.filter(|it| it.contains("'./site' is now mounted read-only")).count(), 2);
+    let notes = harness.view().workloads.into_iter().flat_map(|workload| workload.notes);
+    assert_eq!(notes.filter(|note| note.contains("'./site' is now mounted read-only")).count(), 2);
 }
 
 #[test]
@@ -245,5 +245,5 @@ fn a_renamed_service_is_recognised_by_its_folders() {
 fn the_owner_is_told_of_a_volume_that_another_one_replaces() {
     let mut harness = at_engine(shop());
     update(&mut harness, application(&[(&["db"], &["store"])]));
-    assert!(harness.view().workloads[0].notes.iter().any(|it| it.contains("no longer mounts 'data'")));
+    assert!(harness.view().workloads[0].notes.iter().any(|note| note.contains("no longer mounts 'data'")));
 }

@@ -173,12 +173,15 @@ fn changes_that_endanger_the_data_are_refused_with_their_obstacle() {
     }
     type Edit = fn(&mut Intent);
     let edits: [(Edit, &str); 6] = [
-        (|it| it.workloads[0].replicas = 2, "Keep the number of replicas at 1"),
-        (|it| it.workloads[0].workload.restart = Restart::Never, "it is a job"),
-        (|it| it.place.domains = vec!["elsewhere".into()], "another provider"),
-        (|it| pod_of(it).volumes[0].source = VolumeSource::Kept { size: 2 }, "changing its persistent volumes"),
-        (|it| pod_of(it).volumes.insert(0, scratch()), "changing its persistent volumes"),
-        (|it| pod_of(it).containers[0].mounts[0].sub_path = Some("new".into()), "changing its persistent volumes"),
+        (|intent| intent.workloads[0].replicas = 2, "Keep the number of replicas at 1"),
+        (|intent| intent.workloads[0].workload.restart = Restart::Never, "it is a job"),
+        (|intent| intent.place.domains = vec!["elsewhere".into()], "another provider"),
+        (|intent| pod_of(intent).volumes[0].source = VolumeSource::Kept { size: 2 }, "changing its persistent volumes"),
+        (|intent| pod_of(intent).volumes.insert(0, scratch()), "changing its persistent volumes"),
+        (
+            |intent| pod_of(intent).containers[0].mounts[0].sub_path = Some("new".into()),
+            "changing its persistent volumes",
+        ),
     ];
     let refuses = |harness: &mut Harness, intent, obstacle: &str| {
         let out = change(harness, intent);

@@ -19,7 +19,9 @@ pub(super) fn refuse(harness: &mut Harness, requests: &[RequestId]) -> Vec<Strin
 
 pub(super) fn looked_up(out: &[Effect]) -> Vec<RequestId> {
     out.iter()
-        .filter_map(|e| if let Effect::Rear(ToRear::LookUp { request, .. }) = e { Some(*request) } else { None })
+        .filter_map(
+            |effect| if let Effect::Rear(ToRear::LookUp { request, .. }) = effect { Some(*request) } else { None },
+        )
         .collect()
 }
 
@@ -34,7 +36,7 @@ fn lost_replicas_of_different_sizes_pause_between_their_searches() {
     let mut harness = Harness::new();
     let mut intent = intent(&[("web", 1), ("db", 1)]);
     intent.workloads[1].workload.resources.cpu = kernel::Quantity::units(2);
-    intent.workloads.iter_mut().for_each(|it| it.workload.restart = rear_proto::workload::Restart::Always);
+    intent.workloads.iter_mut().for_each(|workload| workload.workload.restart = rear_proto::workload::Restart::Always);
     let placed = harness.submit_intent(intent);
     for (&request, id) in placed.iter().zip(1..) {
         harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: Some(AllocationId([id; 16])) }));
@@ -42,11 +44,11 @@ fn lost_replicas_of_different_sizes_pause_between_their_searches() {
     for &request in &placed {
         harness.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Running }));
     }
-    let mut searches: Vec<_> = placed.iter().flat_map(|it| looked_up(&harness.handle(ended(*it)))).collect();
+    let mut searches: Vec<_> = placed.iter().flat_map(|request| looked_up(&harness.handle(ended(*request)))).collect();
     searches.extend((searches.len()..2).flat_map(|_| looked_up(&harness.wake())));
     assert_eq!(searches.len(), 2);
     let next = refuse(&mut harness, &searches);
-    assert!(!next.iter().any(|it| it.starts_with("look up")), "{next:?}");
+    assert!(!next.iter().any(|line| line.starts_with("look up")), "{next:?}");
 }
 
 #[test]

@@ -84,7 +84,7 @@ fn a_move_takes_the_file_along_if_it_is_saved() {
         release(&mut harness, 1);
         sell(&mut harness, 3, 5);
         harness.end_copy(Ok(()));
-        let nodes: Vec<_> = harness.manager.volumes().iter().map(|it| it.node.0[0]).collect();
+        let nodes: Vec<_> = harness.manager.volumes().iter().map(|volume| volume.node.0[0]).collect();
         assert_eq!(nodes, if is_saved { &[6, 5][..] } else { &[] });
         assert_eq!(harness.manager.needs(&ID)[0].tie.is_some(), is_saved);
     }
@@ -113,7 +113,7 @@ fn a_stopped_service_without_volumes_does_not_ask_its_old_provider_after_a_move(
 fn the_owner_is_told_of_a_file_that_was_saved_after_its_mount_changed() {
     let mut harness = unsaved();
     let is_told =
-        |harness: &Harness| harness.view().workloads[0].notes.iter().any(|it| it.contains("no longer mounts"));
+        |harness: &Harness| harness.view().workloads[0].notes.iter().any(|note| note.contains("no longer mounts"));
     save(&mut harness);
     assert!(!is_told(&harness));
     send(&mut harness, ToOrchestrator::VolumeUse { request: RequestId(1), used: [("old.file".into(), 9)].into() });

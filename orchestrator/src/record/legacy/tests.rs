@@ -21,9 +21,12 @@ fn restore_with(
 fn a_record_with_an_unreadable_image_is_an_error() {
     let pod = || stored::Image::Pod(r#"{"containers": ["#.to_owned());
     for (restored, why) in [
-        (restore_with(|it| &mut it.intent.workloads[0], pod()), "the pod 'web' is unreadable"),
-        (restore_with(|it| &mut it.scheduled.schedules[0].workloads[0], pod()), "the pod 'web' is unreadable"),
-        (restore_with(|it| &mut it.intent.workloads[0], stored::Image::Capacity), "the workload 'web' has no image"),
+        (restore_with(|record| &mut record.intent.workloads[0], pod()), "the pod 'web' is unreadable"),
+        (restore_with(|record| &mut record.scheduled.schedules[0].workloads[0], pod()), "the pod 'web' is unreadable"),
+        (
+            restore_with(|record| &mut record.intent.workloads[0], stored::Image::Capacity),
+            "the workload 'web' has no image",
+        ),
     ] {
         let error = restored.unwrap_err();
         assert!(error.contains(why), "{error}");
@@ -34,7 +37,7 @@ fn a_record_with_an_unreadable_image_is_an_error() {
 fn a_stored_pod_that_fails_the_present_checks_is_read_whole() {
     let text = r#"{"containers": [{"name": "twin", "image": "nginx"}, {"name": "twin", "image": "nginx"}]}"#;
     assert!(Pod::from_json(text).is_err());
-    let record = restore_with(|it| &mut it.intent.workloads[0], stored::Image::Pod(text.to_owned())).unwrap();
+    let record = restore_with(|record| &mut record.intent.workloads[0], stored::Image::Pod(text.to_owned())).unwrap();
     assert!(matches!(&record.intent.workloads[0].workload.image, Image::Pod(pod) if pod.containers.len() == 2));
 }
 

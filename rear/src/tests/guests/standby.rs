@@ -88,7 +88,7 @@ fn one_place_rotates_among_three_borrowers() {
         if n.finish_task(holder).contains("Turn") {
             n.leave(holder, None);
         }
-        for domain in [MIRA, CARLA, DAN].into_iter().filter(|it| *it != holder) {
+        for domain in [MIRA, CARLA, DAN].into_iter().filter(|other| *other != holder) {
             if n.order_as(domain, domain, cores("4")) == GRANTED {
                 n.start_slot(domain, domain, cores("4"));
                 holders.push(domain);
@@ -140,7 +140,9 @@ fn an_owners_workload_may_grow_into_the_room_of_guests() {
     for (selector, expected) in [("cpu>=4", "Holding"), ("cpu>=5", "Failed(Unavailable)")] {
         let mut n = lent(&["3"]);
         check(&n.handle(look_up(1, "cpu>=1")), "LookedUp(here)");
-        let on = rear_proto::local::Placement::Local(n.manager.living().find(|it| it.is_local()).unwrap().id);
+        let on = rear_proto::local::Placement::Local(
+            n.manager.living().find(|allocation| allocation.is_local()).unwrap().id,
+        );
         let selector = selector.parse().unwrap();
         assert_eq!(n.tell(ToRear::Probe { request: request(2), on, selector, term: NOTICE, ceiling: None }), expected);
     }

@@ -15,7 +15,7 @@ pub(crate) fn answer(run: Option<Arc<Run>>, request: PodRequest) -> Answer {
         return Ok(text_answer(503, "the workload isn't running: run `tombolo intents show` to see why"));
     };
     let member =
-        |name: &str| run.members.iter().find(|it| it.container.name == name).cloned().ok_or(CallError::Invalid);
+        |name: &str| run.members.iter().find(|member| member.container.name == name).cloned().ok_or(CallError::Invalid);
     match request {
         PodRequest::Restart(name) => {
             if run.workload.spec.pod.init_containers.iter().any(|init| init.name == name && !init.sidecar) {

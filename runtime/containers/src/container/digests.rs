@@ -62,7 +62,7 @@ fn digest(
 ) -> Result<String, String> {
     let pod = &spec.pod;
     let limits = limits(spec, container);
-    let mounted = pod.volumes.iter().filter(|volume| container.mounts.iter().any(|it| it.volume == volume.name));
+    let mounted = pod.volumes.iter().filter(|volume| container.mounts.iter().any(|mount| mount.volume == volume.name));
     let sources = mounted.map(|volume| match volume.source {
         VolumeSource::Empty { memory: true, size } => json!(memory_of(spec, size)),
         VolumeSource::Empty { memory: false, .. } | VolumeSource::Kept { .. } => json!("disk"),
@@ -72,7 +72,8 @@ fn digest(
             json!(libraries.get(&volume.name).and_then(|path| Some(path.canonicalize().ok()?.display().to_string())))
         }
     });
-    let mounts = container.mounts.iter().map(|it| json!([it.volume, it.path, it.sub_path, it.read_only]));
+    let mounts =
+        container.mounts.iter().map(|mount| json!([mount.volume, mount.path, mount.sub_path, mount.read_only]));
     let settings = json!([
         [container.name, container.image, container.command, container.args, container.working_dir],
         [container.user, container.group, container.user_name, container.drop_capabilities, container.add_capabilities],

@@ -73,5 +73,6 @@ impl Workload {
 
 fn is_stop(event: &EventMessage) -> bool {
     let signal = event.actor.as_ref().and_then(|actor| actor.attributes.as_ref()?.get("signal"));
-    matches!(event.action.as_deref(), Some("kill" | "stop")) && signal.is_none_or(|it| !NO_STOPS.contains(&&**it))
+    matches!(event.action.as_deref(), Some("kill" | "stop"))
+        && signal.is_none_or(|signal| !NO_STOPS.contains(&&**signal))
 }

@@ -147,7 +147,9 @@ impl Probed<'_> {
     ) -> Result<(), String> {
         let checked = async {
             match &probe.check {
-                Check::Tcp { port } => sockets::dial(self.folder, *port).await.map(drop).map_err(|it| it.to_string()),
+                Check::Tcp { port } => {
+                    sockets::dial(self.folder, *port).await.map(drop).map_err(|error| error.to_string())
+                }
                 Check::Http { port, path, tls, headers } => {
                     let stream = self.connect(*port, *tls).await.map_err(|error| error.to_string())?;
                     http(stream, path, headers).await

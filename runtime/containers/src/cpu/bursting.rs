@@ -44,7 +44,7 @@ struct Tracked {
 impl Workload {
     /// Returns whether a container's quota is set here.
     pub(crate) fn is_burstable(&self, member: &Member) -> bool {
-        let position = self.spec.pod.all_containers().position(|it| it.name == member.container.name);
+        let position = self.spec.pod.all_containers().position(|container| container.name == member.container.name);
         position.is_some_and(|position| self.data.options().burstable.contains(position))
             && self.engine.can_reweigh(self.spec.oci_runtime.as_deref())
     }
@@ -72,19 +72,19 @@ pub(crate) async fn run(engine: Arc<Engine>, runs: Arc<CurrentRuns>) {
         let elapsed = now() - measured_at;
         if elapsed >= MEASURE_INTERVAL {
             measured_at += elapsed;
-            join_all(all.iter_mut().map(|(name, it)| it.measure(&engine, name, elapsed))).await;
+            join_all(all.iter_mut().map(|(name, container)| container.measure(&engine, name, elapsed))).await;
         }
-        let running: Vec<_> = all.iter_mut().filter(|(_, it)| it.cpu_time.is_some()).collect();
-        let demands: Vec<_> = running.iter().map(|(_, it)| it.demand).collect();
+        let running: Vec<_> = all.iter_mut().filter(|(_, container)| container.cpu_time.is_some()).collect();
+        let demands: Vec<_> = running.iter().map(|(_, container)| container.demand).collect();
         let mut wanted: Vec<_> = running.into_iter().zip(divide(&demands, engine.profile().processors.all())).collect();
-        wanted.retain(|((_, it), quota)| it.quota != Some(*quota));
-        let is_urgent = has_changed || wanted.iter().any(|((_, it), quota)| it.needs(*quota));
+        wanted.retain(|((_, container), quota)| container.quota != Some(*quota));
+        let is_urgent = has_changed || wanted.iter().any(|((_, container), quota)| container.needs(*quota));
         if wanted.is_empty() || !is_urgent && now() - applied_at < SETTLE_INTERVAL {
             continue;
         }
         applied_at = now();
         // Lowering comes first, so that the sum stays within the limit.
-        wanted.sort_by_key(|((_, it), quota)| it.quota.is_some_and(|present| present < *quota));
+        wanted.sort_by_key(|((_, container), quota)| container.quota.is_some_and(|present| present < *quota));
         for ((name, container), quota) in wanted {
             let result = engine.set_quota(name, quota).await;
             container.quota = result.is_ok().then_some(quota);
@@ -117,7 +117,7 @@ async fn track(engine: &Engine, runs: &CurrentRuns, all: &mut BTreeMap<String, T
         }
     }
     // A container that is stopping still uses its quota.
-    all.extend(before.into_iter().filter(|(_, it)| it.cpu_time.is_some()));
+    all.extend(before.into_iter().filter(|(_, container)| container.cpu_time.is_some()));
     has_changed
 }
 
@@ -141,8 +141,9 @@ impl Tracked {
         let spent = total.zip(self.cpu_time).map_or(0, |(total, before)| total.saturating_sub(before));
         self.demand.used = u64::try_from(u128::from(spent) / elapsed.as_micros()).unwrap_or_default();
         self.cpu_time = total;
-        let has_stopped =
-            |found: Option<ContainerInspectResponse>| found.and_then(|it| it.state?.running) != Some(true);
+        let has_stopped = |found: Option<ContainerInspectResponse>| {
+            found.and_then(|container| container.state?.running) != Some(true)
+        };
         self.has_ended = total.is_none() && engine.find(name).await.is_ok_and(has_stopped);
     }
 

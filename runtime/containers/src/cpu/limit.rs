@@ -67,8 +67,11 @@ mod tests {
     fn only_small_containers_of_docker_with_runc_start_with_more_than_their_limit() {
         let limits = |cpu_millis| Limits { cpu_millis, memory_bytes: 0, storage_bytes: 0, wall: None };
         let docker = engine("docker-init", "runc");
-        assert_eq!([1, 499, 500, 9000].map(|it| docker.limit(limits(it))), [10, 499, 500, 2000]);
-        assert_eq!([1, 499, 500, 9000].map(|it| docker.limit_at_start(limits(it), None)), [1000, 1000, 500, 2000]);
+        assert_eq!([1, 499, 500, 9000].map(|millicores| docker.limit(limits(millicores))), [10, 499, 500, 2000]);
+        assert_eq!(
+            [1, 499, 500, 9000].map(|millicores| docker.limit_at_start(limits(millicores), None)),
+            [1000, 1000, 500, 2000]
+        );
         assert_eq!(docker.limit_at_start(limits(100), Some("runsc")), 100);
         for other in [engine("docker-init", "runsc"), engine("", "runc"), engine("", "crun")] {
             assert_eq!(other.limit_at_start(limits(100), None), 100, "{other:?}");

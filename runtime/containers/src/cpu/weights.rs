@@ -89,8 +89,7 @@ impl Engine {
             let change = ContainerUpdateBody { cpu_shares, blkio_weight, ..ContainerUpdateBody::default() };
             return self.docker.update_container(name, change).await;
         }
-        let change =
-            json!({ "cpu": { "shares": cpu_shares }, "blockIO": blkio_weight.map(|it| json!({ "weight": it })) });
+        let change = json!({ "cpu": { "shares": cpu_shares }, "blockIO": blkio_weight.map(|weight| json!({ "weight": weight })) });
         // Podman 4 has this call only in its own API.
         self.call_podman(Method::POST, &format!("containers/{name}/update"), change.to_string()).await.map(drop)
     }
@@ -103,6 +102,6 @@ mod tests {
     #[test]
     fn guests_share_one_weight_by_their_part_of_the_machine() {
         assert_eq!([0, 100, 1000, 2000, 9000].map(|cpu| Weight::Low.shares(cpu, 2)), [32, 32, 32, 64, 64]);
-        assert_eq!([Weight::Low, Weight::Fair, Weight::Full].map(|it| it.shares(1000, 128)), [2, 8, 1024]);
+        assert_eq!([Weight::Low, Weight::Fair, Weight::Full].map(|weight| weight.shares(1000, 128)), [2, 8, 1024]);
     }
 }

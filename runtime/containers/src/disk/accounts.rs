@@ -161,18 +161,21 @@ impl Accounts {
     pub(crate) fn verdict(&self, id: &str, is_pressing: bool) -> Option<Excess> {
         let own = self.0.get(id)?;
         let is_meant = |found: Option<(&String, &Account)>| found.is_some_and(|(other, _)| other == id);
-        let sharing = self
-            .of_contract(id)
-            .filter(|(_, it)| it.runs && it.overdraft.is_none() && it.request == 0 && it.beyond_request() > 0);
-        let filling =
-            self.0.iter().filter(|(_, it)| it.runs && (it.beyond_request() > 0 || it.recent_growth() >= NOTABLE));
+        let sharing = self.of_contract(id).filter(|(_, account)| {
+            account.runs && account.overdraft.is_none() && account.request == 0 && account.beyond_request() > 0
+        });
+        let filling = self.0.iter().filter(|(_, account)| {
+            account.runs && (account.beyond_request() > 0 || account.recent_growth() >= NOTABLE)
+        });
         if own.bytes > own.overdraft.map_or(own.limit(0), |overdraft| overdraft.ceiling) {
             Some(Excess::Own(own.limit(0)))
         } else if own.bytes > self.limit_beside_others(id, own)
-            && is_meant(sharing.max_by_key(|(_, it)| (it.grows, it.bytes)))
+            && is_meant(sharing.max_by_key(|(_, account)| (account.grows, account.bytes)))
         {
             Some(Excess::Contract(own.storage))
-        } else if is_pressing && is_meant(filling.max_by_key(|(_, it)| (it.beyond_request(), it.recent_growth()))) {
+        } else if is_pressing
+            && is_meant(filling.max_by_key(|(_, account)| (account.beyond_request(), account.recent_growth())))
+        {
             Some(Excess::Floor)
         } else {
             None
@@ -180,7 +183,7 @@ impl Accounts {
     }
 
     fn limit_beside_others(&self, id: &str, own: &Account) -> u64 {
-        let others = self.of_contract(id).filter(|(other, _)| *other != id).map(|(_, it)| it.charge());
+        let others = self.of_contract(id).filter(|(other, _)| *other != id).map(|(_, account)| account.charge());
         own.limit(others.fold(0, u64::saturating_add))
     }
 

@@ -161,7 +161,7 @@ impl Budgets {
     }
 
     fn pods_of(&self, budget: Key) -> impl Iterator<Item = &Pod> {
-        self.pods.values().filter(move |pod| pod.budget.is_some_and(|it| it.id == budget))
+        self.pods.values().filter(move |pod| pod.budget.is_some_and(|own| own.id == budget))
     }
 
     fn change(&mut self, id: &str, change: impl FnOnce(&mut Pod)) {

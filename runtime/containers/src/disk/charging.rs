@@ -104,7 +104,7 @@ impl Workload {
     /// Completes when a pod that its limit has stopped may have room again.
     pub(crate) async fn until_budget_grows(&self) {
         let room = |options: &driver::data::DataOptions| {
-            options.budget.map_or(u64::MAX, |it| it.limit.saturating_sub(it.stopped))
+            options.budget.map_or(u64::MAX, |budget| budget.limit.saturating_sub(budget.stopped))
         };
         let before = room(&self.data.options());
         let is_blocked = self.engine.disk.budgets().is_blocked(&self.spec.id);

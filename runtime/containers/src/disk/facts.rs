@@ -71,9 +71,14 @@ impl EngineFacts {
         let is_rootless =
             is_users_podman || info.security_options.iter().flatten().any(|option| option.contains("name=rootless"));
         let is_overlay = matches!(info.driver.as_deref(), Some("overlay" | "overlay2"));
-        let uses_containerd = info.driver_status.iter().flatten().flatten().any(|it| it.starts_with("io.containerd."));
+        let uses_containerd =
+            info.driver_status.iter().flatten().flatten().any(|status| status.starts_with("io.containerd."));
         let has_quotas = is_overlay && !is_rootless && has_project_quotas(&folder, mounts);
-        let version = info.server_version.iter().flat_map(|it| it.split('.')).map_while(|it| it.parse::<u32>().ok());
+        let version = info
+            .server_version
+            .iter()
+            .flat_map(|version| version.split('.'))
+            .map_while(|part| part.parse::<u32>().ok());
         let runtime = Path::new(info.default_runtime.as_deref().unwrap_or_default());
         Self {
             folder,

@@ -74,7 +74,7 @@ impl Engine {
         let mut found = Footprint { socket, images: self.own_images().await?, ..Footprint::default() };
         let pods = self.pods().await?;
         let mut folders = std::fs::read_dir(&self.folder).into_iter().flatten().flatten();
-        found.is_missing = pods.is_empty() && folders.any(|it| it.path().join(DIGEST).exists());
+        found.is_missing = pods.is_empty() && folders.any(|folder| folder.path().join(DIGEST).exists());
         for (id, parts) in pods {
             for name in parts.members.iter().chain(&parts.namespace) {
                 found.other_folder = self.other_folder(&id, name).await?.or(found.other_folder);
@@ -94,8 +94,8 @@ impl Engine {
         };
         let sources = mounts.iter().filter_map(|mount| mount.source.as_deref()).map(Path::new);
         let mut folders =
-            sources.filter_map(|source| source.ancestors().find(|it| it.ends_with(self.name(id)))?.parent());
-        Ok(folders.find(|it| *it != self.folder && it.try_exists().unwrap_or(true)).map(Path::to_owned))
+            sources.filter_map(|source| source.ancestors().find(|folder| folder.ends_with(self.name(id)))?.parent());
+        Ok(folders.find(|folder| *folder != self.folder && folder.try_exists().unwrap_or(true)).map(Path::to_owned))
     }
 
     /// Returns the names that still mean a pulled image, and the ids of pulled images that have no name.
@@ -110,7 +110,7 @@ impl Engine {
                     .docker
                     .inspect_image(&id)
                     .await
-                    .is_ok_and(|it| it.repo_tags.unwrap_or_default().is_empty())
+                    .is_ok_and(|image| image.repo_tags.unwrap_or_default().is_empty())
                 {
                     own.push(id);
                 }

@@ -51,7 +51,7 @@ impl Claims {
         let is_leftover = |id: &String, parts: &mut Parts| {
             contract(id) != contract(&spec.id)
                 && !claims.contains_key(id)
-                && parts.gpus.iter().any(|it| spec.place.devices.contains(it))
+                && parts.gpus.iter().any(|gpu| spec.place.devices.contains(gpu))
         };
         let leftovers: Vec<_> = pods.extract_if(.., is_leftover).collect();
         for (id, parts) in leftovers {
@@ -62,7 +62,9 @@ impl Claims {
             choose(&spec.place.devices, &before, &taken, count)
         };
         // A stopped pod that only keeps its files gives way if there are no other devices.
-        let Some(devices) = beside(|_| true).or_else(|| beside(|it| !it.keeps_files || !it.running.is_empty())) else {
+        let Some(devices) =
+            beside(|_| true).or_else(|| beside(|claim| !claim.keeps_files || !claim.running.is_empty()))
+        else {
             return Err(Ended::Failure(Reason::new(Cause::NotStarted, "another workload is still using the GPU")));
         };
         claims.insert(spec.id.clone(), devices.clone());

@@ -78,7 +78,7 @@ impl GpuWatch {
         // Running containers need neither the files nor the engine's list.
         let is_doubtful = survey.problems.iter().any(|problem| !matches!(problem, Problem::NoCdiFile(_)));
         self.latest.retain(|known| {
-            is_doubtful && !survey.devices.iter().any(|it| it.is_among(std::slice::from_ref(&known.name)))
+            is_doubtful && !survey.devices.iter().any(|device| device.is_among(std::slice::from_ref(&known.name)))
         });
         let unchecked: Vec<_> =
             self.latest.iter().map(|known| Device { fault: Some(Fault::Unchecked), ..known.clone() }).collect();

@@ -53,7 +53,8 @@ mod tests {
 
     fn access(customer: u8, submission: Option<u8>) -> RegistryAccess {
         let mut access = RegistryAccess::default();
-        (access.customer, access.submission) = (Some(NodeId([customer; 32])), submission.map(|it| Key([it; 16])));
+        (access.customer, access.submission) =
+            (Some(NodeId([customer; 32])), submission.map(|submission| Key([submission; 16])));
         access
     }
 

@@ -47,8 +47,8 @@ pub(crate) type List = BTreeMap<String, Pulled>;
 /// If it has another content, whose words must not be taken for images to remove.
 pub(crate) fn parse(bytes: &[u8]) -> Result<List, &'static str> {
     let is_name =
-        |word: &str| !word.is_empty() && word.chars().all(|it| it.is_ascii_alphanumeric() || "._-/:@".contains(it));
-    let is_id = |word: &str| word.trim_start_matches("sha256:").chars().all(|it| it.is_ascii_hexdigit());
+        |word: &str| !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "._-/:@".contains(c));
+    let is_id = |word: &str| word.trim_start_matches("sha256:").chars().all(|c| c.is_ascii_hexdigit());
     let list = str::from_utf8(bytes).ok().map(read);
     let is_valid =
         |list: &List| list.iter().all(|(image, known)| is_name(image) && known.ids.iter().all(|id| is_id(id)));
@@ -98,13 +98,13 @@ pub(crate) fn write(list: &List) -> String {
 pub(super) fn permits(list: &List, id: &str, customer: Option<&str>) -> bool {
     let mut entries = list.values().filter(|known| known.ids.contains(id)).peekable();
     entries.peek().is_none()
-        || entries.any(|it| it.owners.is_empty() || customer.is_some_and(|name| it.owners.contains(name)))
+        || entries.any(|entry| entry.owners.is_empty() || customer.is_some_and(|name| entry.owners.contains(name)))
 }
 
 /// Starts the time of images that have lost their last workload, and returns whether there were some.
 pub(super) fn mark_unused(list: &mut List, now: u64) -> bool {
     // The clock may have been set back.
-    let new = list.values_mut().filter(|it| it.users == 0 && it.unused_since.is_none_or(|since| since > now));
+    let new = list.values_mut().filter(|entry| entry.users == 0 && entry.unused_since.is_none_or(|since| since > now));
     let mut has_changed = false;
     for known in new {
         (known.unused_since, has_changed) = (Some(now), true);
@@ -115,7 +115,8 @@ pub(super) fn mark_unused(list: &mut List, now: u64) -> bool {
 /// Returns all images without a workload, the oldest first.
 pub(crate) fn unused(list: &List) -> Vec<String> {
     let unused = list.iter().filter(|(_, known)| known.users == 0);
-    let oldest_first: BTreeSet<_> = unused.map(|(image, it)| (it.unused_since.unwrap_or(u64::MAX), image)).collect();
+    let oldest_first: BTreeSet<_> =
+        unused.map(|(image, entry)| (entry.unused_since.unwrap_or(u64::MAX), image)).collect();
     oldest_first.into_iter().map(|(_, image)| image.clone()).collect()
 }
 
@@ -174,7 +175,10 @@ mod tests {
     #[test]
     fn private_image_is_only_for_its_owners_also_after_a_restart() {
         let list = parse(write(&read("private sha256:1 owner=ann\npublic sha256:2\n")).as_bytes()).unwrap();
-        assert_eq!([Some("ann"), Some("bob"), None].map(|it| permits(&list, "sha256:1", it)), [true, false, false]);
+        assert_eq!(
+            [Some("ann"), Some("bob"), None].map(|customer| permits(&list, "sha256:1", customer)),
+            [true, false, false]
+        );
         assert!(permits(&list, "sha256:2", None));
         assert!(permits(&list, "sha256:3", None));
     }

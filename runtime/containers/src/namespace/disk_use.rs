@@ -21,7 +21,9 @@ pub(crate) fn measure(mut folders: Vec<PathBuf>) -> u64 {
     let mut bytes = 0_u64;
     let mut seen = 0;
     let mut linked = BTreeSet::new();
-    let is_xfs = folders.iter().any(|folder| rustix::fs::statfs(folder).is_ok_and(|it| i128::from(it.f_type) == XFS));
+    let is_xfs = folders
+        .iter()
+        .any(|folder| rustix::fs::statfs(folder).is_ok_and(|statistics| i128::from(statistics.f_type) == XFS));
     while let Some(folder) = folders.pop() {
         let entries = match fs::read_dir(folder) {
             Ok(entries) => entries,

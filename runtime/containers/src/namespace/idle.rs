@@ -50,7 +50,7 @@ mod tests {
             return true;
         }
         let run = |command: &[&str]| Command::new("unshare").arg("-rn").args(command).env("IS_ISOLATED", "1").output();
-        if run(&["true"]).is_ok_and(|it| it.status.success()) {
+        if run(&["true"]).is_ok_and(|output| output.status.success()) {
             let output =
                 run(&[env::current_exe().unwrap().to_str().unwrap(), thread::current().name().unwrap()]).unwrap();
             assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");

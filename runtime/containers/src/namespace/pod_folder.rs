@@ -65,7 +65,7 @@ fn clear_obstacles(folder: &Path) -> io::Result<()> {
 fn obstacles(folder: &Path) -> impl Iterator<Item = fs::DirEntry> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     entries.filter(|entry| {
-        entry.file_type().is_ok_and(|it| it.is_dir() || it.is_socket() != (entry.file_name() == SOCKET))
+        entry.file_type().is_ok_and(|kind| kind.is_dir() || kind.is_socket() != (entry.file_name() == SOCKET))
     })
 }
 

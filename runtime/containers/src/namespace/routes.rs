@@ -36,8 +36,10 @@ impl Routes {
             return Err(io::Error::other("the pod has no address left for a direct route to another pod"));
         }
         self.0.insert(route.address, (route.clone(), server));
-        let arriving =
-            self.0.values().filter_map(|(it, server)| Some((it.address, SocketAddrV4::new((*server)?, it.port))));
+        let arriving = self
+            .0
+            .values()
+            .filter_map(|(route, server)| Some((route.address, SocketAddrV4::new((*server)?, route.port))));
         // The link is down until its filter is in place.
         rules::admit(&arriving.collect::<Vec<_>>())?;
         links::add_route(&route.link, route.address)

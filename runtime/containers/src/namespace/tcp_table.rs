@@ -34,12 +34,16 @@ impl TcpTable {
     /// Returns whether a socket accepts connections to an address.
     pub(super) fn listens(&self, at: SocketAddrV4) -> bool {
         let addresses = [at, SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, at.port())];
-        self.0.iter().any(|it| it.state == LISTEN && addresses.contains(&it.local))
+        self.0.iter().any(|socket| socket.state == LISTEN && addresses.contains(&socket.local))
     }
 
     /// Returns the local and remote address of each open connection.
     pub(super) fn connections(&self) -> Vec<(SocketAddrV4, SocketAddrV4)> {
-        self.0.iter().filter(|it| OPEN.contains(&it.state)).map(|it| (it.local, it.remote)).collect()
+        self.0
+            .iter()
+            .filter(|socket| OPEN.contains(&socket.state))
+            .map(|socket| (socket.local, socket.remote))
+            .collect()
     }
 }
 

@@ -116,7 +116,7 @@ impl Handshakes {
     /// Takes the newest stream to a port, so that those of clients which have given up expire.
     fn claim(&self, name: &str, port: u16) -> Option<Box<dyn Stream>> {
         let mut opened = self.opened.lock();
-        let newest = opened.iter().rposition(|it| it.name == name && it.port == port)?;
+        let newest = opened.iter().rposition(|handshake| handshake.name == name && handshake.port == port)?;
         Some(opened.remove(newest).stream)
     }
 }

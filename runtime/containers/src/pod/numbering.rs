@@ -24,7 +24,7 @@ impl Numbering {
             if names.contains(&container.name) {
                 continue;
             }
-            match names.iter().position(|name| pod.all_containers().all(|it| it.name != *name)) {
+            match names.iter().position(|name| pod.all_containers().all(|container| container.name != *name)) {
                 Some(free) if names.len() >= MAX_NUMBERS => names[free].clone_from(&container.name),
                 Some(_) | None => names.push(container.name.clone()),
             }

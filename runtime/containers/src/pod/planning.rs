@@ -106,7 +106,8 @@ impl Planner<'_> {
             let digests = digests::digests(spec, container, &gpus, &folders, folder).map_err(Ended::Final)?;
             let digests = if self.workload.is_guest { digests.of_guest() } else { digests };
             let found = engine.find(&name).await.map_err(lost)?;
-            let found = found.filter(|it| is_adopted || keeps_images && digests::has_definition(it, spec, &digests));
+            let found =
+                found.filter(|found| is_adopted || keeps_images && digests::has_definition(found, spec, &digests));
             let found = found.unwrap_or_default();
             let saved =
                 engine.saved(&name).filter(|saved| is_adopted || keeps_images && saved.digest == digests.definition);
@@ -139,7 +140,7 @@ impl Planner<'_> {
                 mounts,
             }));
         }
-        let images = members.iter().map(|it| (it.image.id.clone(), it.image.bytes)).collect();
+        let images = members.iter().map(|member| (member.image.id.clone(), member.image.bytes)).collect();
         self.workload.charge_inputs(images, folders, arrival).await?;
         volumes.separate(engine, &spec.id, &parts).map_err(Ended::Final)?;
         let _ = self.workload.volumes.set(volumes);

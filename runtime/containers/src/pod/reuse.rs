@@ -38,13 +38,13 @@ impl Workload {
         };
         // The names by which containers reach the next namespace.
         let mut joinable: Vec<_> =
-            namespace.iter().flat_map(|it| it.id.iter().chain(&parts.namespace)).cloned().collect();
+            namespace.iter().flat_map(|namespace| namespace.id.iter().chain(&parts.namespace)).cloned().collect();
         let mut keeps_any = false;
         for name in &parts.members {
             if let Some(member) = members.iter().find(|member| member.name == *name && self.keeps_files()) {
                 let Some(found) = engine.find(name).await? else {
-                    if !engine.saved(name).is_some_and(|it| {
-                        it.digest == member.digests.definition && is_same(&it.image, &member.image.id)
+                    if !engine.saved(name).is_some_and(|saved| {
+                        saved.digest == member.digests.definition && is_same(&saved.image, &member.image.id)
                     }) {
                         engine.discard(&spec.id, name).await?;
                     }
@@ -95,7 +95,8 @@ impl Workload {
                 && let Some(found) = self.engine.find(&member.name).await?
                 && is_unchanged(&found, &self.spec, &member.digests.settings, &member.gpus)
             {
-                let own = self.volume_names(|it| it.paths.iter().any(|(name, _)| *name == member.container.name));
+                let own =
+                    self.volume_names(|volume| volume.paths.iter().any(|(name, _)| *name == member.container.name));
                 unused.retain(|name| !own.contains(name));
             }
         }

@@ -31,7 +31,7 @@ impl Workload {
         let ended = &CancellationToken::new();
         let mut copies = Vec::new();
         // The output of a task is part of its result.
-        for container in self.spec.pod.all_containers().filter(|it| !it.worker) {
+        for container in self.spec.pod.all_containers().filter(|container| !container.worker) {
             let name = self.name_of(container);
             let copied = self.log_positions.lock().get(&name).copied();
             let from = match copied {
@@ -52,12 +52,15 @@ impl Workload {
     /// Leaves each container at least half of the grace period.
     async fn stop_within(&self, grace: Duration) {
         let since = now();
-        let ranks = self.data.options().stop_order.map(|it| it.containers).unwrap_or_default();
+        let ranks = self.data.options().stop_order.map(|order| order.containers).unwrap_or_default();
         let ranked = self.spec.pod.all_containers().zip(ranks);
-        let all = Vec::from_iter(ranked.map(|(it, rank)| (it, (rank, it.sidecar), CancellationToken::new())));
+        let all = Vec::from_iter(
+            ranked.map(|(container, rank)| (container, (rank, container.sidecar), CancellationToken::new())),
+        );
         let mut stops = Vec::new();
         for (container, step, ended) in &all {
-            let earlier = join_all(all.iter().filter(|(_, other, _)| other < step).map(|(.., it)| it.cancelled()));
+            let earlier =
+                join_all(all.iter().filter(|(_, other, _)| other < step).map(|(.., token)| token.cancelled()));
             stops.push(async move {
                 let _ = tokio::time::timeout(grace / 2, earlier).await;
                 supervisor::stop(self, container, grace.saturating_sub(now() - since)).await;

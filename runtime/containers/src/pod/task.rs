@@ -88,7 +88,7 @@ impl PodTask {
     /// Carries the connections of a pod that is still running from an earlier run of the node.
     async fn reconnect(&self) {
         let Workload { spec, engine, .. } = &*self.workload;
-        drop(engine.admission.subscribe().wait_for(|it| *it > Admission::None).await);
+        drop(engine.admission.subscribe().wait_for(|admission| *admission > Admission::None).await);
         let mut names = self.names().await;
         match names.publish().await {
             Ok(()) => *self.connections.lock() = Some(names.carry_on()),
@@ -300,7 +300,7 @@ impl PodTask {
         let locks = engine.locks.of(&workload.folder);
         let _turn = locks.volumes.lock().await;
         let with_note =
-            |note| workload.volume_names(|it| engine.has_note(&spec.id, &engine.volume(&spec.id, it), note));
+            |note| workload.volume_names(|volume| engine.has_note(&spec.id, &engine.volume(&spec.id, volume), note));
         if !with_note(Note::Incomplete).is_empty() {
             let text = "a copy into one of the service's volumes has not finished: stop the service, and then repeat \
                 the copy or delete the volume";
@@ -312,8 +312,9 @@ impl PodTask {
         }
         let deleted = with_note(Note::Deleted);
         if workload.planned().iter().any(|volume| workload.is_persistent(volume)) {
-            let declared = workload.volume_names(|it| it.place == Storage::Kept);
-            let of_images = workload.volume_names(|it| it.place == Storage::Disk && workload.is_persistent(it));
+            let declared = workload.volume_names(|volume| volume.place == Storage::Kept);
+            let of_images =
+                workload.volume_names(|volume| volume.place == Storage::Disk && workload.is_persistent(volume));
             let mut existing = workload.parts().await.map_err(lost)?.persistent;
             existing.extend(deleted.iter().cloned());
             data.check(&declared, &of_images, &existing)?;
@@ -336,7 +337,9 @@ impl PodTask {
 
     async fn report_volumes(&self) {
         let workload @ Workload { spec, engine, .. } = &*self.workload;
-        for volume in workload.planned().iter().filter(|it| workload.is_persistent(it) || it.is_single_file()) {
+        for volume in
+            workload.planned().iter().filter(|volume| workload.is_persistent(volume) || volume.is_single_file())
+        {
             if let Err(error) = engine.describe_volume(&spec.id, &volume.key, volume.size(&spec.pod)).await {
                 tracing::warn!(id = spec.id, %error, "cannot save a pod's state in the data directory");
             }
@@ -452,7 +455,10 @@ impl PodTask {
         if runs_again {
             pod_folder::forget_start(folder).await;
         }
-        join_all(members.init.iter().chain(&members.containers).map(|it| engine.stop(&it.name, Duration::ZERO))).await;
+        join_all(
+            members.init.iter().chain(&members.containers).map(|member| engine.stop(&member.name, Duration::ZERO)),
+        )
+        .await;
         if !runs_again {
             return Ok(Status::Failed { reason });
         }

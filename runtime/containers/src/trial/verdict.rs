@@ -191,7 +191,7 @@ mod tests {
         let text = |step, runtime| TrialFailure::of_pod(step, "two\nlines", &info, Some(runtime)).to_string();
         let dead = text(TrialStep::Port, "runsc");
         assert!(
-            ["oci-runtime = \"runsc\"", "(two lines)", "--network=host"].iter().all(|it| dead.contains(it)),
+            ["oci-runtime = \"runsc\"", "(two lines)", "--network=host"].iter().all(|part| dead.contains(part)),
             "{dead}"
         );
         assert!(text(TrialStep::Start, "misspelt").contains("add this runtime"));

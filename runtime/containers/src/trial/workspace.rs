@@ -37,7 +37,10 @@ impl Workspace {
     pub(super) fn abandoned(&self) -> Vec<Self> {
         let take = |entry: fs::DirEntry| {
             let id = entry.file_name().to_str()?.strip_prefix(PREFIX)?.to_owned();
-            entry.metadata().ok().filter(|it| it.is_dir() && it.uid() == rustix::process::geteuid().as_raw())?;
+            entry
+                .metadata()
+                .ok()
+                .filter(|metadata| metadata.is_dir() && metadata.uid() == rustix::process::geteuid().as_raw())?;
             let lock = File::open(entry.path()).ok()?;
             lock.try_lock().ok().map(|()| Self { id, path: entry.path(), _lock: lock })
         };
@@ -66,7 +69,7 @@ mod tests {
         for name in [&format!("{PREFIX}1.killed"), "tombolo-pod"] {
             fs::create_dir(parent.path().join(name)).unwrap();
         }
-        assert_eq!(own.abandoned().iter().map(|it| &it.id).collect::<Vec<_>>(), ["1.killed"]);
+        assert_eq!(own.abandoned().iter().map(|workspace| &workspace.id).collect::<Vec<_>>(), ["1.killed"]);
         assert!(own.has_outlived("1.killed"));
         assert!(!own.has_outlived(&running.id));
     }

@@ -97,7 +97,12 @@ impl Group {
 
     /// Returns the groups whose memory limits apply to it as well.
     pub(super) fn memory_ancestors(&self) -> Vec<PathBuf> {
-        self.memory.ancestors().skip(1).take_while(|it| *it != Path::new(ROOT)).map(Path::to_owned).collect()
+        self.memory
+            .ancestors()
+            .skip(1)
+            .take_while(|ancestor| *ancestor != Path::new(ROOT))
+            .map(Path::to_owned)
+            .collect()
     }
 
     /// Returns the ids of its processes. The runtime crun puts them into a subgroup.
@@ -133,7 +138,9 @@ pub(crate) fn are_delegated() -> bool {
     let user = rustix::process::geteuid().as_raw();
     let listed =
         fs::read_to_string(format!("{ROOT}/user.slice/user-{user}.slice/user@{user}.service/cgroup.controllers"));
-    listed.is_ok_and(|all| ["cpu", "memory", "pids"].iter().all(|name| all.split_whitespace().any(|it| it == *name)))
+    listed.is_ok_and(|all| {
+        ["cpu", "memory", "pids"].iter().all(|name| all.split_whitespace().any(|controller| controller == *name))
+    })
 }
 
 /// Returns whether this process sees the groups of the whole machine; in a container, it sees only its own.
@@ -176,7 +183,7 @@ fn read(root: &Path, id: &str) -> Option<ContainerUsage> {
 
 fn children(group: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     let entries = fs::read_dir(group).into_iter().flatten().flatten();
-    entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir())).map(|it| it.path())
+    entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir())).map(|entry| entry.path())
 }
 
 /// Returns the group whose name contains an id. Its place depends on the engine's settings, and a confined service can't read it in `/proc`.
@@ -265,7 +272,8 @@ mod tests {
     #[test]
     fn limits_count_only_if_the_kernel_has_them() {
         let wanted = Limits { memory_bytes: 4096, cpu_millis: 500, storage_bytes: 0, wall: None };
-        let missing = |files: &[_]| AppliedLimits::read(tree(files).path(), |it| Some(it.to_owned())).missing(wanted);
+        let missing =
+            |files: &[_]| AppliedLimits::read(tree(files).path(), |path| Some(path.to_owned())).missing(wanted);
         let v2 =
             |cpu| missing(&[("cgroup.controllers", ""), ("memory.max", "4096\n"), ("cpu.max", cpu), ("pids.max", "9")]);
         assert!(v2("50000 100000\n").is_empty());
@@ -280,7 +288,7 @@ mod tests {
 
     #[test]
     fn the_groups_of_a_container_are_not_those_of_the_machine() {
-        let sees_all = |files: &[&str]| is_root(tree(&files.iter().map(|it| (*it, "")).collect::<Vec<_>>()).path());
+        let sees_all = |files: &[&str]| is_root(tree(&files.iter().map(|file| (*file, "")).collect::<Vec<_>>()).path());
         assert!(sees_all(&["cgroup.controllers"]));
         assert!(sees_all(&["memory/release_agent", "cpuacct/release_agent"]));
         assert!(!sees_all(&["cgroup.controllers", "cgroup.type"]));

@@ -75,7 +75,7 @@ mod tests {
 
     fn ran_out(files: &[(&str, &str)]) -> bool {
         let groups = [PathBuf::from("lab")];
-        let file = |path: &Path| files.iter().filter(|it| path.ends_with(it.0)).map(|it| it.1).collect();
+        let file = |path: &Path| files.iter().filter(|file| path.ends_with(file.0)).map(|file| file.1).collect();
         Pressure::parse(&groups, file).ran_out_since(&Pressure::parse(&groups, |_| String::new()))
     }
 

@@ -135,20 +135,21 @@ impl Sample {
     fn since(&self, before: &Self, elapsed: Duration) -> OutsideReading {
         let Totals { cores, cpu_time, memory, available, .. } = self.totals;
         // The counter of a restarted container begins again.
-        let growth =
-            |(id, time): (_, &Duration)| before.cpu_times.get(id).and_then(|it| time.checked_sub(*it)).unwrap_or(*time);
+        let growth = |(id, time): (_, &Duration)| {
+            before.cpu_times.get(id).and_then(|earlier| time.checked_sub(*earlier)).unwrap_or(*time)
+        };
         let busy =
             cpu_time.saturating_sub(before.totals.cpu_time).saturating_sub(self.cpu_times.iter().map(growth).sum());
         let cpu_millis = u64::try_from(busy.as_micros() / elapsed.as_millis().max(1)).unwrap_or_default();
         // A guest that exits during a sample is in the machine's figures, but no longer in its group. So both samples must agree.
-        let is_lasting = |it: &&Process| before.strangers.iter().any(|earlier| earlier.id == it.id);
-        let computing = self.strangers.iter().filter(is_lasting).filter(|it| it.memory >= LEAST_GPU_MEMORY);
+        let is_lasting = |process: &&Process| before.strangers.iter().any(|earlier| earlier.id == process.id);
+        let computing = self.strangers.iter().filter(is_lasting).filter(|stranger| stranger.memory >= LEAST_GPU_MEMORY);
         let amounts = |cpu, memory| Resources { cpu, memory: Quantity::bytes(memory), ..Resources::default() };
         OutsideReading {
             machine: amounts(Quantity::units(cores), memory),
             used: amounts(Quantity::millis(cpu_millis), self.outside_memory().min(before.outside_memory())),
             available_memory: Quantity::bytes(available),
-            gpus: computing.map(|it| it.device.clone()).collect::<BTreeSet<_>>().into_iter().collect(),
+            gpus: computing.map(|process| process.device.clone()).collect::<BTreeSet<_>>().into_iter().collect(),
         }
     }
 

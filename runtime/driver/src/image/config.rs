@@ -81,7 +81,7 @@ impl HealthCheck {
         let usual = || vec!["/bin/sh".to_owned(), "-c".to_owned()];
         let start = match kind.as_str() {
             "CMD" => Vec::new(),
-            "CMD-SHELL" => shell.filter(|it| !it.is_empty()).unwrap_or_else(usual),
+            "CMD-SHELL" => shell.filter(|shell| !shell.is_empty()).unwrap_or_else(usual),
             _ => return None,
         };
         let positive = |number: Option<i64>| u64::try_from(number?).ok().filter(|number| *number > 0);
@@ -112,7 +112,7 @@ mod tests {
     fn check_of_an_image_has_the_defaults_of_docker() {
         let of = |test: &[&str]| {
             let health = HealthCheck { test: Some(words(test)), interval: Some(500), timeout: Some(0), retries: None };
-            health.probe(None).map(|it| (it.check, it.period, it.timeout, it.failures))
+            health.probe(None).map(|probe| (probe.check, probe.period, probe.timeout, probe.failures))
         };
         assert_eq!(of(&["CMD", "ping", "db"]), Some((Check::Command(words(&["ping", "db"])), 1, 30, 3)));
         assert_eq!(of(&["CMD-SHELL", "a | b"]), Some((Check::Command(words(&["/bin/sh", "-c", "a | b"])), 1, 30, 3)));

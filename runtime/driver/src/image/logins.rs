@@ -133,7 +133,7 @@ mod tests {
         }});
         let names = |image: &str| {
             let found = logins(image, &[serde_json::to_vec(&auths).unwrap()]);
-            found.into_iter().map(|it| it.username.unwrap()).collect::<Vec<_>>()
+            found.into_iter().map(|login| login.username.unwrap()).collect::<Vec<_>>()
         };
         assert_eq!(names("registry.example/group/web:1"), ["group", "everything"]);
         assert_eq!(names("registry.example/web"), ["everything"]);

@@ -6,7 +6,7 @@ pub const DEFAULT_REGISTRY: &str = "docker.io";
 /// Returns the registry in the reference of an image.
 pub fn registry_of(image: &str) -> &str {
     // Engines also take a first part with capital letters for a host: names of images have none.
-    let marks_host = |it: char| matches!(it, '.' | ':' | 'A'..='Z');
+    let marks_host = |c: char| matches!(c, '.' | ':' | 'A'..='Z');
     let is_host = |host: &&str| *host == "localhost" || host.contains(marks_host);
     image.split_once('/').map(|(host, _)| host).filter(is_host).unwrap_or(DEFAULT_REGISTRY)
 }

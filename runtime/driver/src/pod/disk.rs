@@ -68,7 +68,7 @@ mod tests {
             let spec = pod(0, storage, pods);
             assert!(spec.storage_share().max(LEAST_DISK) * pods <= contract_disk_bytes(&spec.within, 1));
         }
-        assert_eq!([pod(0, 800, 4), pod(500, 800, 4)].map(|it| it.storage_share()), [200, 500]);
+        assert_eq!([pod(0, 800, 4), pod(500, 800, 4)].map(|pod| pod.storage_share()), [200, 500]);
     }
 
     #[test]

@@ -14,7 +14,7 @@ pub fn limits(spec: &PodSpec, container: &Container) -> Limits {
     let sidecars = || spec.pod.init_containers.iter().filter(|init| init.sidecar);
     let together: Vec<_> = sidecars().chain(&spec.pod.containers).collect();
     let share = |total: u64, of: fn(&Container) -> u64| {
-        let shares = shares(total, &together.iter().map(|it| of(it)).collect::<Vec<_>>());
+        let shares = shares(total, &together.iter().map(|container| of(container)).collect::<Vec<_>>());
         if let Some(number) = together.iter().position(|other| other.name == container.name) {
             return shares[number];
         }
@@ -24,8 +24,8 @@ pub fn limits(spec: &PodSpec, container: &Container) -> Limits {
     };
     let memory = spec.limits.memory_bytes.saturating_sub(memory_of_all(spec));
     Limits {
-        cpu_millis: share(spec.limits.cpu_millis, |it| it.cpu.to_millis()),
-        memory_bytes: share(memory, |it| it.memory.to_units()),
+        cpu_millis: share(spec.limits.cpu_millis, |resources| resources.cpu.to_millis()),
+        memory_bytes: share(memory, |resources| resources.memory.to_units()),
         ..spec.limits
     }
 }

@@ -110,7 +110,7 @@ impl Workload {
     }
 
     fn running_pod(&self, container: &str) -> Result<Arc<Pod>, Refused> {
-        let is_own = self.spec.pod.all_containers().any(|it| it.name == container);
+        let is_own = self.spec.pod.all_containers().any(|candidate| candidate.name == container);
         let pod = self.cluster.pods.follow(&self.key).borrow().clone();
         pod.filter(|pod| is_own && is_running(pod, container)).ok_or_else(|| (503, NOT_RUNNING.to_owned()))
     }
@@ -169,18 +169,21 @@ impl Target<'_> {
     fn destination(&self, folder: PathBuf) -> (Destination, u64) {
         let spec = self.pod.spec.clone().unwrap_or_default();
         let mut all = spec.init_containers.into_iter().flatten().chain(spec.containers);
-        let container = all.find(|it| it.name == self.container).unwrap_or_default();
+        let container = all.find(|candidate| candidate.name == self.container).unwrap_or_default();
         let mounts = container.volume_mounts.unwrap_or_default();
         let source = |name: &str| spec.volumes.iter().flatten().find(|volume| volume.name == name);
         let writable = mounts.iter().map(|mount| {
             let is_secret = source(&mount.name).is_some_and(|volume| volume.secret.is_some());
             (PathBuf::from(&mount.mount_path), mount.read_only != Some(true) && !is_secret)
         });
-        let is_writable = container.security_context.and_then(|it| it.read_only_root_filesystem) != Some(true);
+        let is_writable =
+            container.security_context.and_then(|security_context| security_context.read_only_root_filesystem)
+                != Some(true);
         // `tar` only sets this owner if it runs as root.
         let to = Destination::new(folder, is_writable, writable, Owner::default());
         let mount = mounts.iter().find(|mount| Path::new(&mount.mount_path) == to.mount());
-        let is_claim = mount.and_then(|it| source(&it.name)).is_some_and(|it| it.persistent_volume_claim.is_some());
+        let is_claim =
+            mount.and_then(|mount| source(&mount.name)).is_some_and(|volume| volume.persistent_volume_claim.is_some());
         // The kubelet would end the pod for exceeding its limit, whereas a claim just fills up.
         let Workload { spec, cluster, key, .. } = self.workload;
         let room = spec.storage_share().saturating_add(cluster.allowances.of(key)).max(LEAST_DISK);
@@ -243,8 +246,9 @@ async fn stall(mut messages: watch::Receiver<String>) {
 
 /// Waits for the end of a command that packs files.
 async fn packed(mut command: Command) -> Result<(), String> {
-    let is_harmless =
-        |text: &str| !text.is_empty() && text.lines().all(|line| HARMLESS.iter().any(|it| line.contains(it)));
+    let is_harmless = |text: &str| {
+        !text.is_empty() && text.lines().all(|line| HARMLESS.iter().any(|harmless| line.contains(harmless)))
+    };
     (&mut command.end)
         .await
         .unwrap_or_else(|_| Err(String::new()))

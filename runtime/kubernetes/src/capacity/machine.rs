@@ -75,7 +75,8 @@ pub(crate) fn is_virtual(node: &Node) -> bool {
 pub(crate) fn read(node: &Node) -> (Machine, bool) {
     let spec = node.spec.clone().unwrap_or_default();
     let status = node.status.clone().unwrap_or_default();
-    let is_ready = status.conditions.iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True");
+    let is_ready =
+        status.conditions.iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True");
     let mut is_tainted = false;
     let mut gpu_taints = Vec::new();
     for taint in spec.taints.iter().flatten().filter(|taint| taint.effect != "PreferNoSchedule") {
@@ -113,7 +114,8 @@ pub fn requested(spec: &PodSpec) -> Resources {
 /// Returns the GPUs that a pod requests, by their resource.
 pub(super) fn requested_gpus(spec: &PodSpec) -> BTreeMap<String, u64> {
     let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
-    let names = containers.filter_map(|it| it.resources.as_ref()?.requests.as_ref()).flat_map(BTreeMap::keys);
+    let names =
+        containers.filter_map(|container| container.resources.as_ref()?.requests.as_ref()).flat_map(BTreeMap::keys);
     let count = |name: &String| {
         let read = |list: &BTreeMap<String, Amount>| Resources {
             gpu: list.get(name).map_or(Quantity::ZERO, quantity),
@@ -126,7 +128,7 @@ pub(super) fn requested_gpus(spec: &PodSpec) -> BTreeMap<String, u64> {
 
 fn requested_by(spec: &PodSpec, read: &dyn Fn(&BTreeMap<String, Amount>) -> Resources) -> Resources {
     let of = |requirements: Option<&ResourceRequirements>| {
-        requirements.and_then(|it| it.requests.as_ref()).map(read).unwrap_or_default()
+        requirements.and_then(|requirements| requirements.requests.as_ref()).map(read).unwrap_or_default()
     };
     let mut together = Resources::default();
     for container in &spec.containers {
@@ -144,7 +146,7 @@ fn requested_by(spec: &PodSpec, read: &dyn Fn(&BTreeMap<String, Amount>) -> Reso
         }
     }
     let mut all = larger(&together.saturating_add(&sidecars), &most);
-    let of_pod = spec.resources.as_ref().and_then(|it| it.requests.as_ref());
+    let of_pod = spec.resources.as_ref().and_then(|resources| resources.requests.as_ref());
     for (name, amount) in of_pod.into_iter().flatten() {
         match name.as_str() {
             "cpu" => all.cpu = quantity(amount),
@@ -224,7 +226,7 @@ mod tests {
         assert_eq!(node(json!({"unschedulable": true}), "True"), None);
         let tainted = |key: &str| node(json!({"taints": [{"key": key, "effect": "NoSchedule"}]}), "True");
         assert_eq!(tainted("x"), None);
-        assert_eq!(tainted("kubernetes.io/arch").map(|it| it.is_for_gpus), Some(false));
-        assert_eq!(tainted("nvidia.com/gpu").map(|it| it.is_for_gpus), Some(true));
+        assert_eq!(tainted("kubernetes.io/arch").map(|machine| machine.is_for_gpus), Some(false));
+        assert_eq!(tainted("nvidia.com/gpu").map(|machine| machine.is_for_gpus), Some(true));
     }
 }

@@ -85,7 +85,7 @@ impl Cluster {
         holding.is_empty = false;
         let mut rooms = self.rooms().await?;
         let starting: Vec<_> = starting.iter().filter_map(|contract| rooms.remove(&room_of(contract))).collect();
-        if placeholders.iter().any(|it| !rooms.contains_key(&room_of(&it.contract))) {
+        if placeholders.iter().any(|placeholder| !rooms.contains_key(&room_of(&placeholder.contract))) {
             self.create_own(PURPOSE, Security::Baseline).await?;
         }
         let waiting: BTreeMap<_, _> = waiting.iter().map(|(contract, pods)| (room_of(contract), &pods[..])).collect();
@@ -108,7 +108,7 @@ impl Cluster {
                 continue;
             }
             let lacking =
-                parts.iter().zip(&pods).filter(|(it, pod)| it.machine.is_none() && status::is_unschedulable(pod));
+                parts.iter().zip(&pods).filter(|(part, pod)| part.machine.is_none() && status::is_unschedulable(pod));
             for (part @ Part { uid, amounts, name, .. }, pod) in lacking.filter(|_| is_needed) {
                 holding.without_room.insert(uid.clone());
                 if !lacked_room.contains(uid) {
@@ -180,7 +180,7 @@ impl Cluster {
     }
 
     fn parts(&self, pods: &[Pod], place: &Place) -> Vec<Part> {
-        let is_there = |name: &&String| self.machines.borrow().iter().flatten().any(|it| it.name == **name);
+        let is_there = |name: &&String| self.machines.borrow().iter().flatten().any(|machine| machine.name == **name);
         let sold = place.machine.as_ref().filter(is_there);
         pods.iter().map(|pod| pod::part(pod, sold)).collect()
     }
@@ -243,7 +243,8 @@ impl Cluster {
     async fn unless_bound(&self, created: &Pod) -> Option<Key> {
         let key = (self.namespace_of(PURPOSE), created.name_any());
         let was_tried = |seen: &Option<Arc<Pod>>| {
-            seen.as_ref().is_some_and(|it| it.uid() == created.uid() && (is_bound(it) || status::is_unschedulable(it)))
+            seen.as_ref()
+                .is_some_and(|pod| pod.uid() == created.uid() && (is_bound(pod) || status::is_unschedulable(pod)))
         };
         let mut states = self.pods.follow(&key);
         let tried = tokio::time::timeout(ATTEMPT_TIMEOUT, states.wait_for(was_tried)).await;

@@ -35,7 +35,8 @@ impl<'a> Placement<'a> {
         if place.gpus == 0 {
             return Some(Self { architecture, machines: sold.into_iter().collect(), resource: None });
         }
-        let similar = || machines.iter().filter(|it| architecture.is_empty() || it.architecture == architecture);
+        let similar =
+            || machines.iter().filter(|machine| architecture.is_empty() || machine.architecture == architecture);
         let kind = place.gpu_kind.clone().or_else(|| Some(sold?.gpus.first()?.kind())).or_else(|| {
             // Of several kinds, any may be the wrong one.
             let mut kinds = similar().flat_map(|machine| &machine.gpus).map(GpuPool::kind);
@@ -53,13 +54,13 @@ impl<'a> Placement<'a> {
         };
         found.sort_by_key(|(_, pool)| std::cmp::Reverse(pool.free));
         let resource = Some(found.first()?.1.resource.as_str());
-        Some(Self { architecture, machines: found.iter().take(MAX_NAMED).map(|it| it.0).collect(), resource })
+        Some(Self { architecture, machines: found.iter().take(MAX_NAMED).map(|entry| entry.0).collect(), resource })
     }
 
     /// Lets a pod run only on these machines.
     pub(crate) fn restrict(&self, pod: &mut PodSpec) {
-        let architecture = Some(self.architecture.to_owned()).filter(|it| !it.is_empty());
-        pod.node_selector = architecture.map(|it| BTreeMap::from([(ARCHITECTURE.to_owned(), it)]));
+        let architecture = Some(self.architecture.to_owned()).filter(|architecture| !architecture.is_empty());
+        pod.node_selector = architecture.map(|architecture| BTreeMap::from([(ARCHITECTURE.to_owned(), architecture)]));
         // A rule about a field takes only one value.
         let named = self.machines.iter().map(|machine| NodeSelectorTerm {
             match_fields: Some(vec![rule("metadata.name", "In", &machine.name)]),
@@ -75,7 +76,7 @@ impl<'a> Placement<'a> {
     pub(crate) fn give_gpus(&self, pod: &mut PodSpec, asked: &Pod, total: u64) {
         let names = asked.all_containers().map(|container| container.name.as_str());
         let counts: BTreeMap<_, _> =
-            names.zip(asked.divide_gpus(total)).map(|(it, own)| (it, own.end - own.start)).collect();
+            names.zip(asked.divide_gpus(total)).map(|(name, own)| (name, own.end - own.start)).collect();
         let is_of_others = matches!(self.resource.and_then(vendor), Some(Vendor::Amd | Vendor::Intel));
         for container in pod.init_containers.iter_mut().flatten().chain(&mut pod.containers) {
             let count = counts.get(container.name.as_str()).copied().unwrap_or_default();

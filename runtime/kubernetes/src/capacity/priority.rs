@@ -30,7 +30,7 @@ impl Cluster {
     /// Returns whether a firm contract may preempt pods on the machine whose capacity it has bought. Elsewhere it has no claim.
     pub(crate) fn may_reclaim(&self, machine: Option<&String>) -> bool {
         self.priority_class(Priority::Reclaim).is_some()
-            && self.machines.borrow().iter().flatten().any(|it| Some(&it.name) == machine)
+            && self.machines.borrow().iter().flatten().any(|candidate| Some(&candidate.name) == machine)
     }
 
     /// Creates a pod with a priority, or with the default one if the cluster lacks the class.

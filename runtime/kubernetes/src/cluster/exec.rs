@@ -34,14 +34,17 @@ pub(crate) struct Command {
 /// Returns the command for a verb of this program, if a container has it.
 pub(crate) fn own_command(pod: &Pod, container: &str, words: &[&str]) -> Option<Vec<String>> {
     let spec = pod.spec.as_ref()?;
-    let found = spec.init_containers.iter().flatten().chain(&spec.containers).find(|it| it.name == container)?;
+    let found =
+        spec.init_containers.iter().flatten().chain(&spec.containers).find(|candidate| candidate.name == container)?;
     program::has_program(found).then(|| program::command(&[&[COMMAND], words].concat()))
 }
 
 /// Returns whether a container of a pod is running.
 pub(crate) fn is_running(pod: &Pod, container: &str) -> bool {
-    let all = pod.status.iter().flat_map(|it| it.init_container_statuses.iter().chain(&it.container_statuses));
-    all.flatten().any(|it| it.name == container && it.state.as_ref().is_some_and(|state| state.running.is_some()))
+    let all =
+        pod.status.iter().flat_map(|status| status.init_container_statuses.iter().chain(&status.container_statuses));
+    all.flatten()
+        .any(|status| status.name == container && status.state.as_ref().is_some_and(|state| state.running.is_some()))
 }
 
 impl Cluster {

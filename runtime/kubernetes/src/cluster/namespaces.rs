@@ -65,7 +65,7 @@ impl Cluster {
         let has_all = |limit: &u64| *limit > LEAST_DISK && *limit == within.storage.to_units();
         let limits = self.pods.reserved_disk(name).into_iter().filter(has_all);
         let disk = limits.fold(contract_disk_bytes(within, self.pods.count(name)), u64::saturating_add);
-        let has_program = self.endpoint.borrow().as_ref().is_some_and(|it| it.pod.is_some());
+        let has_program = self.endpoint.borrow().as_ref().is_some_and(|endpoint| endpoint.pod.is_some());
         let copies = if has_program { within.pods.to_units().max(self.pods.count(name)) } else { 0 };
         let disk = disk.saturating_add(copies.saturating_mul(crate::pod::program::bytes()));
         let disk = disk.saturating_add(self.allowances.of_namespace(name));
@@ -155,7 +155,8 @@ impl Cluster {
         let all: Api<Namespace> = Api::all(self.client.clone());
         let list = all.list_metadata(&ListParams::default().labels(&self.selector())).await?;
         let staying = list.items.iter().filter(|namespace| namespace.metadata.deletion_timestamp.is_none());
-        let found = staying.filter_map(|it| Some((it.name_any(), it.annotations().get(CONTRACT)?.clone())));
+        let found = staying
+            .filter_map(|namespace| Some((namespace.name_any(), namespace.annotations().get(CONTRACT)?.clone())));
         Ok(found.collect())
     }
 

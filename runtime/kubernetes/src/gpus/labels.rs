@@ -61,7 +61,7 @@ impl<'a> Labels<'a> {
         // Without a product of its own, a slice has at most the label with the memory of its whole card.
         let is_of_card = profile.is_some() && in_product.is_none() && !base.starts_with(mig::RESOURCE_PREFIX);
         let mebibytes = self.number(&format!("{base}.memory")).filter(|_| !is_of_card);
-        let labelled = mebibytes.and_then(|it| it.checked_mul(1 << 20)).map(Quantity::bytes);
+        let labelled = mebibytes.and_then(|mebibytes| mebibytes.checked_mul(1 << 20)).map(Quantity::bytes);
         Description {
             model: match profile {
                 Some(profile) => Some(format!("{}-MIG-{profile}", card.unwrap_or("NVIDIA"))),
@@ -89,7 +89,10 @@ impl<'a> Labels<'a> {
         let gibibytes = label("vram").and_then(|vram| vram.strip_suffix('G')?.parse::<u64>().ok());
         Description {
             model: label("product-name").map(|name| name.replace('_', " ")),
-            memory: gibibytes.and_then(|it| it.checked_mul(1 << 30)).filter(|it| *it > 0).map(Quantity::bytes),
+            memory: gibibytes
+                .and_then(|gibibytes| gibibytes.checked_mul(1 << 30))
+                .filter(|bytes| *bytes > 0)
+                .map(Quantity::bytes),
             driver: label("driver-version").and_then(|version| version.parse().ok()),
             ..Description::default()
         }

@@ -63,7 +63,9 @@ impl Devices {
             let pods: Vec<_> = items(&status["reservedFor"]).map(|user| text(&user["uid"]).to_owned()).collect();
             let pods = if pods.is_empty() { vec![String::new()] } else { pods };
             // Monitors get access to devices that others use.
-            for result in items(&status["allocation"]["devices"]["results"]).filter(|it| it["adminAccess"] != true) {
+            for result in
+                items(&status["allocation"]["devices"]["results"]).filter(|result| result["adminAccess"] != true)
+            {
                 let id = (text(&result["driver"]), text(&result["pool"]), text(&result["device"]));
                 users.entry(id).or_default().extend(pods.iter().cloned());
             }
@@ -80,8 +82,8 @@ impl Devices {
             let (pool, Some(machine)) = (text(&slice["pool"]["name"]), slice["nodeName"].as_str()) else { continue };
             if newest.get(&(driver, pool)) == Some(&slice["pool"]["generation"].as_i64()) {
                 let users = |device: &Value| users.get(&(driver, pool, text(&device["name"]))).cloned();
-                let devices =
-                    items(&slice["devices"]).map(|it| Device::read(driver, it, users(it).unwrap_or_default()));
+                let devices = items(&slice["devices"])
+                    .map(|device| Device::read(driver, device, users(device).unwrap_or_default()));
                 of_machines.entry(machine.to_owned()).or_default().extend(devices);
             }
         }
@@ -140,9 +142,9 @@ impl Devices {
             let selected: Vec<_> = devices.iter().filter(|device| selection.has(device)).collect();
             let Some(first) = selected.first() else { continue };
             let is_usable = first.is_card() || first.description.share == Share::Mig;
-            let overlap = selected.iter().map(|it| it.counter_sets.len()).sum::<usize>()
-                > selected.iter().flat_map(|it| &it.counter_sets).collect::<BTreeSet<_>>().len();
-            let is_other = |it: &&&Device| it.kind != first.kind || it.description != first.description;
+            let overlap = selected.iter().map(|device| device.counter_sets.len()).sum::<usize>()
+                > selected.iter().flat_map(|device| &device.counter_sets).collect::<BTreeSet<_>>().len();
+            let is_other = |device: &&&Device| device.kind != first.kind || device.description != first.description;
             if !is_usable || overlap || selected.iter().any(is_other) {
                 obstacle = GpuObstacle::SeveralKinds { class: name.clone() };
                 continue;
@@ -150,7 +152,9 @@ impl Devices {
             let is_taken = |device: &Device| device.users.iter().any(|user| !sold.contains(user.as_str()));
             let is_blocked = |device: &Device| {
                 is_taken(device)
-                    || devices.iter().any(|it| is_taken(it) && !it.counter_sets.is_disjoint(&device.counter_sets))
+                    || devices
+                        .iter()
+                        .any(|other| is_taken(other) && !other.counter_sets.is_disjoint(&device.counter_sets))
             };
             let healthy = || selected.iter().filter(|device| device.is_healthy);
             return Ok(GpuPool {
@@ -179,8 +183,9 @@ impl Selection {
             None => None,
         };
         // A configuration may share the devices, or pass them to virtual machines.
-        let is_plain =
-            terms.is_empty() && !kind.is_some_and(|it| it.contains('\'')) && items(&class["config"]).next().is_none();
+        let is_plain = terms.is_empty()
+            && !kind.is_some_and(|kind| kind.contains('\''))
+            && items(&class["config"]).next().is_none();
         is_plain.then(|| Self { driver, kind: kind.map(str::to_owned) })
     }
 
@@ -203,7 +208,8 @@ impl Device {
         let of_intel =
             || Some(format!("Intel {} {}", attribute("family")?.trim_start_matches("Intel "), attribute("model")?));
         let card = attribute("productName").map(str::to_owned).or_else(of_intel);
-        let memory = field("capacity", "memory").and_then(|it| it["value"].as_str()?.parse::<Quantity>().ok());
+        let memory =
+            field("capacity", "memory").and_then(|capacity| capacity["value"].as_str()?.parse::<Quantity>().ok());
         let description = Description {
             model: card.map(|card| profile.map_or_else(|| card.clone(), |profile| format!("{card} MIG {profile}"))),
             memory: memory.filter(|memory| !memory.is_zero()),
@@ -216,13 +222,16 @@ impl Device {
                 None => Share::Whole,
             },
         };
-        let is_tainted = items(&device["taints"]).any(|it| it["effect"] == "NoSchedule" || it["effect"] == "NoExecute");
+        let is_tainted =
+            items(&device["taints"]).any(|item| item["effect"] == "NoSchedule" || item["effect"] == "NoExecute");
         Self {
             driver,
             kind: kind.map(str::to_owned),
             description,
             is_healthy: !is_tainted && attribute("health") != Some("Unhealthy"),
-            counter_sets: items(&device["consumesCounters"]).map(|it| text(&it["counterSet"]).to_owned()).collect(),
+            counter_sets: items(&device["consumesCounters"])
+                .map(|counter| text(&counter["counterSet"]).to_owned())
+                .collect(),
             users,
         }
     }

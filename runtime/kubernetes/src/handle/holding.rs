@@ -32,7 +32,9 @@ impl Kubernetes {
     ) -> BoxFuture<'_, Result<(), ClusterError>> {
         Box::pin(async move {
             let live: BTreeSet<_> = placeholders.iter().map(|placeholder| placeholder.contract.clone()).collect();
-            let machines = placeholders.iter().map(|it| (it.contract.clone(), it.place.machine.clone()));
+            let machines = placeholders
+                .iter()
+                .map(|placeholder| (placeholder.contract.clone(), placeholder.place.machine.clone()));
             self.cluster.sold_machines.send_replace(machines.collect());
             let before = std::mem::replace(&mut *self.contracts.lock(), live.clone());
             let workloads_of = |contract: &str| self.workloads.select(|id, _| contract_of(id) == contract);

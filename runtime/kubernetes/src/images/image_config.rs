@@ -38,7 +38,12 @@ impl ImageConfigs {
         library: &dyn Library,
         is_needed: impl Fn(&Container) -> bool,
     ) -> Result<Self, Ended> {
-        let mut references: Vec<_> = spec.pod.all_containers().filter(|it| is_needed(it)).map(|it| &it.image).collect();
+        let mut references: Vec<_> = spec
+            .pod
+            .all_containers()
+            .filter(|container| is_needed(container))
+            .map(|container| &container.image)
+            .collect();
         references.sort();
         references.dedup();
         let mut configs = BTreeMap::new();

@@ -103,7 +103,7 @@ fn end_of(pod: &Pod) -> Option<&ContainerStateTerminated> {
 
 /// Returns that pod. It requests nothing, since a placeholder may still have the contract's room.
 fn inspector(name: &str, pod: &Pod, like: &Container, probe: Probe<'_>, image: Option<&str>) -> Result<Pod, String> {
-    let mut limits = like.resources.clone().and_then(|it| it.limits).unwrap_or_default();
+    let mut limits = like.resources.clone().and_then(|resources| resources.limits).unwrap_or_default();
     limits.retain(|resource, _| matches!(&**resource, "cpu" | "memory"));
     limits.insert("ephemeral-storage".to_owned(), Quantity((LEAST_DISK + program::bytes()).to_string()));
     let requests: BTreeMap<_, _> = limits.keys().map(|resource| (resource.clone(), Quantity("0".to_owned()))).collect();

@@ -129,7 +129,8 @@ async fn answer(images: &Images, request: &Request<Incoming>) -> Answer {
             }
             _ => missing(),
         },
-        ["", "v2", name, "blobs", digest] => match images.find(name).and_then(|it| it.blobs.get(digest).cloned()) {
+        ["", "v2", name, "blobs", digest] => match images.find(name).and_then(|image| image.blobs.get(digest).cloned())
+        {
             Some(path) => {
                 let range = request.headers().get(RANGE).and_then(|range| range.to_str().ok());
                 blob(&path, range).await.unwrap_or_else(|error| {
@@ -210,9 +211,13 @@ mod tests {
         let layers = vec![file("1", &[0x1f, 0x8b, 8]), file("2", &[0x28, 0xb5, 0x2f, 0xfd, 0]), file("3", b"tar")];
         let image = Image::open(StoredImage { config: file("0", b"{}"), layers }).unwrap();
         let manifest: Value = serde_json::from_slice(&image.manifest).unwrap();
-        let kinds: Vec<_> = manifest["layers"].as_array().unwrap().iter().map(|it| it["mediaType"].as_str()).collect();
+        let kinds: Vec<_> =
+            manifest["layers"].as_array().unwrap().iter().map(|layer| layer["mediaType"].as_str()).collect();
         let kind = "application/vnd.oci.image.layer.v1.tar";
-        assert_eq!(kinds, ["+gzip", "+zstd", ""].map(|end| format!("{kind}{end}")).each_ref().map(|it| Some(&**it)));
+        assert_eq!(
+            kinds,
+            ["+gzip", "+zstd", ""].map(|end| format!("{kind}{end}")).each_ref().map(|media_type| Some(&**media_type))
+        );
         assert_eq!(manifest["layers"][0]["digest"], "sha256:1");
     }
 }

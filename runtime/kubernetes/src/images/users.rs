@@ -72,8 +72,8 @@ mod tests {
     fn names_have_the_ids_of_the_image() {
         let users = "root:x:0:0::/root:/bin/sh\nwww:x:33:34::/:\n\n";
         let groups = "staff:x:50:www\n";
-        let found =
-            ["www", "www:staff", "www:7", "1000:staff", "nobody", "www:none", ""].map(|it| Ids::of(it, users, groups));
+        let found = ["www", "www:staff", "www:7", "1000:staff", "nobody", "www:none", ""]
+            .map(|user| Ids::of(user, users, groups));
         assert_eq!(
             found,
             [Some(Ids(33, 34)), Some(Ids(33, 50)), Some(Ids(33, 7)), Some(Ids(1000, 50)), None, None, None]

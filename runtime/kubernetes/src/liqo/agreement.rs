@@ -47,7 +47,7 @@ impl TryFrom<String> for ClusterId {
     type Error = String;
 
     fn try_from(id: String) -> Result<Self, String> {
-        let is_plain = id.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
+        let is_plain = id.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
         let is_valid = is_plain && (1..=MAX_ID).contains(&id.len());
         is_valid.then_some(Self(id)).ok_or_else(|| format!("a cluster id must have 1 to {MAX_ID} letters or digits"))
     }

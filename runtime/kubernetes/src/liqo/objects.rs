@@ -89,7 +89,7 @@ impl Kind {
     /// Follows the objects with these labels.
     pub fn watch(self, client: &Client, labels: &str, changed: &Arc<Notify>) -> Watched<DynamicObject> {
         let config = watcher::Config {
-            label_selector: Some(labels.to_owned()).filter(|it| !it.is_empty()),
+            label_selector: Some(labels.to_owned()).filter(|selector| !selector.is_empty()),
             ..watcher::Config::default()
         };
         Watched::of(self.all(client), config, Arc::clone(changed), self.resource())
@@ -99,7 +99,7 @@ impl Kind {
 impl<'a> Slice<'a> {
     /// Returns the condition `Authentication` or `Resources`, once the provider has written it.
     pub fn condition(self, name: &str) -> Option<Condition<'a>> {
-        let found = self.conditions().find(|it| it["type"] == name)?;
+        let found = self.conditions().find(|condition| condition["type"] == name)?;
         let is_accepted = match found["status"].as_str()? {
             "Accepted" => true,
             "Denied" => false,
@@ -177,7 +177,7 @@ pub(super) fn slice_of_pod(labels: &BTreeMap<String, String>) -> Option<(&str, &
 }
 
 fn is_of_contract(slice: &str) -> bool {
-    slice.strip_prefix(PREFIX).is_some_and(|id| id.len() == DIGITS && id.chars().all(|it| it.is_ascii_hexdigit()))
+    slice.strip_prefix(PREFIX).is_some_and(|id| id.len() == DIGITS && id.chars().all(|c| c.is_ascii_hexdigit()))
 }
 
 /// Returns Liqo's id of this cluster; `None` if Liqo isn't installed in this namespace.
@@ -188,7 +188,7 @@ pub fn own_cluster<'a>(client: &'a Client, namespace: &'a str) -> BoxFuture<'a, 
     Box::pin(async move {
         let with_id = ListParams::default().labels("app.kubernetes.io/name=clusterid-configmap");
         let found = Api::<ConfigMap>::namespaced(client.clone(), namespace).list(&with_id).await?;
-        Ok(found.into_iter().find_map(|it| it.data?.remove("CLUSTER_ID")?.try_into().ok()))
+        Ok(found.into_iter().find_map(|map| map.data?.remove("CLUSTER_ID")?.try_into().ok()))
     })
 }
 
@@ -202,10 +202,11 @@ pub fn tenant_namespace<'a>(
 ) -> BoxFuture<'a, Result<Option<String>, Error>> {
     Box::pin(async move {
         let clusters = Kind::ForeignCluster.all(client).list(&ListParams::default()).await?;
-        let cluster = clusters.iter().find(|it| it.data["spec"]["clusterID"] == provider.as_str());
-        let status = cluster.map(|it| &it.data["status"]);
-        let status = status.filter(|it| matches!(it["role"].as_str(), Some("Provider" | "ConsumerAndProvider")));
-        Ok(status.and_then(|it| it["tenantNamespace"]["local"].as_str()).map(str::to_owned))
+        let cluster = clusters.iter().find(|cluster| cluster.data["spec"]["clusterID"] == provider.as_str());
+        let status = cluster.map(|cluster| &cluster.data["status"]);
+        let status =
+            status.filter(|status| matches!(status["role"].as_str(), Some("Provider" | "ConsumerAndProvider")));
+        Ok(status.and_then(|status| status["tenantNamespace"]["local"].as_str()).map(str::to_owned))
     })
 }
 

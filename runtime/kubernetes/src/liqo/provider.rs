@@ -96,7 +96,8 @@ impl Provider {
                 own.ok_or_else(|| unusable(format!("Liqo isn't installed in the namespace {}", self.namespace)))?;
             let tenants = Kind::Tenant.all(client).list(&ListParams::default()).await;
             let tenants = tenants.map_err(|error| unusable(message(&error)))?;
-            if !tenants.iter().any(|it| it.data["spec"]["clusterID"] == consumer.as_str() && is_active(it)) {
+            if !tenants.iter().any(|tenant| tenant.data["spec"]["clusterID"] == consumer.as_str() && is_active(tenant))
+            {
                 return Err(Obstacle::NotPeered);
             }
             let bound = self.bindings.bind(contract, consumer.clone()).await;
@@ -169,7 +170,7 @@ impl Provider {
 
     /// Returns the labels of the sold machine, or those of similar ones if it accepts no pods.
     fn selector(&self, sale: &Sale) -> Value {
-        let is_there = self.cluster.machines.borrow().iter().flatten().any(|it| it.name == sale.machine);
+        let is_there = self.cluster.machines.borrow().iter().flatten().any(|machine| machine.name == sale.machine);
         let sold = self.machines.all().into_iter().find(|node| is_there && node.name_any() == sale.machine);
         match sold.and_then(|node| node.labels().get(HOST).cloned()) {
             Some(host) => json!({ HOST: host }),

@@ -13,5 +13,5 @@ pub fn refused_container(pod: &PodSpec) -> Option<&Container> {
         let is_limit = |(name, amount)| limits.get(name).map(quantity).unwrap_or_default() == quantity(amount);
         Some(["cpu", "memory"].iter().all(|name| requests.contains_key(*name)) && requests.iter().all(is_limit))
     };
-    pod.init_containers.iter().flatten().chain(&pod.containers).find(|it| is_admitted(it) != Some(true))
+    pod.init_containers.iter().flatten().chain(&pod.containers).find(|container| is_admitted(container) != Some(true))
 }

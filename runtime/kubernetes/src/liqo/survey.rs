@@ -32,10 +32,11 @@ impl Survey {
             if sells && survey.cluster.is_some() {
                 let slices = Kind::ResourceSlice.all(client).list(&ListParams::default().labels(REPLICATED)).await?;
                 let others = slices.iter().filter(|slice| slice.data["spec"]["class"] != CLASS);
-                let others =
-                    others.filter(|slice| Slice(slice).condition("Resources").is_some_and(|it| it.is_accepted));
-                survey.other_slices =
-                    others.map(|it| format!("{}/{}", it.namespace().unwrap_or_default(), it.name_any())).collect();
+                let others = others
+                    .filter(|slice| Slice(slice).condition("Resources").is_some_and(|condition| condition.is_accepted));
+                survey.other_slices = others
+                    .map(|slice| format!("{}/{}", slice.namespace().unwrap_or_default(), slice.name_any()))
+                    .collect();
                 let quotas = Kind::Quota.all(client).list(&ListParams::default()).await?;
                 let mut quotas = quotas.iter().filter(|quota| slice_of_user(&quota.name_any()).is_some());
                 survey.has_soft_quotas = quotas.any(|quota| quota.data["spec"]["limitsEnforcement"] != "Hard");

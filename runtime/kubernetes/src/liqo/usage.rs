@@ -30,11 +30,11 @@ pub(crate) struct Usage {
 pub(super) fn measure(pods: &[Arc<Pod>], bound: &[Bound<'_>]) -> Usage {
     let mut usage = Usage::default();
     // The placeholder stays until the scheduler has tried a pod: that attempt would end the pod's nomination.
-    let was_tried = |pod: &Pod| is_unschedulable(pod) || pod.spec.as_ref().is_some_and(|it| it.node_name.is_some());
+    let was_tried = |pod: &Pod| is_unschedulable(pod) || pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some());
     let mut pods: Vec<_> = pods.iter().filter(|pod| !has_ended(pod) && was_tried(pod)).collect();
     pods.sort_by_key(|pod| (pod.creation_timestamp(), pod.uid()));
     for pod in pods {
-        let contract = slice_of_pod(pod.labels()).and_then(|slice| bound.iter().find(|it| it.covers(slice)));
+        let contract = slice_of_pod(pod.labels()).and_then(|slice| bound.iter().find(|binding| binding.covers(slice)));
         let (Some(Bound { sale, .. }), Some(spec)) = (contract, &pod.spec) else { continue };
         let used = usage.requests.entry(sale.placeholder.clone()).or_default();
         let with_pod = used.saturating_add(&requested(spec).saturating_sub(&overhead(spec)));

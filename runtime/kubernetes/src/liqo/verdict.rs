@@ -111,7 +111,7 @@ pub(super) fn decide(now: Timestamp, objects: &Objects, bound: &[Bound<'_>]) -> 
     }
     let lacks_contract = |pod: &&Arc<DynamicObject>| {
         pod.metadata.deletion_timestamp.is_none()
-            && slice_of_pod(pod.labels()).is_some_and(|slice| !bound.iter().any(|it| it.covers(slice)))
+            && slice_of_pod(pod.labels()).is_some_and(|slice| !bound.iter().any(|binding| binding.covers(slice)))
     };
     out.extend(objects.shadow_pods.iter().filter(lacks_contract).map(|pod| (Arc::clone(pod), Change::DeleteShadowPod)));
     out
@@ -128,7 +128,7 @@ fn judge<'a>(
     tenants: &[Arc<DynamicObject>],
     bound: &'a [Bound<'a>],
 ) -> Result<&'a Bound<'a>, Denial> {
-    let found = bound.iter().find(|it| it.slice == slice.name_any()).ok_or(Denial::NoContract)?;
+    let found = bound.iter().find(|binding| binding.slice == slice.name_any()).ok_or(Denial::NoContract)?;
     let spec = &slice.data["spec"];
     let consumer = found.consumer.as_str();
     // A consumer writes all fields of its slices, but only in the namespace of its tenant.
@@ -142,7 +142,7 @@ fn judge<'a>(
         return Err(Denial::ContractInUse);
     }
     // As with Liqo's own class, a cordoned tenant keeps its slices.
-    let was_accepted = Slice(slice).condition(RESOURCES).is_some_and(|it| it.is_accepted);
+    let was_accepted = Slice(slice).condition(RESOURCES).is_some_and(|condition| condition.is_accepted);
     let keeps = was_accepted && tenant.data["spec"]["tenantCondition"] == "Cordoned";
     if is_active(tenant) || keeps { Ok(found) } else { Err(Denial::TenantInactive) }
 }
@@ -173,7 +173,8 @@ fn answer(now: Timestamp, slice: Slice<'_>, verdict: Result<&Bound<'_>, Denial>)
         "type": RESOURCES, "status": if verdict.is_ok() { "Accepted" } else { "Denied" },
         "reason": reason, "message": message, "lastTransitionTime": now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
     });
-    let conditions: Vec<_> = slice.conditions().filter(|it| it["type"] != RESOURCES).chain([&own]).collect();
+    let conditions: Vec<_> =
+        slice.conditions().filter(|condition| condition["type"] != RESOURCES).chain([&own]).collect();
     Some(Change::Answer(json!({
         "conditions": conditions,
         "resources": replacing(&status["resources"], resources),

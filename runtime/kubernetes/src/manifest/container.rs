@@ -61,7 +61,7 @@ pub(super) fn container(
         args: list(&container.args),
         env: Some(env),
         working_dir: container.working_dir.clone(),
-        volume_mounts: Some(container.mounts.iter().map(|it| mount(spec, it)).collect()),
+        volume_mounts: Some(container.mounts.iter().map(|asked| mount(spec, asked)).collect()),
         resources: Some(ResourceRequirements {
             limits: Some(resources.clone()),
             requests: Some(resources),
@@ -97,7 +97,7 @@ pub(super) fn container(
 /// Returns a probe whose command refers to no variables of the pod.
 fn literal_probe(of_image: &Probe) -> ProbeObject {
     let mut made = probe(of_image);
-    made.exec.iter_mut().flat_map(|it| it.command.iter_mut().flatten()).for_each(|word| *word = literal(word));
+    made.exec.iter_mut().flat_map(|exec| exec.command.iter_mut().flatten()).for_each(|word| *word = literal(word));
     made
 }
 

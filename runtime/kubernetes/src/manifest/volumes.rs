@@ -77,8 +77,13 @@ impl Objects {
 
 /// Points the mounts of persistent volumes to their claims, and adds those of the images' volumes.
 pub(super) fn mount_claims(pod: &mut PodObjectSpec, spec: &PodSpec, layout: &Layout) {
-    let plain: Vec<_> =
-        spec.pod.volumes.iter().filter(|it| layout.plain_files(spec, it).is_some()).map(|it| &it.name).collect();
+    let plain: Vec<_> = spec
+        .pod
+        .volumes
+        .iter()
+        .filter(|volume| layout.plain_files(spec, volume).is_some())
+        .map(|volume| &volume.name)
+        .collect();
     for container in pod.init_containers.iter_mut().flatten().chain(&mut pod.containers) {
         // They stand in for Secrets, which are always read-only.
         for mount in container.volume_mounts.iter_mut().flatten().filter(|mount| plain.contains(&&mount.name)) {

@@ -35,7 +35,8 @@ const MAX_WAITING: usize = 64;
 pub(crate) fn add(pod: &mut PodObjectSpec, spec: &PodSpec, image: &str, name_server: &str) {
     let limit =
         |container: &Container, name: &str| Some(quantity(container.resources.as_ref()?.limits.as_ref()?.get(name)?));
-    let can_spare = |it: &&mut Container| LIMITS.iter().all(|(name, part)| limit(it, name) >= part.checked_mul(4));
+    let can_spare =
+        |container: &&mut Container| LIMITS.iter().all(|(name, part)| limit(container, name) >= part.checked_mul(4));
     let Some(donor) = pod.containers.iter_mut().find(can_spare).filter(|_| is_named(spec)) else { return };
     let own = donor.resources.get_or_insert_default();
     for amounts in own.limits.iter_mut().chain(&mut own.requests) {
@@ -69,9 +70,12 @@ fn is_named(spec: &PodSpec) -> bool {
         .pod
         .volumes
         .iter()
-        .filter_map(|it| if let VolumeSource::Files { files } = &it.source { Some(files) } else { None });
-    let seeded =
-        spec.pod.seeds.iter().filter_map(|it| if let SeedSource::Files(files) = &it.from { Some(files) } else { None });
+        .filter_map(|volume| if let VolumeSource::Files { files } = &volume.source { Some(files) } else { None });
+    let seeded = spec
+        .pod
+        .seeds
+        .iter()
+        .filter_map(|seed| if let SeedSource::Files(files) = &seed.from { Some(files) } else { None });
     let address = ADDRESS.to_string();
     let names_it = |bytes: Vec<u8>| bytes.windows(address.len()).any(|part| part == address.as_bytes());
     // The translation of a compose file sets this for such a pod.

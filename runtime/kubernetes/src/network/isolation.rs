@@ -77,7 +77,7 @@ async fn run(cluster: &Cluster, namespace: &str, pod: Pod) -> Result<bool, Strin
     let created = cluster.replace(namespace, pod).await.map_err(|error| message(&error))?;
     let mut seen = cluster.pods.follow(&(namespace.to_owned(), NAME.to_owned()));
     let ready = seen
-        .wait_for(|pod| ready_at(pod.as_ref().filter(|it| it.metadata.uid == created.metadata.uid)).is_some())
+        .wait_for(|pod| ready_at(pod.as_ref().filter(|pod| pod.metadata.uid == created.metadata.uid)).is_some())
         .await;
     let address =
         ready.ok().and_then(|pod| ready_at(pod.as_ref())).ok_or("the API server stopped sending updates about pods")?;

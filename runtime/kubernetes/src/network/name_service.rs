@@ -114,7 +114,8 @@ impl Clients {
             let has = |client: &Client, is_pod: bool| {
                 let pod = client.pod.borrow();
                 let status = pod.as_ref().and_then(|pod| pod.status.as_ref());
-                let address = status.and_then(|it| if is_pod { it.pod_ip.as_ref() } else { it.host_ip.as_ref() });
+                let address =
+                    status.and_then(|status| if is_pod { status.pod_ip.as_ref() } else { status.host_ip.as_ref() });
                 address.and_then(|address| address.parse().ok()) == Some(from.to_canonical())
             };
             let of = |is_pod| all.iter().find(|(_, client)| has(client, is_pod));

@@ -157,10 +157,12 @@ impl PodNames {
         let mut used = BTreeSet::new();
         for (name, is_outside) in &all {
             let Some(first) = name.forms.first() else { continue };
-            let mut ports: Ports = name.ports.iter().map(|it| ((Protocol::Tcp, it.port), it.is_ready)).collect();
+            let mut ports: Ports = name.ports.iter().map(|port| ((Protocol::Tcp, port.port), port.is_ready)).collect();
             if !*is_outside && self.cluster.carries_udp() {
                 let udp = self.network.more_ports(&self.spec.id, first).udp.into_iter();
-                ports.extend(udp.filter(|port| udp_limit.admits(first, *port)).map(|it| ((Protocol::Udp, it), true)));
+                ports.extend(
+                    udp.filter(|port| udp_limit.admits(first, *port)).map(|port| ((Protocol::Udp, port), true)),
+                );
             }
             if ports.is_empty() {
                 continue;
@@ -311,7 +313,7 @@ impl PodNames {
 /// Returns whether one of a pod's names belongs to a network of a federation, as `trainer.alpha`. Lists don't mark these. But
 /// the other names of two labels come with a second name: `db-0.db` with its service `db`, and `db.data` with `db.data.svc`.
 fn is_in_network(names: &Names, name: &str) -> bool {
-    let is_listed = |other: &str| names.0.iter().any(|it| it.forms.first().is_some_and(|first| first == other));
+    let is_listed = |other: &str| names.0.iter().any(|entry| entry.forms.first().is_some_and(|first| first == other));
     name.split_once('.')
         .is_some_and(|(_, last)| !last.contains('.') && !is_listed(last) && !is_listed(&format!("{name}.svc")))
 }

@@ -50,7 +50,7 @@ pub(crate) async fn follow(cluster: Arc<Cluster>, name: String, addresses: watch
 async fn of(cluster: &Cluster, service: &Service) -> Result<Vec<String>, Error> {
     let spec = service.spec.clone().unwrap_or_default();
     let ingress = service.status.iter().filter_map(|status| status.load_balancer.as_ref()?.ingress.as_ref()).flatten();
-    let mut hosts: Vec<_> = ingress.filter_map(|it| it.hostname.clone().or_else(|| it.ip.clone())).collect();
+    let mut hosts: Vec<_> = ingress.filter_map(|entry| entry.hostname.clone().or_else(|| entry.ip.clone())).collect();
     hosts.extend(spec.external_ips.iter().flatten().cloned());
     let ports = spec.ports.unwrap_or_default();
     let mut found = multiaddresses(&hosts, &ports, |port| Some(port.port));

@@ -41,9 +41,10 @@ async fn run_once(relay: &Arc<Relay>, cluster: &Cluster, config: &RelayConfig) -
     let pod = timeout(START_TIMEOUT, start(cluster, config)).await;
     let pod = pod.map_err(|_| "the relay pod did not start in time".to_owned())?.map_err(|error| message(&error))?;
     let namespace = cluster.namespace_of(PURPOSE);
-    let address = pod.status.as_ref().and_then(|it| it.pod_ip.clone());
-    let address: IpAddr = address.and_then(|it| it.parse().ok()).ok_or("its pod has no address")?;
-    let mut forward = cluster.api::<Pod>(&namespace).portforward(NAME, &[PORT]).await.map_err(|it| message(&it))?;
+    let address = pod.status.as_ref().and_then(|status| status.pod_ip.clone());
+    let address: IpAddr = address.and_then(|address| address.parse().ok()).ok_or("its pod has no address")?;
+    let mut forward =
+        cluster.api::<Pod>(&namespace).portforward(NAME, &[PORT]).await.map_err(|error| message(&error))?;
     let wire = forward.take_stream(PORT).ok_or("its port can't be forwarded")?;
     let on_response = || {
         cluster.endpoint.send_if_modified(|known| {

@@ -29,8 +29,11 @@ pub(crate) fn of(pod: &Pod, memory: &str) -> Meaning {
     let phase = status.phase.as_deref().unwrap_or_default();
     let restarts = pod.spec.as_ref().is_some_and(|spec| spec.restart_policy.as_deref() == Some("Always"));
     // Before a machine is drained or removed, its pods end like others; a removed machine leaves only the condition.
-    let is_disrupted =
-        status.conditions.iter().flatten().any(|it| it.type_ == "DisruptionTarget" && it.status == "True");
+    let is_disrupted = status
+        .conditions
+        .iter()
+        .flatten()
+        .any(|condition| condition.type_ == "DisruptionTarget" && condition.status == "True");
     let is_removed = pod.metadata.deletion_timestamp.is_some() || is_disrupted;
     if is_removed && (phase != "Succeeded" || restarts || is_disrupted || ran_when_deleted(pod, &status)) {
         return Meaning::Lost("the cluster is removing the workload's pod".to_owned());
@@ -45,13 +48,19 @@ pub(crate) fn of(pod: &Pod, memory: &str) -> Meaning {
 
 /// Returns whether a pod has ended only after its deletion. One that had ended before gets no grace period.
 fn ran_when_deleted(pod: &Pod, status: &PodStatus) -> bool {
-    let ended = containers(status).filter_map(|it| it.state.as_ref()?.terminated.as_ref()?.finished_at.as_ref()).max();
+    let ended = containers(status)
+        .filter_map(|container| container.state.as_ref()?.terminated.as_ref()?.finished_at.as_ref())
+        .max();
     pod.metadata.deletion_grace_period_seconds > Some(0) || ended > pod.metadata.deletion_timestamp.as_ref()
 }
 
 /// Returns whether one of a pod's containers has run.
 pub(crate) fn has_started(pod: &Pod) -> bool {
-    let mut states = pod.status.iter().flat_map(containers).flat_map(|it| it.state.iter().chain(&it.last_state));
+    let mut states = pod
+        .status
+        .iter()
+        .flat_map(containers)
+        .flat_map(|container| container.state.iter().chain(&container.last_state));
     states.any(|state| state.running.is_some() || state.terminated.is_some())
 }
 
@@ -67,18 +76,18 @@ pub(crate) fn has_ended(pod: &Pod) -> bool {
 }
 
 fn has_ready(status: &PodStatus) -> bool {
-    status.conditions.iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True")
+    status.conditions.iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
 /// Returns whether all containers of a pod have run and ended.
 pub(crate) fn has_terminated(pod: &Pod) -> bool {
     let statuses = pod.status.as_ref().and_then(|status| status.container_statuses.as_ref());
-    let has_ended = |it: &ContainerStatus| {
+    let has_ended = |status: &ContainerStatus| {
         let is_terminated = |state: &Option<ContainerState>| state.as_ref()?.terminated.clone();
         // Kubelets report a removed container of a deleted pod as one that waits for its next start.
-        let is_removed = || is_terminated(&it.last_state).is_some_and(|end| end.reason.as_deref() == Some(REMOVED));
-        let is_waiting = it.state.as_ref().is_some_and(|state| state.waiting.is_some());
-        is_terminated(&it.state).is_some() || (is_waiting && is_removed())
+        let is_removed = || is_terminated(&status.last_state).is_some_and(|end| end.reason.as_deref() == Some(REMOVED));
+        let is_waiting = status.state.as_ref().is_some_and(|state| state.waiting.is_some());
+        is_terminated(&status.state).is_some() || (is_waiting && is_removed())
     };
     statuses.is_some_and(|statuses| !statuses.is_empty() && statuses.iter().all(has_ended))
 }
@@ -98,7 +107,7 @@ fn failed(status: &PodStatus, memory: &str) -> Meaning {
         Some(reason) => return Meaning::Lost(format!("the cluster has ended the workload's pod: {reason}")),
         None => {}
     }
-    let ended = containers(status).find_map(|it| failure(it, it.state.as_ref()?, memory));
+    let ended = containers(status).find_map(|container| failure(container, container.state.as_ref()?, memory));
     Meaning::Status(Status::Failed { reason: ended.unwrap_or_else(|| "the pod failed".into()) })
 }
 
@@ -161,8 +170,10 @@ pub(crate) fn nomination(pod: &Pod) -> Option<&String> {
 /// Returns whether the scheduler is ending a pod to make room for another one.
 pub(super) fn is_preempted(pod: &Pod) -> bool {
     let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    conditions.any(|it| {
-        it.type_ == "DisruptionTarget" && it.status == "True" && it.reason.as_deref() == Some("PreemptionByScheduler")
+    conditions.any(|condition| {
+        condition.type_ == "DisruptionTarget"
+            && condition.status == "True"
+            && condition.reason.as_deref() == Some("PreemptionByScheduler")
     })
 }
 
@@ -178,8 +189,9 @@ pub(crate) fn is_unschedulable(pod: &Pod) -> bool {
 }
 
 fn has_no_room(status: &PodStatus) -> bool {
-    let scheduled = status.conditions.iter().flatten().find(|it| it.type_ == "PodScheduled");
-    scheduled.is_some_and(|it| it.status != "True" && it.reason.as_deref() == Some("Unschedulable"))
+    let scheduled = status.conditions.iter().flatten().find(|condition| condition.type_ == "PodScheduled");
+    scheduled
+        .is_some_and(|condition| condition.status != "True" && condition.reason.as_deref() == Some("Unschedulable"))
 }
 
 fn containers(status: &PodStatus) -> impl Iterator<Item = &ContainerStatus> {

@@ -136,7 +136,10 @@ impl PodTask {
         let folders = library::folders(&spec.id, library::references(&spec.pod), &*self.library).await?;
         let images = PodImages::new(spec, &*self.library, self.images.as_ref()).await?;
         let keeps_files = data.options().lifetimes == Lifetimes::Docker;
-        let configs = ImageConfigs::read(spec, &*self.library, |it| keeps_files || it.worker || it.image_check).await;
+        let configs = ImageConfigs::read(spec, &*self.library, |container| {
+            keeps_files || container.worker || container.image_check
+        })
+        .await;
         // A pod from before a restart of this node runs on without its registry.
         let runs =
             || cluster.pods.find(key).is_some_and(|pod| Cluster::is_same(&pod, spec) && !status::has_ended(&pod));
@@ -310,7 +313,9 @@ impl PodTask {
     /// allowance. The scheduler only reserves the share.
     fn limit_disk(&self, pod: &mut PodSpec) {
         let Workload { spec, cluster, key, data, logs, noted_disk, .. } = &*self.workload;
-        let Some(amounts) = pod.containers.first_mut().and_then(|it| it.resources.as_mut()) else { return };
+        let Some(amounts) = pod.containers.first_mut().and_then(|container| container.resources.as_mut()) else {
+            return;
+        };
         let Some(limit) = amounts.limits.as_mut().and_then(|limits| limits.get_mut(DISK)) else { return };
         let mut share = spec.storage_share();
         let program = quantity(limit).to_units().saturating_sub(share.max(LEAST_DISK));

@@ -38,11 +38,13 @@ pub(crate) async fn follow(cluster: Arc<Cluster>, limits: watch::Sender<VolumeLi
     loop {
         let looking = async {
             let lacks_storage = cluster.lacks_storage().await?;
-            limits.send_if_modified(|it| std::mem::replace(&mut it.lacks_storage, lacks_storage) != lacks_storage);
+            limits.send_if_modified(|limits| {
+                std::mem::replace(&mut limits.lacks_storage, lacks_storage) != lacks_storage
+            });
             if refuses_root.is_none() {
                 let refuses = *refuses_root.insert(Box::pin(cluster.try_root()).await?);
                 cluster.refuses_root.store(refuses, Ordering::Relaxed);
-                limits.send_if_modified(|it| std::mem::replace(&mut it.refuses_root, refuses) != refuses);
+                limits.send_if_modified(|limits| std::mem::replace(&mut limits.refuses_root, refuses) != refuses);
             }
             Ok(())
         };

@@ -28,12 +28,16 @@ pub(super) fn is_mounted(pod: &Pod, claim: &Claim, id: VolumeId) -> bool {
     let Some(spec) = &pod.spec else { return false };
     let volumes = spec.volumes.iter().flatten();
     let is_claim = |name: &str| {
-        let mut sources =
-            volumes.clone().filter(|it| it.name == name).filter_map(|it| it.persistent_volume_claim.as_ref());
+        let mut sources = volumes
+            .clone()
+            .filter(|volume| volume.name == name)
+            .filter_map(|volume| volume.persistent_volume_claim.as_ref());
         sources.any(|source| source.claim_name == claim.name)
     };
-    let containers = spec.init_containers.iter().flatten().chain(&spec.containers).filter(|it| !is_preparer(&it.name));
-    let mut mounts = containers.flat_map(|it| it.volume_mounts.iter().flatten()).filter(|mount| is_claim(&mount.name));
+    let containers =
+        spec.init_containers.iter().flatten().chain(&spec.containers).filter(|container| !is_preparer(&container.name));
+    let mut mounts =
+        containers.flat_map(|container| container.volume_mounts.iter().flatten()).filter(|mount| is_claim(&mount.name));
     mounts.any(|mount| overlap(mount.sub_path.as_deref().unwrap_or_default(), &claim.folder(id)))
 }
 
@@ -93,7 +97,7 @@ pub(super) fn claims_for(
 /// Returns the name of the pod's volume that a key belongs to, unless the pod doesn't declare it.
 fn declared_name(key: &str) -> Option<&str> {
     let name = key.split('/').next()?;
-    let is_label = name.bytes().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || it == b'-');
+    let is_label = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
     Some(name).filter(|_| is_label && name.trim_matches('-') == name && (1..=MAX_LABEL).contains(&name.len()))
 }
 

@@ -48,7 +48,7 @@ impl Cluster {
     /// Returns the names of the claims that hold nothing but a submitted file. One that can't be checked counts as changed.
     async fn unchanged_files(self: &Arc<Self>, id: &str, key: &Key, claims: &[Claim]) -> BTreeSet<String> {
         let (bound, mut unchanged): (Vec<_>, Vec<_>) =
-            claims.iter().filter(|it| !it.is_persistent()).partition(|it| it.is_bound);
+            claims.iter().filter(|claim| !claim.is_persistent()).partition(|claim| claim.is_bound);
         let folder =
             |claim: &Claim| claim.volumes().map(|(id, _)| path_in(claim, &claim.folder(id))).collect::<String>();
         let folders: Vec<_> = bound.iter().map(|claim| folder(claim)).collect();
@@ -56,7 +56,9 @@ impl Cluster {
             let words: Vec<_> = [UNCHANGED].into_iter().chain(folders.iter().map(String::as_str)).collect();
             let checking = async { self.create_helper((id, key), &bound, &words).await?.finish().await };
             match checking.await {
-                Ok(text) => unchanged.extend(bound.iter().filter(|claim| text.lines().any(|it| it == folder(claim)))),
+                Ok(text) => {
+                    unchanged.extend(bound.iter().filter(|claim| text.lines().any(|line| line == folder(claim))))
+                }
                 Err(error) => tracing::warn!(id, %error, "cannot check the mounted files of a pod"),
             }
         }

@@ -44,14 +44,16 @@ pub(crate) fn add(
     let mut written = BTreeSet::new();
     for asked in spec.pod.all_containers().filter(|_| layout.is_prepared) {
         let mut all = pod.init_containers.iter().flatten().chain(&pod.containers);
-        let Some(like) = all.find(|it| it.name == asked.name) else { continue };
+        let Some(like) = all.find(|container| container.name == asked.name) else { continue };
         let mut work = Vec::new();
         for volume in &layout.volumes {
             let Some(action) = action(spec, layout, volume, asked, images)? else { continue };
             let folder = layout.claim_of(volume).folder(volume.id);
             work.push((layout.source_of(volume), Step { key: volume.key.clone(), folder, action }));
         }
-        for volume in spec.pod.volumes.iter().filter(|it| asked.mounts.iter().any(|mount| mount.volume == it.name)) {
+        for volume in
+            spec.pod.volumes.iter().filter(|volume| asked.mounts.iter().any(|mount| mount.volume == volume.name))
+        {
             let Some(files) = layout.plain_files(spec, volume).filter(|_| written.insert(&volume.name)) else {
                 continue;
             };
@@ -60,7 +62,7 @@ pub(crate) fn add(
             work.push((key.clone(), Step { key, folder: String::new(), action }));
         }
         for (source, step) in work {
-            let number = preparers.iter().position(|it| it.image == like.image).unwrap_or_else(|| {
+            let number = preparers.iter().position(|preparer| preparer.image == like.image).unwrap_or_else(|| {
                 preparers.push(preparer(spec, like, preparers.len()));
                 instructions.push(Vec::new());
                 preparers.len() - 1
@@ -114,7 +116,7 @@ fn action(
         Origin::Declared(name) => spec.pod.seed(name),
         Origin::Image => Some(&SeedSource::Image),
         Origin::File(name) => {
-            let source = spec.pod.volumes.iter().find(|it| it.name == *name).map(|it| &it.source);
+            let source = spec.pod.volumes.iter().find(|volume| volume.name == *name).map(|volume| &volume.source);
             let Some(VolumeSource::Files { files }) = source.filter(|_| position == 0) else { return Ok(None) };
             return merge(files, true).map(Some);
         }

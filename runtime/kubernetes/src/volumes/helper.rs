@@ -98,7 +98,7 @@ fn name_part(locks: &VolumeLocks) -> String {
 impl Cluster {
     /// Returns whether the cluster has an image of this program.
     pub(crate) fn has_own_image(&self) -> bool {
-        self.relay.is_some() || self.endpoint.borrow().as_ref().is_some_and(|it| it.pod.is_some())
+        self.relay.is_some() || self.endpoint.borrow().as_ref().is_some_and(|endpoint| endpoint.pod.is_some())
     }
 
     /// Returns that image.

@@ -113,7 +113,7 @@ async fn run_container(words: &[&str]) -> io::Result<Vec<String>> {
         }
         [IMAGE_VOLUMES] => return Ok(mounts::image_volumes(&fs::read_to_string("/proc/self/mountinfo")?)),
         [SERVE, folders] => {
-            serve(hex::decode(folders).ok().and_then(|it| codec::decode(&it).ok()).ok_or_else(invalid)?).await?;
+            serve(hex::decode(folders).ok().and_then(|bytes| codec::decode(&bytes).ok()).ok_or_else(invalid)?).await?;
         }
         [COPY, from, to] => copy_folder(from.as_ref(), to.as_ref()).await?,
         [REMOVE, folder] if fs::exists(folder)? => fs::remove_dir_all(folder)?,

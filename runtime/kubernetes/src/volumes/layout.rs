@@ -68,8 +68,8 @@ pub(crate) struct Planner<'a> {
 impl Layout {
     /// Returns whether it keeps any `VOLUME` of a container's image.
     pub(crate) fn has_image_volumes(&self, container: &str) -> bool {
-        let of_images = self.volumes.iter().filter(|it| it.origin == Origin::Image);
-        of_images.flat_map(|it| &it.paths).any(|(name, _)| name == container)
+        let of_images = self.volumes.iter().filter(|volume| volume.origin == Origin::Image);
+        of_images.flat_map(|volume| &volume.paths).any(|(name, _)| name == container)
     }
 
     pub(crate) fn volume(&self, key: &str) -> Option<&PlannedVolume> {
@@ -101,9 +101,10 @@ impl Layout {
     /// of symbolic links and hidden copies.
     pub(crate) fn plain_files<'a>(&self, spec: &PodSpec, volume: &'a Volume) -> Option<&'a [File]> {
         let VolumeSource::Files { files } = &volume.source else { return None };
-        let bytes =
-            || files.iter().filter_map(|file| content(spec, &file.content).ok()).map(|it| it.len()).sum::<usize>();
-        let mut mounts = spec.pod.all_containers().flat_map(|it| &it.mounts);
+        let bytes = || {
+            files.iter().filter_map(|file| content(spec, &file.content).ok()).map(|bytes| bytes.len()).sum::<usize>()
+        };
+        let mut mounts = spec.pod.all_containers().flat_map(|container| &container.mounts);
         let is_folder = mounts.any(|mount| mount.volume == volume.name && mount.sub_path.is_none());
         (self.is_prepared && self.volume(&file_key(&volume.name)).is_none() && (is_folder || bytes() > MAX_SECRET))
             .then_some(files)
@@ -132,7 +133,9 @@ impl Planner<'_> {
         let written = written_files(pod);
         for (position, volume) in pod.volumes.iter().enumerate() {
             let name = &volume.name;
-            let all = pod.all_containers().flat_map(|it| it.mounts.iter().map(move |mount| (&it.name, mount)));
+            let all = pod
+                .all_containers()
+                .flat_map(|container| container.mounts.iter().map(move |mount| (&container.name, mount)));
             let mounts: Vec<_> = all.filter(|(_, mount)| mount.volume == *name).collect();
             if let VolumeSource::Kept { size } = volume.source {
                 let claim = || self.claim_for(name, position, is_prepared);
@@ -154,7 +157,9 @@ impl Planner<'_> {
             }
         }
         let containers = pod.all_containers().filter(|_| keeps_files);
-        let paths: Vec<_> = containers.flat_map(|it| self.image_paths(it).map(move |path| (&it.name, path))).collect();
+        let paths: Vec<_> = containers
+            .flat_map(|container| self.image_paths(container).map(move |path| (&container.name, path)))
+            .collect();
         for (container, path) in &paths {
             let key = image_key(container, path);
             let size = (self.options.allowance / paths.len() as u64).max(LEAST_DISK);
@@ -170,15 +175,15 @@ impl Planner<'_> {
         let keys = self.stored.iter().flat_map(Claim::volumes).filter_map(|(_, volume)| volume.key.as_deref());
         let prefix = image_key(&container.name, "");
         let found = self.images.inspected.get(&container.image).into_iter().flatten().cloned();
-        let declared = self.images.of(container).map(|it| &it.volumes);
+        let declared = self.images.of(container).map(|config| &config.volumes);
         // An inspection drops a final slash, so the stored spelling comes first.
         let is_declared =
-            |path: &&str| declared.is_none_or(|all| all.iter().any(|it| Path::new(it) == Path::new(path)));
+            |path: &&str| declared.is_none_or(|all| all.iter().any(|volume| Path::new(volume) == Path::new(path)));
         let stored = keys.filter_map(|key| key.strip_prefix(&prefix)).filter(is_declared).map(str::to_owned);
         let new: Vec<_> = declared.map_or_else(|| found.collect(), |all| all.iter().cloned().collect());
         let mut paths: Vec<_> = stored.chain(new).collect();
         let mut taken: BTreeSet<_> =
-            container.mounts.iter().map(|it| it.path.trim_end_matches('/').to_owned()).collect();
+            container.mounts.iter().map(|mount| mount.path.trim_end_matches('/').to_owned()).collect();
         paths.retain(|path| taken.insert(path.trim_end_matches('/').to_owned()));
         paths.into_iter().take(MAX_VOLUMES)
     }

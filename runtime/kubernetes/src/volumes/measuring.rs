@@ -31,7 +31,8 @@ impl Cluster {
         spec: &PodSpec,
         volume: &PlannedVolume,
     ) -> Option<bool> {
-        let declared = spec.pod.volumes.iter().find(|it| volume.origin == Origin::File(it.name.clone()))?;
+        let declared =
+            spec.pod.volumes.iter().find(|candidate| volume.origin == Origin::File(candidate.name.clone()))?;
         let VolumeSource::Files { files } = &declared.source else { return None };
         let submitted = Digest::of(&content(spec, &files.first()?.content).ok()?);
         let (container, path) = volume.paths.iter().find(|(container, _)| is_running(pod, container))?;

@@ -45,7 +45,8 @@ impl Cluster {
         let range = ranges.get_opt(RULES).await?.and_then(|range| range.spec?.limits.into_iter().next()?.max);
         let Some(mut most) = range else { return Ok(()) };
         let low = |(name, needed): &(&str, Quantity)| most.get(*name).is_some_and(|most| quantity(most) < *needed);
-        let raised: Vec<_> = HELPER.into_iter().filter(low).map(|(name, it)| (name.to_owned(), amount(it))).collect();
+        let raised: Vec<_> =
+            HELPER.into_iter().filter(low).map(|(name, quantity)| (name.to_owned(), amount(quantity))).collect();
         if raised.is_empty() {
             return Ok(());
         }

@@ -343,8 +343,9 @@ impl Session {
             let stored = self.claims().await?.current;
             let is_needed = |claim: &&Claim| has_data(claim) || ids.iter().any(|id| claim.get(*id).is_some());
             let claims: Vec<_> = stored.iter().filter(is_needed).collect();
-            let folders =
-                claims.iter().flat_map(|it| it.volumes().map(|(id, _)| (id, path_in(it, &it.folder(id)).into())));
+            let folders = claims
+                .iter()
+                .flat_map(|claim| claim.volumes().map(|(id, _)| (id, path_in(claim, &claim.folder(id)).into())));
             let folders = Folders { roots: folders.collect(), write_limit: self.write_limit, settled_before: None };
             let words = [SERVE, &hex::encode(codec::encode(&folders))];
             let helper = self.cluster.create_helper((&self.id, &self.key), &claims, &words).await?;

@@ -47,7 +47,8 @@ async fn until_addresses(provider: &Provider, expected: &[&str]) {
 #[tokio::test]
 async fn context_of_a_kubeconfig_selects_the_cluster() {
     let file = kubeconfig(&[("new", &Setup::new().api), ("old", &Setup::of_version(25).api)]).await;
-    let minor = async |context| soon(ClusterAccess::open(Some(file.path()), context)).await.map(|it| it.version.minor);
+    let minor =
+        async |context| soon(ClusterAccess::open(Some(file.path()), context)).await.map(|access| access.version.minor);
     assert_eq!((minor(None).await, minor(Some("old")).await), (Ok(36), Ok(25)));
     assert!(minor(Some("missing")).await.unwrap_err().contains("missing"));
 }
@@ -92,7 +93,7 @@ async fn settings_that_do_not_suit_the_cluster_are_refused_with_a_remedy() {
 #[tokio::test(start_paused = true)]
 async fn cluster_on_this_machine_needs_an_address_for_pods() {
     let setup = Setup::new();
-    setup.api.edit("/api/v1/namespaces/default/endpoints/kubernetes", |it| it["subsets"] = json!([]));
+    setup.api.edit("/api/v1/namespaces/default/endpoints/kubernetes", |object| object["subsets"] = json!([]));
     assert!(refusal(&setup).await.contains("cannot find an address at which pods can reach the API server"));
 }
 
@@ -137,7 +138,7 @@ async fn addresses_are_those_of_the_machines_until_the_service_has_a_load_balanc
     let mut addresses = provider.driver.addresses("tombolo".to_owned());
     let of_machines = ["/ip4/198.51.100.1/tcp/30001", "/ip4/192.0.2.2/tcp/30001"];
     soon(addresses.wait_for(|found| *found == of_machines)).await.unwrap();
-    provider.api.edit(SERVICE, |it| it["status"]["loadBalancer"]["ingress"] = json!([{"hostname": "lb.test"}]));
+    provider.api.edit(SERVICE, |object| object["status"]["loadBalancer"]["ingress"] = json!([{"hostname": "lb.test"}]));
     soon(addresses.wait_for(|found| *found == ["/dns/lb.test/tcp/7401"])).await.unwrap();
 }
 

@@ -11,7 +11,10 @@ use crate::provider::{Provider, Setup, add_foreign_pod, add_machine, on, room, s
 /// Waits until these are all machines, each with its free thousandths of cores.
 async fn until_free(provider: &Provider, expected: &[(&str, u64)]) {
     let is_expected = |all: &Option<Vec<Machine>>| {
-        all.iter().flatten().map(|it| (it.name.as_str(), it.free.cpu.to_millis())).eq(expected.iter().copied())
+        all.iter()
+            .flatten()
+            .map(|machine| (machine.name.as_str(), machine.free.cpu.to_millis()))
+            .eq(expected.iter().copied())
     };
     soon(provider.driver.machines().wait_for(is_expected)).await.unwrap();
 }

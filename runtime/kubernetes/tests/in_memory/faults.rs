@@ -147,7 +147,13 @@ async fn pod_that_is_newer_than_a_list_does_not_count_as_lost() {
     provider.api.stall_watches();
     provider.api.create(&format!("{NAMESPACES}/other"), serde_json::json!({})).unwrap();
     let lists = || {
-        provider.api.calls().borrow().iter().filter(|it| it.contains("labelSelector") && !it.contains("watch")).count()
+        provider
+            .api
+            .calls()
+            .borrow()
+            .iter()
+            .filter(|call| call.contains("labelSelector") && !call.contains("watch"))
+            .count()
     };
     let before = lists();
     let _ = provider.fail(usize::MAX, "GET", PODS, Fault::Late(std::time::Duration::from_secs(5)));

@@ -28,7 +28,9 @@ async fn cluster(models: &[(&str, &str)]) -> Provider {
 
 /// Waits until the machine `g` meets a condition.
 pub(crate) async fn machine(provider: &Provider, is_met: impl Fn(&Machine) -> bool) -> Machine {
-    let find = |all: &Option<Vec<Machine>>| all.iter().flatten().find(|it| it.name == "g" && is_met(it)).cloned();
+    let find = |all: &Option<Vec<Machine>>| {
+        all.iter().flatten().find(|machine| machine.name == "g" && is_met(machine)).cloned()
+    };
     find(&soon(provider.driver.machines().wait_for(|all| find(all).is_some())).await.unwrap()).unwrap()
 }
 
@@ -86,7 +88,7 @@ async fn each_container_gets_its_own_gpus_of_the_sold_kind_and_can_open_no_other
     spec.pod.containers = vec![wanting_all("proxy", 0), wanting_all("server", 2), wanting_all("judge", 1)];
     let pod = provider.object(&provider.schedule(spec).await);
     let all = ["initContainers", "containers"].iter().flat_map(|list| pod["spec"][list].as_array().unwrap());
-    let found: Vec<_> = all.map(|it| json!([it["resources"]["limits"][MIG], it["env"]])).collect();
+    let found: Vec<_> = all.map(|container| json!([container["resources"]["limits"][MIG], container["env"]])).collect();
     assert_eq!(found, [json!([null, void()]), json!([null, void()]), json!(["2", []]), json!(["1", []])]);
 }
 

@@ -29,7 +29,7 @@ async fn workload_runs_only_while_its_pod_is_ready() {
     let provider = Provider::new().await;
     let pod = provider.schedule(web()).await;
     provider.kubelet.run(&pod, false);
-    report(&provider, |report| report.containers.iter().any(|it| it.has_started)).await;
+    report(&provider, |report| report.containers.iter().any(|container| container.has_started)).await;
     assert_eq!((provider.statuses(WEB), provider.driver.running()), (vec![Status::Starting], vec![WEB.to_owned()]));
     provider.kubelet.run(&pod, true);
     provider.until_status(WEB, &Status::Running).await;
@@ -195,7 +195,10 @@ async fn report_has_the_state_and_the_last_end_of_each_container() {
         state: ContainerState::Running { since: 1_800_000_000 },
         last_end: Some(ContainerEnd { code: 3, reason, message, started: 1_800_000_000, ended: 1_800_000_009 }),
     };
-    assert_eq!(report(&provider, |it| it.is_ready && it.containers[0].restarts == 1).await.containers, [expected]);
+    assert_eq!(
+        report(&provider, |report| report.is_ready && report.containers[0].restarts == 1).await.containers,
+        [expected]
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -43,7 +43,9 @@ fn placeholder() -> Placeholder {
 /// Returns the cluster `beta`, whose Liqo has the consumers `alpha` and `gamma`.
 async fn peered() -> Provider {
     let provider = Provider::new().await;
-    provider.api.edit(&format!("{NODES}/a"), |it| it["metadata"]["labels"]["kubernetes.io/hostname"] = json!("host-a"));
+    provider
+        .api
+        .edit(&format!("{NODES}/a"), |object| object["metadata"]["labels"]["kubernetes.io/hostname"] = json!("host-a"));
     let labels = json!({"app.kubernetes.io/name": "clusterid-configmap"});
     let own = json!({"metadata": {"labels": labels}, "data": {"CLUSTER_ID": "beta"}});
     for namespace in ["liqo", "liqo-tenant-alpha", "liqo-tenant-gamma"] {
@@ -100,7 +102,8 @@ fn reason(provider: &Provider, slice: &str) -> Value {
 }
 
 async fn until_free(provider: &Provider, cpu_millis: u64) {
-    let is_free = |all: &Option<Vec<Machine>>| all.iter().flatten().all(|it| it.free.cpu.to_millis() == cpu_millis);
+    let is_free =
+        |all: &Option<Vec<Machine>>| all.iter().flatten().all(|machine| machine.free.cpu.to_millis() == cpu_millis);
     soon(provider.driver.machines().wait_for(is_free)).await.unwrap();
 }
 

@@ -265,7 +265,10 @@ async fn host_outside_has_one_service_with_all_its_ports_and_patterns_have_no_li
         provider.object(&pod)["spec"]["hostAliases"],
         json!([{"ip": service["clusterIP"], "hostnames": ["api.test"]}])
     );
-    assert_eq!(service["ports"].as_array().unwrap().iter().map(|it| &it["port"]).collect::<Vec<_>>(), [80, 443, 8443]);
+    assert_eq!(
+        service["ports"].as_array().unwrap().iter().map(|port| &port["port"]).collect::<Vec<_>>(),
+        [80, 443, 8443]
+    );
 }
 
 #[tokio::test]
@@ -278,7 +281,10 @@ async fn name_server_leads_the_hosts_of_a_pattern_to_its_service() {
     let server = target(&provider, &beside(&pod, "services/web-names"));
     let address = answer(ask(2, server, "eu.cdn.test").await).await;
     let mut services = provider.api.paths(&beside(&pod, "services")).into_iter().map(|path| provider.object(&path));
-    assert_eq!(services.find(|it| it["spec"]["clusterIP"] == address).unwrap()["spec"]["ports"][0]["port"], 443);
+    assert_eq!(
+        services.find(|service| service["spec"]["clusterIP"] == address).unwrap()["spec"]["ports"][0]["port"],
+        443
+    );
     assert_eq!(answer(ask(2, server, "other.test").await).await, Value::Null);
 }
 

@@ -186,7 +186,7 @@ async fn workload_waits_for_the_end_of_an_earlier_namespace_of_its_contract() {
     provider.until_gone(&beside(&pod, "resourcequotas/tombolo.contract")).await;
     provider.start(web()).await;
     assert_eq!(provider.back_off(WEB).await.text(), "the provider's cluster refuses the pod");
-    provider.api.edit(&obstacle, |it| it["metadata"]["finalizers"] = json!([]));
+    provider.api.edit(&obstacle, |object| object["metadata"]["finalizers"] = json!([]));
     assert_eq!(provider.scheduled(WEB).await, pod);
     assert_ne!(provider.uid(&namespace(&pod)), first);
 }

@@ -29,7 +29,9 @@ fn resources(provider: &Provider, pod: &str) -> Value {
 /// Waits until exactly these placeholders have a machine, by their requests of CPU.
 pub(crate) async fn until_held(provider: &Provider, sizes: &[&str]) {
     let held = || {
-        let bound = placeholders(provider).into_iter().filter(|it| provider.object(it)["spec"]["nodeName"].is_string());
+        let bound = placeholders(provider)
+            .into_iter()
+            .filter(|placeholder| provider.object(placeholder)["spec"]["nodeName"].is_string());
         bound.map(|path| resources(provider, &path)["requests"]["cpu"].take()).collect::<Vec<_>>()
     };
     provider.until("the placeholders have their room", || held() == sizes).await;
@@ -114,7 +116,7 @@ async fn rest_of_a_contract_stays_reserved_while_its_pod_takes_a_part() {
 async fn placeholder_of_an_earlier_version_stays() {
     let (provider, path) = full().await;
     let first = provider.uid(&path);
-    provider.api.edit(&path, |it| it["metadata"]["annotations"] = json!({"tombolo.io/machine": "a"}));
+    provider.api.edit(&path, |object| object["metadata"]["annotations"] = json!({"tombolo.io/machine": "a"}));
     provider.hold(&[&room("shop", 1000)]).await;
     assert_eq!((placeholders(&provider), provider.uid(&path)), (vec![path], first));
 }
@@ -249,7 +251,7 @@ async fn placeholder_waits_for_the_end_of_the_earlier_namespace() {
     let before = provider.calls("PATCH", "networkpolicies");
     let ending = async {
         provider.until("the driver has tried twice", || provider.calls("PATCH", "networkpolicies") > before + 1).await;
-        provider.api.edit(&obstacle, |it| it["metadata"]["finalizers"] = json!([]));
+        provider.api.edit(&obstacle, |object| object["metadata"]["finalizers"] = json!([]));
     };
     let (held, ()) = tokio::join!(provider.driver.hold(vec![room("shop", 1000)]), ending);
     held.unwrap();

@@ -250,5 +250,5 @@ async fn room_that_the_scheduler_clears_for_an_own_pod_is_not_offered() {
     let rival = add_rival(&provider, "4");
     provider.api.edit(&rival, |pod| pod["status"]["nominatedNodeName"] = json!("a"));
     let mut machines = provider.driver.machines();
-    soon(machines.wait_for(|all| all.iter().flatten().all(|it| it.free.cpu.is_zero()))).await.unwrap();
+    soon(machines.wait_for(|all| all.iter().flatten().all(|machine| machine.free.cpu.is_zero()))).await.unwrap();
 }

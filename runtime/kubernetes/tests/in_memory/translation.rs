@@ -37,9 +37,9 @@ fn bundle(value: impl Into<Vec<u8>>) -> Option<Arc<Bundle>> {
 
 #[tokio::test(start_paused = true)]
 async fn container_has_its_image_command_and_folder() {
-    let made = main_container(|it| {
-        (it.command, it.args) = (words("sh -c"), words("serve"));
-        (it.working_dir, it.stdin) = (Some("/srv".to_owned()), true);
+    let made = main_container(|container| {
+        (container.command, container.args) = (words("sh -c"), words("serve"));
+        (container.working_dir, container.stdin) = (Some("/srv".to_owned()), true);
     });
     let made = made.await;
     assert_eq!([&made["name"], &made["image"], &made["workingDir"]], ["main", "web:1", "/srv"]);
@@ -66,9 +66,10 @@ async fn pod_has_no_access_to_its_cluster_or_machine() {
 
 #[tokio::test(start_paused = true)]
 async fn container_can_restrict_itself_further() {
-    let made = main_container(|it| {
-        (it.user, it.group, it.non_root, it.read_only) = (Some(1000), Some(2000), true, true);
-        (it.drop_capabilities, it.add_capabilities) = (words("ALL"), words("NET_BIND_SERVICE"));
+    let made = main_container(|container| {
+        (container.user, container.group, container.non_root, container.read_only) =
+            (Some(1000), Some(2000), true, true);
+        (container.drop_capabilities, container.add_capabilities) = (words("ALL"), words("NET_BIND_SERVICE"));
     });
     assert_eq!(
         made.await["securityContext"],
@@ -205,8 +206,9 @@ async fn probes_keep_their_checks_and_times() {
     ] {
         let probe =
             |delay| Some(Probe { check: check.clone(), delay, period: 4, timeout: 5, failures: 6, successes: 1 });
-        let made = main_container(|it| {
-            (it.startup_probe, it.readiness_probe, it.liveness_probe) = (probe(1), probe(2), probe(3))
+        let made = main_container(|container| {
+            (container.startup_probe, container.readiness_probe, container.liveness_probe) =
+                (probe(1), probe(2), probe(3))
         });
         let made = made.await;
         for (kind, delay) in [("startupProbe", 1), ("readinessProbe", 2), ("livenessProbe", 3)] {

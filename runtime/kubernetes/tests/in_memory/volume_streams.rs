@@ -122,7 +122,9 @@ async fn volume_that_arrives_before_its_pod_has_its_size_and_is_mounted() {
     let folder = provider.object(&pod)["spec"]["containers"][0]["volumeMounts"][0]["subPath"].take();
     let row: PathBuf = ["web.data", folder.as_str().unwrap(), "row"].iter().collect();
     assert_eq!(fs::read_to_string(storage.claims.path().join(row)).unwrap(), "1");
-    provider.until("the helper is gone", || provider.api.paths(PODS).iter().all(|it| !it.contains(".volumes-"))).await;
+    provider
+        .until("the helper is gone", || provider.api.paths(PODS).iter().all(|path| !path.contains(".volumes-")))
+        .await;
 }
 
 #[tokio::test]

@@ -53,7 +53,7 @@ impl ApiServer {
 
     pub(super) fn upgrade(&self, mut head: Parts, query: &Query) -> Result<Response<Body>, Refusal> {
         let pod = self.find(head.uri.path().rsplit_once('/').unwrap().0).ok_or(404_u16)?;
-        let runs = |name: &String| status_of(&pod, name).is_some_and(|it| it["state"]["running"].is_object());
+        let runs = |name: &String| status_of(&pod, name).is_some_and(|status| status["state"]["running"].is_object());
         if !query.get("container").map_or(pod["status"]["podIP"].is_string(), runs) {
             return Err(400.into());
         }

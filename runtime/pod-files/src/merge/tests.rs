@@ -18,7 +18,8 @@ fn submit(root: &Path, files: &[(&str, &str)]) -> Vec<String> {
 #[test]
 fn change_arrives_unless_a_container_has_made_another() {
     let versions = [None, Some("a"), Some("b"), Some("c")];
-    let files = |text: Option<&'static str>| Vec::from_iter(text.map(|it| ("x", it)).into_iter().chain([("y", "")]));
+    let files =
+        |text: Option<&'static str>| Vec::from_iter(text.map(|text| ("x", text)).into_iter().chain([("y", "")]));
     for first in [None, Some("a")] {
         for (theirs, ours) in versions.into_iter().flat_map(|theirs| versions.map(|ours| (theirs, ours))) {
             let root = tempfile::tempdir().unwrap();

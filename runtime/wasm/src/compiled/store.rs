@@ -81,7 +81,10 @@ impl Store {
             let file = file?;
             let name = file.file_name();
             let metadata = file.metadata()?;
-            let known = name.to_str().and_then(parse).filter(|(digest, it)| store.path(*digest, *it).ends_with(&name));
+            let known = name
+                .to_str()
+                .and_then(parse)
+                .filter(|(digest, version)| store.path(*digest, *version).ends_with(&name));
             match known {
                 Some(known) if metadata.is_file() => found.push((metadata.modified()?, known, metadata.len())),
                 _ if !name.to_str().is_some_and(is_own) => {}

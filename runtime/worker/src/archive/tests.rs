@@ -35,7 +35,8 @@ fn small_and_large_input_files_keep_their_contents_permissions_and_times() -> io
     let archive = from.path().join("archive");
     write(files.map(|(name, _)| (from.path().join(name), name)), File::create(&archive)?)?;
     unpack_input(&archive, to.path())?;
-    let facts = |path: PathBuf| path.metadata().and_then(|it| Ok((it.mode(), it.mtime(), fs::read(&path)?)));
+    let facts =
+        |path: PathBuf| path.metadata().and_then(|metadata| Ok((metadata.mode(), metadata.mtime(), fs::read(&path)?)));
     for (name, _) in files {
         assert!(facts(to.path().join(name))? == facts(from.path().join(name))?, "{name}");
     }
@@ -67,7 +68,7 @@ fn large_input_files_start_at_a_disk_block_whatever_precedes_them() -> io::Resul
     // Scattering joins entries in another order, and older workers read them as a plain stream.
     let bytes = fs::read(&archive)?;
     let joined = from.path().join("joined");
-    let parts = entries(&archive)?.into_iter().rev().map(|(_, it)| &bytes[it.start as usize..it.end as usize]);
+    let parts = entries(&archive)?.into_iter().rev().map(|(_, range)| &bytes[range.start as usize..range.end as usize]);
     fs::write(&joined, Vec::from_iter(parts).concat())?;
     let folders = ["whole", "joined", "streamed"].map(|name| to.path().join(name));
     folders.iter().try_for_each(fs::create_dir)?;
@@ -75,7 +76,10 @@ fn large_input_files_start_at_a_disk_block_whatever_precedes_them() -> io::Resul
     unpack_input(&joined, &folders[1])?;
     unpack(File::open(&archive)?, &folders[2])?;
     for folder in folders {
-        assert_eq!(crate::folder::contents(&folder).values().filter(|it| it.modified.is_some()).count(), files.len());
+        assert_eq!(
+            crate::folder::contents(&folder).values().filter(|content| content.modified.is_some()).count(),
+            files.len()
+        );
         for (path, name) in &files {
             assert!(fs::read(folder.join(name))? == fs::read(path)?, "{}", name.display());
         }

@@ -45,13 +45,14 @@ fn with_files(files: &[(&str, &str)]) -> TempDir {
     let at = |name: &str| folder.path().join(name);
     ["input", "queue"].iter().for_each(|name| fs::create_dir(at(name)).unwrap());
     // As in a new checkout, all files have another time if any of them differs.
-    let seconds = files.iter().flat_map(|it| it.1.bytes()).map(u64::from).sum();
+    let seconds = files.iter().flat_map(|file| file.1.bytes()).map(u64::from).sum();
     let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(seconds);
     for (name, text) in files {
         fs::write(at(name), text).unwrap();
         fs::File::open(at(name)).unwrap().set_modified(time).unwrap();
     }
-    archive::write(files.iter().map(|it| (at(it.0), it.0)), fs::File::create(at("input/1.tar")).unwrap()).unwrap();
+    archive::write(files.iter().map(|file| (at(file.0), file.0)), fs::File::create(at("input/1.tar")).unwrap())
+        .unwrap();
     folder
 }
 

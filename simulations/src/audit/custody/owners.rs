@@ -37,7 +37,9 @@ impl Owners {
     pub(super) fn record(&mut self, node: NodeNo, command: &Command) {
         match command {
             Command::Submit { id, intent, .. } | Command::Update { id, intent } => {
-                for component in intent.workloads.iter().filter(|it| matches!(it.workload.image, Image::Pod(_))) {
+                for component in
+                    intent.workloads.iter().filter(|workload| matches!(workload.workload.image, Image::Pod(_)))
+                {
                     let kind = match component.tasks {
                         _ if intent.within.is_some() => Kind::OfCluster,
                         Some(_) => Kind::Slot,
@@ -48,9 +50,11 @@ impl Owners {
                     self.0.entry(component.workload.name.clone()).or_default().insert(*id, owner);
                 }
             }
-            Command::Delete(id) => self.change(id, |it| it.has_deleted_intent = true),
-            Command::Restore(id) => self.change(id, |it| it.has_deleted_intent = false),
-            Command::DeleteWithData(id) | Command::DeleteData(id) => self.change(id, |it| it.has_deleted_data = true),
+            Command::Delete(id) => self.change(id, |owner| owner.has_deleted_intent = true),
+            Command::Restore(id) => self.change(id, |owner| owner.has_deleted_intent = false),
+            Command::DeleteWithData(id) | Command::DeleteData(id) => {
+                self.change(id, |owner| owner.has_deleted_data = true)
+            }
             _ => {}
         }
     }

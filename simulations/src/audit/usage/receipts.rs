@@ -52,7 +52,7 @@ fn rounded([millicores, bytes, gpus, monthly_price]: Amounts) -> Figures {
 }
 
 fn figures(hours: &Hours) -> Figures {
-    [hours.cores, hours.gib, hours.gpus, hours.cost.values().map(|it| it.0).sum()].map(u128::from)
+    [hours.cores, hours.gib, hours.gpus, hours.cost.values().map(|money| money.0).sum()].map(u128::from)
 }
 
 pub(super) fn check(world: &World, counted: &BTreeMap<NodeNo, Counted>) -> Checked {

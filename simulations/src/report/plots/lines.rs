@@ -128,8 +128,9 @@ fn paint(area: &Area<'_>, plot: &Lines) -> Result<(), DrawError> {
         if line.filled {
             for part in parts(line) {
                 let times = || part.iter().rev().map(|(time, _)| *time);
-                let floor =
-                    |time| below.and_then(|below| value_at(below, time)).map_or(scale.least, |it| scale.place(it));
+                let floor = |time| {
+                    below.and_then(|below| value_at(below, time)).map_or(scale.least, |value| scale.place(value))
+                };
                 let outline = part.iter().copied().map(at);
                 let back = times().map(|time| (time / unit.seconds, floor(time)));
                 let corners: Vec<_> = outline.chain(back).collect();
@@ -178,7 +179,7 @@ impl Scale {
         if plot.axis.by_factors && smallest > 0.0 && largest > smallest * 30.0 {
             let least = smallest.log10().floor();
             let most = largest.log10().ceil();
-            let decades = (0..40).map(|at| least + f64::from(at)).take_while(|it| *it <= most).collect();
+            let decades = (0..40).map(|at| least + f64::from(at)).take_while(|decade| *decade <= most).collect();
             return Self { by_factors: true, least, most, ticks: decades };
         }
         let most = plot.axis.most.unwrap_or(largest * 1.08);

@@ -76,7 +76,7 @@ impl World {
     /// Returns the time after `start` in which a job has done work that it has not lost.
     pub(crate) fn useful_time(&self, job: &IntentId, start: Time) -> Span {
         let runs = self.work(job).into_iter().flat_map(|work| &work.runs);
-        let useful = runs.filter(|(number, run)| run.is_kept || self.jobs.current_runs().any(|it| it == **number));
+        let useful = runs.filter(|(number, run)| run.is_kept || self.jobs.current_runs().any(|run| run == **number));
         useful.map(|(_, run)| run.exited.unwrap_or(self.now).since(run.from.1.max(start))).fold(Span::ZERO, Span::plus)
     }
 

@@ -89,7 +89,7 @@ impl World {
     }
 
     pub(super) fn slot_disconnected(&mut self, slot: (NodeNo, RequestId), connection: u64) {
-        let Some(served) = self.jobs.slots.get_mut(&slot).filter(|it| it.connection == Some(connection)) else {
+        let Some(served) = self.jobs.slots.get_mut(&slot).filter(|slot| slot.connection == Some(connection)) else {
             return;
         };
         served.connection = None;
@@ -126,7 +126,7 @@ impl World {
     pub(super) fn report_batch(&mut self, job: (NodeNo, IntentId), batch: u64) {
         let Some(reports) = self.jobs.reports.get_mut(&job).filter(|reports| reports.number == batch) else { return };
         if !std::mem::replace(&mut reports.is_stored, true) {
-            let ends = reports.batch.iter().filter_map(|it| match it.news {
+            let ends = reports.batch.iter().filter_map(|report| match report.news {
                 SlotNews::Ended(end) => Some(end),
                 SlotNews::Interrupted(attempt) => {
                     Some(TaskEnd { attempt, failure: Some(Cause::Lost), duration: Span::ZERO })
@@ -135,12 +135,12 @@ impl World {
             });
             self.jobs.journals.entry(job).or_default().extend(ends);
             if let Some(work) = self.jobs.work.get_mut(&job.1) {
-                for (run, news) in reports.batch.iter().filter_map(|it| Some((it.run?, &it.news))) {
+                for (run, news) in reports.batch.iter().filter_map(|report| Some((report.run?, &report.news))) {
                     work.store(run, news, self.now);
                 }
             }
         }
-        let news = reports.batch.iter().map(|it| (it.request, it.news.clone())).collect();
+        let news = reports.batch.iter().map(|report| (report.request, report.news.clone())).collect();
         let step = PendingStep::Reported { node: job.0, intent: job.1, batch };
         self.command(job.0, Command::Control(job.1, ExecutorReport::Workers(news).into()), Some(step));
     }

@@ -46,7 +46,9 @@ enum Kind {
 impl Jobs {
     /// Ends some processes of a node. The results of workers stay in their volumes.
     pub(in crate::world) fn end_processes(&mut self, node: NodeNo, is_meant: impl Fn(&Instance) -> bool) {
-        for (_, process) in self.processes.extract_if(.., |_, it| it.node == node && is_meant(&it.instance)) {
+        for (_, process) in
+            self.processes.extract_if(.., |_, process| process.node == node && is_meant(&process.instance))
+        {
             if let Kind::Worker(worker, volume) = process.kind
                 && !worker.results.is_empty()
             {
@@ -69,7 +71,10 @@ impl Jobs {
     }
 
     pub(super) fn process_of(&self, node: NodeNo, instance: &Instance) -> Option<u64> {
-        self.processes.iter().find(|(_, it)| it.node == node && it.instance == *instance).map(|(process, _)| *process)
+        self.processes
+            .iter()
+            .find(|(_, process)| process.node == node && process.instance == *instance)
+            .map(|(process, _)| *process)
     }
 
     fn work_of(&mut self, process: u64) -> Option<&mut Work> {
@@ -97,8 +102,11 @@ impl World {
 
     /// Returns whether a task is running on an allocation.
     pub(crate) fn runs_task(&self, node: NodeNo, allocation: AllocationId) -> bool {
-        let mut there =
-            self.jobs.processes.values().filter(|it| it.node == node && it.instance.allocation == allocation);
+        let mut there = self
+            .jobs
+            .processes
+            .values()
+            .filter(|process| process.node == node && process.instance.allocation == allocation);
         there.any(|process| !matches!(&process.kind, Kind::Worker(worker, _) if worker.running.is_none()))
     }
 
@@ -161,7 +169,11 @@ impl World {
             let end = TaskEnd { attempt, failure, duration };
             self.jobs.worker(process).into_iter().for_each(|worker| worker.running = Some((run, end)));
             self.schedule_step(duration, Step::Exit { process, run });
-            self.count_run(node, self.jobs.processes.get(&process).and_then(|it| it.once.clone()), attempt.task);
+            self.count_run(
+                node,
+                self.jobs.processes.get(&process).and_then(|process| process.once.clone()),
+                attempt.task,
+            );
         }
         if self.jobs.worker(process).is_some_and(|worker| worker.becomes_idle(now)) {
             let instance = self.jobs.processes[&process].instance.clone();
@@ -197,8 +209,11 @@ impl World {
     /// Tells the worker of an instance to stop within `grace`; returns whether there is one.
     pub(in crate::world) fn terminate_worker(&mut self, node: NodeNo, instance: &Instance, grace: Span) -> bool {
         let Some(process) = self.jobs.process_of(node, instance) else { return false };
-        let connection =
-            self.jobs.worker(process).and_then(|worker| worker.connection).filter(|it| self.is_reached(*it));
+        let connection = self
+            .jobs
+            .worker(process)
+            .and_then(|worker| worker.connection)
+            .filter(|connection| self.is_reached(*connection));
         let Some(worker) = self.jobs.worker(process) else { return false };
         worker.is_reporting_leave = connection.is_some();
         worker.is_leaving = true;
@@ -249,7 +264,7 @@ impl World {
         let Some(Process { node, instance, .. }) = self.jobs.processes.get(&process) else { return };
         let node = *node;
         let instance = instance.clone();
-        self.jobs.end_processes(node, |it| *it == instance);
+        self.jobs.end_processes(node, |running| *running == instance);
         self.handle_event(node, Event::Runtime(RuntimeEvent::Status { instance, status }));
     }
 }

@@ -87,7 +87,7 @@ impl Database {
         }
         world.submit(OWNER, id(1), database(1, "1"));
         world.settle_in();
-        let writes = world.volumes(1).map(|it| (it.clone(), 0)).collect();
+        let writes = world.volumes(1).map(|volume| (volume.clone(), 0)).collect();
         Self { world, newest: 0, writes, copy: None, is_stopped: false, is_deleted: false }
     }
 
@@ -156,7 +156,11 @@ impl Database {
         while self.world.now() < deadline {
             self.run(Span::secs(4));
             let view = self.view();
-            let contracts = self.world.up().flat_map(|(_, it)| it.contract.contracts()).filter(|it| it.state.is_live());
+            let contracts = self
+                .world
+                .up()
+                .flat_map(|(_, managers)| managers.contract.contracts())
+                .filter(|contract| contract.state.is_live());
             let parties = contracts.count();
             if view.phase == Phase::Deleted {
                 self.world.command(OWNER, Command::Restore(id(1)));
@@ -199,8 +203,8 @@ impl Database {
     }
 
     fn running(&self) -> Vec<(NodeNo, Instance)> {
-        let all = (0..3).flat_map(|node| self.world.instances(node).map(move |it| (node, it.clone())));
-        all.filter(|(_, it)| it.workload == "db").collect()
+        let all = (0..3).flat_map(|node| self.world.instances(node).map(move |instance| (node, instance.clone())));
+        all.filter(|(_, instance)| instance.workload == "db").collect()
     }
 
     /// Returns the attempt that the owner has ordered since its latest start.
@@ -268,9 +272,8 @@ impl Database {
     fn admit(&self, (on, workload): &(Placement, String)) -> Option<Stream> {
         let node = match *on {
             Placement::Local(_) => OWNER,
-            Placement::Remote(contract) => {
-                Some(self.world.provider_of(OWNER, contract)?.0).filter(|it| self.world.are_in_touch(OWNER, *it))?
-            }
+            Placement::Remote(contract) => Some(self.world.provider_of(OWNER, contract)?.0)
+                .filter(|provider| self.world.are_in_touch(OWNER, *provider))?,
         };
         let (instance, _) =
             self.world.managers(node)?.vfabric.provider().admit_to_volumes(*on, workload.clone(), |_| 0).ok()?;

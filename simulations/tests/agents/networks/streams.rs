@@ -69,7 +69,7 @@ impl Streams {
     pub(super) fn run(&mut self, seconds: u64) {
         for _ in 0..Span::secs(seconds).0 / TICK.0 {
             self.world.run(TICK);
-            let late = self.waiting.iter().filter(|(_, it)| it.deadline <= self.world.now());
+            let late = self.waiting.iter().filter(|(_, waiting)| waiting.deadline <= self.world.now());
             for ticket in late.map(|(ticket, _)| *ticket).collect::<Vec<_>>() {
                 self.respond(ticket, &Response::Refused(Code::Timeout.into()));
             }
@@ -126,7 +126,7 @@ impl Streams {
     /// Follows a delivered connection back to its first call.
     fn open(&mut self, last: Ticket) {
         let mut path = vec![last];
-        while let Some(Task::Call(before)) = self.waiting.remove(&path[0]).map(|it| it.hop.task) {
+        while let Some(Task::Call(before)) = self.waiting.remove(&path[0]).map(|waiting| waiting.hop.task) {
             path.insert(0, before);
         }
         self.paths.insert(path[0], path);

@@ -123,7 +123,7 @@ impl World {
     /// Checks that every node knows only offers of other domains that those domains show it.
     #[track_caller]
     pub(crate) fn check_exposed(&self) {
-        let domain = |key: &DomainKey| (0..self.count()).find(|it| self.domain_key(*it) == *key);
+        let domain = |key: &DomainKey| (0..self.count()).find(|node| self.domain_key(*node) == *key);
         for (node, managers) in self.up() {
             let own_domain = self.domain(node);
             let shows = |by: &DomainKey, origin: &FlavourId| {
@@ -169,7 +169,7 @@ impl World {
 
     /// Returns whether a domain shares a zone that contains the flavour with another domain, which has registered it.
     fn is_in_open_zone(&self, by: DomainNo, to: DomainNo, flavour: &Flavour) -> bool {
-        let Some(viewer) = (0..self.count()).find(|it| self.domain(*it) == to) else { return false };
+        let Some(viewer) = (0..self.count()).find(|node| self.domain(*node) == to) else { return false };
         let viewer = self.domain_key(viewer);
         let mut managers = self.up().filter(|(node, _)| self.domain(*node) == by);
         managers.any(|(_, managers)| {

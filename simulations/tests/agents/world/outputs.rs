@@ -126,7 +126,11 @@ impl OutputState {
     /// Checks that an instance is marked as abroad exactly if its consumer belongs to another domain.
     fn check_abroad(&mut self, world: &Engine, node: NodeNo, instance: &Instance, abroad: bool) {
         let Some(managers) = world.managers(node) else { return };
-        let contract = managers.rear.living().find(|it| it.id == instance.allocation).and_then(|it| it.contract);
+        let contract = managers
+            .rear
+            .living()
+            .find(|allocation| allocation.id == instance.allocation)
+            .and_then(|allocation| allocation.contract);
         let Some(consumer) = contract.and_then(|contract| consumer_of(world, node, contract)) else { return };
         if abroad != (world.domain(consumer) != world.domain(node)) {
             let name = world.name(node);
@@ -186,7 +190,7 @@ impl OutputState {
                 self.start(world, node, instance, workload);
             }
             Output::Runtime(RuntimeCommand::ReadLogs { inquiry, instance, from, .. }) => {
-                let runs = world.instances(node).any(|it| it == instance);
+                let runs = world.instances(node).any(|running| running == instance);
                 let printed = self.printed.get(&(node, world.starts(node), instance.clone())).filter(|_| runs).cloned();
                 let lines = printed.map(|line| if *from == 0 { vec![line] } else { Vec::new() });
                 let next = if lines.is_some() { 1 } else { *from };

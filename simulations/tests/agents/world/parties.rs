@@ -79,8 +79,8 @@ impl Parties {
         let (node, contract, kind) = what;
         let now = world.clock(node);
         // Without contact, a contract lasts for its time away.
-        let own = world.managers(node).and_then(|it| it.contract.contract(&contract));
-        let lease = lease(world, node).max(own.and_then(|it| it.away).unwrap_or_default());
+        let own = world.managers(node).and_then(|managers| managers.contract.contract(&contract));
+        let lease = lease(world, node).max(own.and_then(|contract| contract.away).unwrap_or_default());
         let since = *self.0.entry(what).or_insert(now);
         // A restarted provider waits up to a lease until it is active, and its buyer needs up to another one to learn
         // of it.
@@ -108,5 +108,8 @@ fn lease(world: &Engine, node: NodeNo) -> Span {
 }
 
 fn is_active(managers: &Managers, contract: &ContractId) -> bool {
-    managers.rear.living().any(|it| it.contract == Some(*contract) && it.status == rear::Status::Active)
+    managers
+        .rear
+        .living()
+        .any(|allocation| allocation.contract == Some(*contract) && allocation.status == rear::Status::Active)
 }

@@ -18,7 +18,7 @@ impl World {
     #[track_caller]
     pub(crate) fn check_quiet(&mut self) {
         // A renewal across domains needs the syncs of all relays, and one may be in progress.
-        let unsettled = |world: &Self| world.all_managers().iter().any(|it| it.contract.unsettled() > 0);
+        let unsettled = |world: &Self| world.all_managers().iter().any(|manager| manager.contract.unsettled() > 0);
         for _ in 0..if self.plan().domains.len() > 1 { 20 } else { 0 } {
             if unsettled(self) {
                 self.run(Span::millis(50));
@@ -71,7 +71,7 @@ impl World {
                 self.fail(format!("{}: {violation}", self.name(node)));
             }
             let held =
-                managers.contract.reservations(self.now()).find(|it| it.state == contract::ReservationState::Held);
+                managers.contract.reservations(self.now()).find(|hold| hold.state == contract::ReservationState::Held);
             if let Some(hold) = held {
                 self.fail(format!("{} still has the hold {hold:?}", self.name(node)));
             }
@@ -110,7 +110,11 @@ impl World {
     /// Checks that both parties of each contract know the same renewals.
     fn check_terms(&self) {
         for (node, managers) in self.up() {
-            for contract in managers.contract.contracts().filter(|it| it.state.is_live() && it.role == Side::Consumer) {
+            for contract in managers
+                .contract
+                .contracts()
+                .filter(|contract| contract.state.is_live() && contract.role == Side::Consumer)
+            {
                 let Some(seller) = self.index(&contract.seller) else { continue };
                 let sold = self
                     .managers_of(seller)
@@ -142,7 +146,7 @@ impl World {
                                 .node
                                 .and_then(|node| self.index(&node))
                                 .expect("a running workload must have a node");
-                            (node, self.instances(node).find(|it| it.workload == workload.name).cloned())
+                            (node, self.instances(node).find(|instance| instance.workload == workload.name).cloned())
                         }
                         Some(contract) => {
                             let (node, contract) = self
@@ -151,7 +155,7 @@ impl World {
                             (node, self.managers_of(node).vfabric.provider().instance_of(&contract, &workload.name))
                         }
                     };
-                    if !instance.as_ref().is_some_and(|it| self.instances(node).any(|runs| runs == it)) {
+                    if !instance.as_ref().is_some_and(|instance| self.instances(node).any(|runs| runs == instance)) {
                         let name = self.name(index);
                         let contract = workload.contract;
                         self.fail(format!(
@@ -159,12 +163,14 @@ impl World {
                             workload.name
                         ));
                     }
-                    expected.extend(instance.map(|it| (node, format!("{it:?}"))));
+                    expected.extend(instance.map(|instance| (node, format!("{instance:?}"))));
                 }
             }
         }
         for node in 0..self.count() {
-            if let Some(stray) = self.instances(node).find(|it| !expected.contains(&(node, format!("{it:?}")))) {
+            if let Some(stray) =
+                self.instances(node).find(|instance| !expected.contains(&(node, format!("{instance:?}"))))
+            {
                 self.fail(format!("{stray:?} runs on {}, but belongs to no intent", self.name(node)));
             }
         }
@@ -183,8 +189,9 @@ impl World {
             for (other, seller) in self.up() {
                 let is_live_peer = |a: &Managers, b: &NodeId| a.federation.own_domain().is_live(self.now(), b);
                 let deals = other == node || (is_live_peer(seller, &me) && is_live_peer(managers, &self.id(other)));
-                let fits =
-                    |book: &rear::Account| Resource::ALL.into_iter().all(|it| book.available.of(it) >= one.of(it));
+                let fits = |book: &rear::Account| {
+                    Resource::ALL.into_iter().all(|resource| book.available.of(resource) >= one.of(resource))
+                };
                 if deals && seller.rear.books().any(|book| fits(&book)) {
                     let name = self.name(node);
                     let other = self.name(other);

@@ -155,17 +155,17 @@ impl World {
         let now = self.now();
         let mut text = String::new();
         let mut print = |what: &dyn std::fmt::Debug| text.push_str(&format!("{what:?}\n"));
-        managers.discovery.candidates(now).for_each(|it| print(&it));
-        managers.discovery.endpoints().for_each(|it| print(&it));
-        managers.contract.contracts().for_each(|it| print(&it));
-        managers.contract.reservations(now).for_each(|it| print(&it));
-        managers.rear.allocations().for_each(|it| print(it));
-        managers.rear.ratings().for_each(|it| print(&it));
-        managers.network.routers().for_each(|it| print(&it));
-        managers.vfabric.peerings().for_each(|it| print(&it));
-        managers.vfabric.provider().workloads().for_each(|it| print(&it));
-        managers.orchestrator.intents().for_each(|it| print(&it));
-        managers.federation.members().for_each(|it| print(&it));
+        managers.discovery.candidates(now).for_each(|candidate| print(&candidate));
+        managers.discovery.endpoints().for_each(|endpoint| print(&endpoint));
+        managers.contract.contracts().for_each(|contract| print(&contract));
+        managers.contract.reservations(now).for_each(|reservation| print(&reservation));
+        managers.rear.allocations().for_each(|allocation| print(allocation));
+        managers.rear.ratings().for_each(|rating| print(&rating));
+        managers.network.routers().for_each(|router| print(&router));
+        managers.vfabric.peerings().for_each(|peering| print(&peering));
+        managers.vfabric.provider().workloads().for_each(|workload| print(&workload));
+        managers.orchestrator.intents().for_each(|intent| print(&intent));
+        managers.federation.members().for_each(|member| print(&member));
         if let Some(secret) = secrets.find(domain, text.as_bytes(), backed) {
             self.fail(format!("the state of {} contains {}", self.name(node), secret.what));
         }

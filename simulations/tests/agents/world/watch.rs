@@ -116,7 +116,9 @@ impl WatchState {
         self.grants.entry(node).or_default().check(managers).map_err(|violation| violation.to_string())?;
         // Offers never shrink in these worlds, so nothing may be oversold, even by contracts from before a restart.
         for book in managers.rear.books() {
-            if let Some(exceeded) = Resource::ALL.into_iter().find(|it| book.taken.of(*it) > book.base.of(*it)) {
+            if let Some(exceeded) =
+                Resource::ALL.into_iter().find(|resource| book.taken.of(*resource) > book.base.of(*resource))
+            {
                 return Err(format!("{exceeded} is oversold: {} allocated of {}", book.taken, book.base));
             }
         }
@@ -200,8 +202,10 @@ impl Observer for WorldObserver {
 fn is_allocated(world: &Engine, node: NodeNo, order: (NodeId, Key), asked: Time) -> bool {
     let Some(managers) = world.managers(node) else { return false };
     let mut sold = managers.contract.contracts();
-    let contract = sold.find(|it| (it.buyer, it.key) == order && it.role == Side::Provider).map(|it| it.id);
-    let taken = contract.is_some() && managers.rear.living().any(|it| it.contract == contract);
+    let contract = sold
+        .find(|contract| (contract.buyer, contract.key) == order && contract.role == Side::Provider)
+        .map(|contract| contract.id);
+    let taken = contract.is_some() && managers.rear.living().any(|allocation| allocation.contract == contract);
     let config = &world.plan().domains[world.domain(node) as usize].config.contract;
     taken && world.now().since(asked) < config.capacity_back_within
 }

@@ -175,12 +175,12 @@ impl Auditor {
             return;
         }
         for flavour in &tables.flavours {
-            let of_it = tables.allocations.iter().filter(|it| it.flavour == Some(flavour.id));
+            let of_it = tables.allocations.iter().filter(|allocation| allocation.flavour == Some(flavour.id));
             // Released capacity stays taken until the workload is gone, which the tables don't show. So less may be
             // available than this sum leaves, but never more.
             let taken = of_it
-                .filter(|it| it.is_live())
-                .try_fold(Resources::default(), |sum, it| sum.checked_add(&it.resources.0));
+                .filter(|allocation| allocation.is_live())
+                .try_fold(Resources::default(), |sum, allocation| sum.checked_add(&allocation.resources.0));
             let Some(taken) = taken else {
                 self.report(1, node, at, format!("flavour {}: the total of its allocations overflows", flavour.id));
                 continue;
@@ -216,7 +216,9 @@ impl Auditor {
         for contract in &tables.contracts {
             let (first, first_contract) =
                 self.first_seen.entry(contract.id).or_insert_with(|| (node, contract.clone())).clone();
-            let terms = |it: &Contract| (it.digest, it.buyer, it.seller, it.partition, it.price.clone());
+            let terms = |contract: &Contract| {
+                (contract.digest, contract.buyer, contract.seller, contract.partition, contract.price.clone())
+            };
             if terms(&first_contract) != terms(contract) || first_contract.backed_by != contract.backed_by {
                 let other = self.name(first);
                 let what = format!(
@@ -236,19 +238,18 @@ impl Auditor {
             let Some(tables) = &node.tables else { continue };
             for contract in tables.contracts.iter().filter(|contract| contract.is_live()) {
                 let other = self.by_id.get(&contract.other(node.id)).copied();
-                let is_live = other.and_then(|other| self.contract(other, |it| it.id == contract.id));
-                if is_live.is_none_or(|it| !it.is_live()) {
+                let is_live = other.and_then(|other| self.contract(other, |row| row.id == contract.id));
+                if is_live.is_none_or(|row| !row.is_live()) {
                     temporary.insert(
                         TemporaryViolation::OneSided(at, contract.id),
                         [Some(at), other].into_iter().flatten().collect(),
                     );
                 }
             }
-            let virtual_nodes = tables
-                .allocations
-                .iter()
-                .filter(|it| it.kind == AllocationKind::VirtualNode && it.status == AllocationStatus::Active);
-            for contract in virtual_nodes.filter_map(|it| it.contract) {
+            let virtual_nodes = tables.allocations.iter().filter(|allocation| {
+                allocation.kind == AllocationKind::VirtualNode && allocation.status == AllocationStatus::Active
+            });
+            for contract in virtual_nodes.filter_map(|node| node.contract) {
                 let mut visited = BTreeSet::from([at]);
                 if !self.has_far_end(at, contract, &mut visited) {
                     temporary.insert(TemporaryViolation::FarEnd(at, contract), visited);
@@ -260,16 +261,16 @@ impl Auditor {
 
     /// Follows a chain of contracts from the consumer. Returns whether it ends at an active allocation of type `Node`.
     fn has_far_end(&self, consumer: usize, contract: ContractId, visited: &mut BTreeSet<usize>) -> bool {
-        let Some(mut contract) = self.contract(consumer, |it| it.id == contract) else { return false };
+        let Some(mut contract) = self.contract(consumer, |row| row.id == contract) else { return false };
         loop {
             let Some(&seller) = self.by_id.get(&contract.seller) else { return false };
             // Nodes don't buy their own offers, so a chain with a loop has no valid end.
             if !visited.insert(seller) {
                 return false;
             }
-            let Some(sold) = self.contract(seller, |it| it.id == contract.id) else { return false };
+            let Some(sold) = self.contract(seller, |row| row.id == contract.id) else { return false };
             match &sold.backed_by {
-                Some(digest) => match self.contract(seller, |it| it.digest == *digest) {
+                Some(digest) => match self.contract(seller, |row| row.digest == *digest) {
                     Some(back) => contract = back,
                     None => return false,
                 },
@@ -277,10 +278,10 @@ impl Auditor {
                     let tables = self.nodes.get(seller).and_then(|node| node.tables.as_ref());
                     let is_end = |tables: &Tables| {
                         let mut all = tables.allocations.iter();
-                        all.any(|it| {
-                            it.kind == AllocationKind::Node
-                                && it.status == AllocationStatus::Active
-                                && it.contract == Some(sold.id)
+                        all.any(|allocation| {
+                            allocation.kind == AllocationKind::Node
+                                && allocation.status == AllocationStatus::Active
+                                && allocation.contract == Some(sold.id)
                         })
                     };
                     return tables.is_some_and(is_end);
@@ -291,7 +292,7 @@ impl Auditor {
 
     fn contract(&self, node: usize, matches: impl Fn(&Contract) -> bool) -> Option<&Contract> {
         let tables = self.nodes.get(node)?.tables.as_ref()?;
-        tables.contracts.iter().find(|it| matches(it))
+        tables.contracts.iter().find(|contract| matches(contract))
     }
 
     fn name(&self, node: usize) -> String {
@@ -306,7 +307,7 @@ impl Auditor {
 
 /// Returns the base capacity of each flavour.
 fn offered(tables: &Tables) -> BTreeMap<FlavourId, Resources> {
-    tables.flavours.iter().map(|it| (it.id, it.characteristics.base.0)).collect()
+    tables.flavours.iter().map(|flavour| (flavour.id, flavour.characteristics.base.0)).collect()
 }
 
 #[cfg(test)]

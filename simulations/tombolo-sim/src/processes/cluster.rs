@@ -122,12 +122,13 @@ impl DaemonCluster {
     async fn wait_until_known(&self, plan: &Plan) -> anyhow::Result<()> {
         let all = || self.nodes.iter().zip(&plan.nodes);
         for (node, of_plan) in all() {
-            let has_partner = plan.partners.iter().any(|(a, b)| *a == of_plan.domain || *b == of_plan.domain);
+            let has_partner =
+                plan.partners.iter().any(|(first, second)| *first == of_plan.domain || *second == of_plan.domain);
             if has_partner && of_plan.role != Role::Catalogue {
                 node.until_rows("/v1/partners", |partners: &[Partner]| !partners.is_empty()).await?;
             }
-            let supernodes = all().filter(|(_, it)| it.domain == of_plan.domain && it.role == Role::Supernode);
-            for (supernode, _) in supernodes.filter(|(it, _)| it.id() != node.id()) {
+            let supernodes = all().filter(|(_, other)| other.domain == of_plan.domain && other.role == Role::Supernode);
+            for (supernode, _) in supernodes.filter(|(other, _)| other.id() != node.id()) {
                 node.wait_for_peer(supernode).await?;
                 if !of_plan.offers.is_empty() {
                     let is_its = |one: &Candidate| one.seen.flavour.owner.to_string() == node.id();

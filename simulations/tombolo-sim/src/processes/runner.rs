@@ -270,7 +270,7 @@ impl<'a> PlanRun<'a> {
         let peers: Vec<Peer> = client.rows("/v1/peers").await.unwrap_or_default();
         let peers: Vec<_> = peers.iter().map(|peer| format!("{} {}", peer.node, peer.connected)).collect();
         let candidates: Vec<Candidate> = client.rows("/v1/candidates").await.unwrap_or_default();
-        let offers = candidates.iter().map(|it| &it.seen.flavour);
+        let offers = candidates.iter().map(|candidate| &candidate.seen.flavour);
         let offers: Vec<_> = offers.map(|offer| format!("{} {}", offer.owner, offer.available)).collect();
         format!("peers: [{}], candidates: [{}]", peers.join(", "), offers.join(", "))
     }

@@ -234,7 +234,7 @@ mod tests {
         ]);
         let all: Vec<_> = all.iter().map(|(at, node, order)| (*at, *node, order.as_str())).collect();
         assert_eq!(all, [(4, 2, "Hold"), (5, 2, "GoOn")], "the smaller side is suspended");
-        assert!(left_out.iter().any(|it| it.starts_with("skew (2): left out")), "{left_out:?}");
+        assert!(left_out.iter().any(|line| line.starts_with("skew (2): left out")), "{left_out:?}");
         assert_eq!(left_out.len(), 3, "{left_out:?}");
     }
 }

@@ -53,15 +53,22 @@ impl Tables {
     /// Describes a contract, reservation, allocation, router or missing capacity that is left, if there is any.
     pub fn remaining(&self) -> Option<String> {
         let contract = self.contracts.iter().find(|contract| contract.is_live());
-        let contract = contract.map(|it| format!("contract {} is still {}", it.id, it.state));
-        let hold = || self.reservations.iter().find(|it| it.state == ReservationState::Held);
-        let hold = || hold().map(|it| format!("reservation {} is still held", it.id));
-        let allocation = || self.allocations.iter().find(|it| it.is_live());
-        let allocation = || allocation().map(|it| format!("allocation {} ({}) is still {}", it.id, it.kind, it.status));
-        let short = || self.flavours.iter().find(|it| it.available != it.characteristics.base);
+        let contract = contract.map(|contract| format!("contract {} is still {}", contract.id, contract.state));
+        let hold = || self.reservations.iter().find(|reservation| reservation.state == ReservationState::Held);
+        let hold = || hold().map(|hold| format!("reservation {} is still held", hold.id));
+        let allocation = || self.allocations.iter().find(|allocation| allocation.is_live());
+        let allocation = || {
+            allocation().map(|allocation| {
+                format!("allocation {} ({}) is still {}", allocation.id, allocation.kind, allocation.status)
+            })
+        };
+        let short = || self.flavours.iter().find(|flavour| flavour.available != flavour.characteristics.base);
         let short = || {
-            short().map(|it| {
-                format!("flavour {}: only {} of {} is available", it.id, it.available, it.characteristics.base)
+            short().map(|flavour| {
+                format!(
+                    "flavour {}: only {} of {} is available",
+                    flavour.id, flavour.available, flavour.characteristics.base
+                )
             })
         };
         let router =

@@ -144,10 +144,14 @@ impl SimulatedUsers {
 
     /// Returns the intents that were deleted but still exist.
     pub(crate) fn undeleted(&self) -> Vec<IntentViolation> {
-        let undeleted =
-            self.intents.iter().filter(|(_, it)| it.deleted && it.id.is_some() && it.phase != Phase::Deleted);
+        let undeleted = self
+            .intents
+            .iter()
+            .filter(|(_, intent)| intent.deleted && intent.id.is_some() && intent.phase != Phase::Deleted);
         undeleted
-            .map(|(name, it)| (it.node, format!("intent {name} was deleted, but is {}: {}", it.phase, it.reason)))
+            .map(|(name, intent)| {
+                (intent.node, format!("intent {name} was deleted, but is {}: {}", intent.phase, intent.reason))
+            })
             .collect()
     }
 

@@ -248,7 +248,7 @@ fn a_tree_without_one_of_its_blobs_is_not_created() {
     let missing = Digest::of(b"missing");
     let files = BTreeMap::from([("a".parse().unwrap(), here), ("b".parse().unwrap(), missing)]);
     let error = store.tree(Digest::of(b"manifest"), &files).unwrap_err();
-    assert!(matches!(error, StoreError::UnknownBlob(it) if it == missing));
+    assert!(matches!(error, StoreError::UnknownBlob(digest) if digest == missing));
     let files = BTreeMap::from([("a".parse().unwrap(), here), ("a/b".parse().unwrap(), here)]);
     assert!(matches!(store.tree(Digest::of(b"manifest"), &files), Err(StoreError::Disk { .. })));
     assert!(folder.names("files").is_empty());
@@ -283,7 +283,7 @@ fn replaced_blobs_are_dropped_at_once_as_a_last_resort_also_after_a_restart() {
     let now = hours(1);
     let earlier = folder.open(100).add(&b"earlier"[..], now).unwrap().digest;
     let store = folder.open(100);
-    let [old, used, coming] = ["old", "used", "coming"].map(|it| store.add(it.as_bytes(), now).unwrap().digest);
+    let [old, used, coming] = ["old", "used", "coming"].map(|text| store.add(text.as_bytes(), now).unwrap().digest);
     store.note_replaced(&[old, used]);
     assert!(!store.fits(90));
     store.drop_replaced(now, &[used].into()).unwrap();

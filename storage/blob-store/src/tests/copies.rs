@@ -103,7 +103,7 @@ fn bad_content_ends_the_copy_for_all_and_the_next_one_starts_anew() {
     first.missing(9);
     first.write(0, &[7; 35]).unwrap();
     let found = Digest::of(&[7; 35]);
-    assert!(matches!(first.finish(), Err(StoreError::OtherContent { found: it, .. }) if it == found));
+    assert!(matches!(first.finish(), Err(StoreError::OtherContent { found: digest, .. }) if digest == found));
     assert!(matches!(second.finish(), Err(StoreError::OtherContent { .. })));
     assert_eq!((store.used(), folder.names("partial").len()), (0, 0));
     let third = begin(&store);

@@ -310,7 +310,7 @@ impl Model {
                 assert!(!is_wrong);
                 self.store(blob);
             }
-            Err(StoreError::Incomplete { missing: it, .. }) => return assert_eq!(it, missing as u64),
+            Err(StoreError::Incomplete { missing: reported, .. }) => return assert_eq!(reported, missing as u64),
             Err(StoreError::OtherContent { .. }) => {
                 assert!(missing == 0);
                 assert!(is_wrong);
@@ -335,7 +335,7 @@ impl Model {
             used.noted = used.earliest;
             is_here
         };
-        self.uploads.retain_mut(|it| check(store.length(it.id).is_ok(), &mut it.used, false, DAY));
+        self.uploads.retain_mut(|upload| check(store.length(upload.id).is_ok(), &mut upload.used, false, DAY));
         let has_transfers = !self.uploads.is_empty() || !self.copies.is_empty();
         let callers: BTreeSet<_> = self.callers.iter().map(|caller| caller.blob).collect();
         let state = store.state.lock();

@@ -147,7 +147,7 @@ impl LiqoManager {
             match claim_of_slice(slice).filter(exists) {
                 Some(id) => self.claims.entry(id).or_default().wanted = None,
                 None if !is_deleting(slice) => out.push(Step::DeleteSlice(Arc::clone(slice))),
-                None if slice.finalizers().iter().any(|it| it == FINALIZER) => {
+                None if slice.finalizers().iter().any(|finalizer| finalizer == FINALIZER) => {
                     out.push(Step::RemoveFinalizer(Arc::clone(slice)));
                 }
                 None => {}
@@ -156,7 +156,8 @@ impl LiqoManager {
         for claim in claims {
             let Some(state) = self.claims.get_mut(&claim.id) else { continue };
             let slice = objects.slices.iter().find(|slice| claim_of_slice(slice) == Some(claim.id));
-            let node = slice.and_then(|slice| objects.nodes.iter().find(|it| it.metadata.name == slice.metadata.name));
+            let node =
+                slice.and_then(|slice| objects.nodes.iter().find(|node| node.metadata.name == slice.metadata.name));
             let pods = objects.pods.get(&claim.id).map(Vec::as_slice).unwrap_or_default();
             let parts = Parts { claim, slice, node: node.map(|node| &**node), pods };
             let is_deleted = slice.map_or(state.wanted.is_none(), |slice| is_deleting(slice));
@@ -292,5 +293,5 @@ fn is_deleting(slice: &DynamicObject) -> bool {
 
 fn is_ready(node: &Node) -> bool {
     let mut conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    conditions.any(|it| it.type_ == "Ready" && it.status == "True")
+    conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }

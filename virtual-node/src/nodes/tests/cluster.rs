@@ -134,7 +134,7 @@ impl Cluster {
             let request = Resources { gpu: Quantity::ZERO, ..request };
             let gpus = GpuRequest::of(pod.spec.as_ref().unwrap());
             let fits = |node: &&Arc<Node>| self.free(node).holds(&request).is_ok() && gpus.accepts(&NodeGpus::of(node));
-            let node = self.nodes.values().find(fits).map(|it| it.name_any());
+            let node = self.nodes.values().find(fits).map(|node| node.name_any());
             let Some(pod) = self.pods.get_mut(&name).map(Arc::make_mut) else { continue };
             let message = "0/1 nodes are available: 1 Insufficient cpu.".to_owned();
             let (status, reason, message) = match node {
@@ -156,7 +156,11 @@ impl Cluster {
     /// Returns the resources that the scheduler may still use on a node.
     fn free(&self, node: &Node) -> Resources {
         let status = node.status.clone().unwrap_or_default();
-        let is_ready = status.conditions.iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True");
+        let is_ready = status
+            .conditions
+            .iter()
+            .flatten()
+            .any(|condition| condition.type_ == "Ready" && condition.status == "True");
         if !is_ready || is_cordoned(node) || node.meta().deletion_timestamp.is_some() {
             return Resources::default();
         }

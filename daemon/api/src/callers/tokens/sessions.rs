@@ -157,7 +157,8 @@ impl Tokens {
                 let text = "the token that created this link is no longer valid";
                 expires = expires.min(known.ok_or_else(|| Refusal::new(Code::Closed, text))?.expires);
             }
-            let siblings: Vec<_> = tokens.iter().filter(|it| it.code.is_some() && it.creator == creator).collect();
+            let siblings: Vec<_> =
+                tokens.iter().filter(|token| token.code.is_some() && token.creator == creator).collect();
             if siblings.len() >= MAX_SESSIONS {
                 let oldest = siblings[0].name.clone();
                 remove(tokens, &oldest, |token| token.code.is_some());
@@ -341,7 +342,9 @@ mod tests {
         let tokens = start(folder.path(), &Arc::default());
         let guest = tokens.issue(Scope::Read);
         let last = (0..MAX_LOGINS).fold(guest.clone(), |token, _| tokens.once(&tokens.link(&token)).unwrap().token);
-        assert!(tokens.once(&tokens.link(&last)).is_err_and(|it| it.to_string().contains("log some browsers out")));
+        assert!(
+            tokens.once(&tokens.link(&last)).is_err_and(|error| error.to_string().contains("log some browsers out"))
+        );
         assert_eq!(tokens.stored.read().len(), 1 + MAX_LOGINS);
         assert!(tokens.once(&tokens.link(&guest)).is_ok());
         assert!(tokens.click(&tokens.link("admin"), None).is_ok());
@@ -390,10 +393,13 @@ mod tests {
         let first = tokens.click(&link, None).unwrap();
         let other = tokens.click(&other_link, None).unwrap();
         let second = tokens.click(&link, first.key.as_ref()).unwrap();
-        assert_eq!([&first, &second].map(|it| tokens.scope(&it.token)), [Some(Scope::Admin); 2]);
+        assert_eq!([&first, &second].map(|session| tokens.scope(&session.token)), [Some(Scope::Admin); 2]);
 
         assert!(tokens.click(&link, other.key.as_ref()).is_err());
-        assert_eq!([&first, &second, &other].map(|it| tokens.scope(&it.token)), [None, None, Some(Scope::Admin)]);
+        assert_eq!(
+            [&first, &second, &other].map(|session| tokens.scope(&session.token)),
+            [None, None, Some(Scope::Admin)]
+        );
         assert!(tokens.resume(&first.key.unwrap()).is_err());
     }
 
@@ -432,7 +438,10 @@ mod tests {
         let key = first.key.clone().unwrap();
         let tab = tokens.resume(&key).unwrap();
         tokens.log_out(&tokens.caller(&tab.token).unwrap()).unwrap();
-        assert_eq!([&first, &tab, &other].map(|it| tokens.scope(&it.token)), [None, None, Some(Scope::Admin)]);
+        assert_eq!(
+            [&first, &tab, &other].map(|session| tokens.scope(&session.token)),
+            [None, None, Some(Scope::Admin)]
+        );
         assert!(tokens.resume(&key).is_err());
 
         for token in ["admin".to_owned(), tokens.issue(Scope::Read)] {

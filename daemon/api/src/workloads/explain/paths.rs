@@ -17,7 +17,8 @@ pub(super) async fn of(state: &State, contracts: Vec<ContractId>) -> Result<Vec<
         let contracts = contracts.iter().filter_map(|id| managers.contract.contract(id));
         contracts.map(|contract| (contract.seller, contract.backed_by.is_some())).collect::<BTreeSet<_>>()
     };
-    let connections = state.0.surroundings.as_ref().map(|it| it.net.connections()).unwrap_or_default();
+    let connections =
+        state.0.surroundings.as_ref().map(|surroundings| surroundings.net.connections()).unwrap_or_default();
     let path = |(via, is_between)| {
         let kind = if is_between { PathKind::Supernode } else { connections.with(&via)?.path() };
         Some(TrafficPath { via, kind })

@@ -25,7 +25,10 @@ impl Cache {
         }
         let store = library.store().clone();
         let parse = move || {
-            let file = store.open_blob(digest).ok().filter(|it| it.metadata().is_ok_and(|it| it.len() <= MAX_FILE))?;
+            let file = store
+                .open_blob(digest)
+                .ok()
+                .filter(|file| file.metadata().is_ok_and(|metadata| metadata.len() <= MAX_FILE))?;
             serde_json::from_reader::<_, Values>(BufReader::new(file)).ok()
         };
         let values = Arc::new(tokio::task::spawn_blocking(parse).await.ok()??);

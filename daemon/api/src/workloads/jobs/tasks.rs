@@ -91,7 +91,7 @@ impl Snapshot {
         };
         let absent = || Problem::not_found(format!("workload {id} has no tasks, or has been deleted"));
         let (view, ended) = state.0.agent.read(read).await?.ok_or_else(absent)?;
-        let running = view.running.iter().map(|it| (it.task, Progress::Running));
+        let running = view.running.iter().map(|run| (run.task, Progress::Running));
         let ended =
             ended.into_iter().map(|(task, failed)| (task, failed.map_or(Progress::Succeeded, |_| Progress::Failed)));
         let mut progress = vec![Progress::Pending; view.count as usize];
@@ -109,9 +109,9 @@ impl Snapshot {
 
     fn by_urgency(&self) -> impl Iterator<Item = (u32, Progress)> {
         let order = [Progress::Failed, Progress::Running, Progress::Succeeded, Progress::Pending];
-        order
-            .into_iter()
-            .flat_map(|wanted| (1..).zip(self.progress.iter().copied()).filter(move |(_, it)| *it == wanted))
+        order.into_iter().flat_map(|wanted| {
+            (1..).zip(self.progress.iter().copied()).filter(move |(_, progress)| *progress == wanted)
+        })
     }
 
     fn status(&self, task: u32, progress: Progress, entry: Option<Entry>) -> TaskStatus {
@@ -121,8 +121,8 @@ impl Snapshot {
             Progress::Succeeded => "succeeded",
             Progress::Pending => "pending",
         };
-        let running = self.view.running.iter().find(|it| it.task == task);
-        let node = running.map(|it| it.node).or_else(|| entry.as_ref()?.node);
+        let running = self.view.running.iter().find(|run| run.task == task);
+        let node = running.map(|run| run.node).or_else(|| entry.as_ref()?.node);
         let needs_reset = self.view.resets_folder && self.view.count > 1;
         let value = self.values.as_ref().map(|values| task_values::text(values, task));
         let value = value.or_else(|| Some(entry.as_ref()?.outcome.value.clone())).unwrap_or_default();

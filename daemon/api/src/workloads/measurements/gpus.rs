@@ -31,12 +31,16 @@ fn with_gpus(managers: &Managers, id: &IntentId) -> Vec<(String, PodPlace)> {
         let request = managers.orchestrator.request_of(id, Some(name))?;
         let mut allocations = managers.rear.living().map(|allocation| allocation.id);
         allocations
-            .find(|it| managers.vfabric.consumer().request_at(Placement::Local(*it), name) == Some(request))
+            .find(|allocation| {
+                managers.vfabric.consumer().request_at(Placement::Local(*allocation), name) == Some(request)
+            })
             .map(PodPlace::Here)
     };
     let replicas = managers.orchestrator.workloads(id).into_iter().filter(|replica| has_gpus(&replica.name));
     replicas
-        .filter_map(|it| Some((it.name.clone(), it.contract.map(PodPlace::There).or_else(|| here(&it.name))?)))
+        .filter_map(|replica| {
+            Some((replica.name.clone(), replica.contract.map(PodPlace::There).or_else(|| here(&replica.name))?))
+        })
         .collect()
 }
 

@@ -44,15 +44,17 @@ impl Reading {
     /// Converts a provider's answer; `before` is the previous reading, with its age.
     pub(crate) fn new(usage: &PodUsage, before: Option<(Self, Span)>) -> Option<Self> {
         let containers = Some(&usage.containers).filter(|containers| !containers.is_empty())?;
-        let cpu_time = containers.iter().try_fold(0, |sum, it| Some(it.cpu_time?.saturating_add(sum)));
+        let cpu_time = containers.iter().try_fold(0, |sum, container| Some(container.cpu_time?.saturating_add(sum)));
         let millicores = match cpu_time {
             // The counter of a program that has restarted is smaller than before.
-            Some(time) => {
-                before.and_then(|(it, age)| time.checked_sub(it.cpu_time?)?.checked_div(age.0)).map(|it| it / 1000)
+            Some(time) => before
+                .and_then(|(earlier, age)| time.checked_sub(earlier.cpu_time?)?.checked_div(age.0))
+                .map(|rate| rate / 1000),
+            None => {
+                Some(containers.iter().fold(0, |sum, container| container.cpu_rate.saturating_add(sum)) / 1_000_000)
             }
-            None => Some(containers.iter().fold(0, |sum, it| it.cpu_rate.saturating_add(sum)) / 1_000_000),
         };
-        let memory_bytes = containers.iter().fold(0, |sum, it| it.memory.saturating_add(sum));
+        let memory_bytes = containers.iter().fold(0, |sum, container| container.memory.saturating_add(sum));
         Some(Self { cpu_time, millicores, memory_bytes })
     }
 }
@@ -62,9 +64,9 @@ impl History {
     pub(crate) fn add_node(&mut self, point: NodePoint) {
         push(&mut self.node, point);
         let is_recent = |at: Time| at <= point.at + POINT_INTERVAL && point.at.since(at) <= HOUR;
-        self.node.retain(|it| is_recent(it.at));
+        self.node.retain(|sample| is_recent(sample.at));
         self.intents.retain(|_, series| {
-            series.points.retain(|it| is_recent(it.at));
+            series.points.retain(|point| is_recent(point.at));
             is_recent(series.at)
         });
     }
@@ -88,10 +90,10 @@ impl History {
         };
         series.latest = answers.into_iter().filter_map(reading).collect();
         series.at = now;
-        let millicores = series.latest.values().filter_map(|it| it.millicores).reduce(u64::saturating_add);
+        let millicores = series.latest.values().filter_map(|reading| reading.millicores).reduce(u64::saturating_add);
         let is_due = series.points.back().is_none_or(|last| now.since(last.at) >= POINT_INTERVAL);
         if let Some(millicores) = millicores.filter(|_| is_due) {
-            let memory_bytes = series.latest.values().fold(0, |sum, it| it.memory_bytes.saturating_add(sum));
+            let memory_bytes = series.latest.values().fold(0, |sum, reading| reading.memory_bytes.saturating_add(sum));
             push(&mut series.points, UsagePoint { at: now, millicores, memory_bytes });
         }
     }
@@ -134,7 +136,7 @@ mod tests {
     #[test]
     fn two_readings_give_a_rate_and_a_restart_gives_none() {
         let mut history = History::default();
-        let rate = |history: &History, replica| history.reading(&ID, replica).and_then(|it| it.millicores);
+        let rate = |history: &History, replica| history.reading(&ID, replica).and_then(|reading| reading.millicores);
         history.add(ID, Time(0), vec![used("a", 500), used("b", 9000)]);
         assert_eq!((rate(&history, "a"), history.points(&ID)), (None, vec![]));
         history.add(ID, Time(10_000), vec![used("a", 3000), used("b", 20)]);

@@ -55,8 +55,8 @@ pub(crate) async fn list(state: State) -> Answer<Vec<RunningWorkload>> {
         let readings: BTreeMap<_, _> = measured.into_iter().flatten().collect();
         for row in &mut rows {
             let reading = readings.get(&row.key());
-            row.millicores = reading.and_then(|it| it.millicores);
-            row.memory_bytes = reading.map(|it| it.memory_bytes);
+            row.millicores = reading.and_then(|reading| reading.millicores);
+            row.memory_bytes = reading.map(|reading| reading.memory_bytes);
             if reading.is_some() && row.state == RunState::Unknown {
                 row.state = RunState::Running;
             }
@@ -87,7 +87,7 @@ impl Meter {
     /// Measures the workloads of one provider: twice, unless there is a recent reading to compare with.
     async fn measure(&self, tunnels: &Tunnels, mut rows: Vec<RunningWorkload>) -> BTreeMap<String, Reading> {
         let mut readings = self.round(tunnels, rows.clone()).await;
-        rows.retain(|row| readings.get(&row.key()).is_some_and(|it| it.millicores.is_none()));
+        rows.retain(|row| readings.get(&row.key()).is_some_and(|reading| reading.millicores.is_none()));
         if !rows.is_empty() {
             tokio::time::sleep(MIN_INTERVAL).await;
             readings.extend(self.round(tunnels, rows).await);

@@ -109,11 +109,11 @@ fn other_times_names_and_purposes_are_refused() {
     let ca = made(authority("Authority"), None);
     let old = made(gamma(), Some(&ca));
     let changes: [(fn(&mut CertificateParams), _); 5] = [
-        (|it| it.not_after = date_time_ymd(2029, 12, 31), Expired),
-        (|it| it.not_before = date_time_ymd(2030, 1, 2), NotYetValid),
-        (|it| it.distinguished_name.push(DnType::CommonName, "Delta"), OtherNames),
-        (|it| it.subject_alt_names.truncate(1), OtherNames),
-        (|it| it.extended_key_usages = vec![ExtendedKeyUsagePurpose::EmailProtection], OtherAuthority),
+        (|params| params.not_after = date_time_ymd(2029, 12, 31), Expired),
+        (|params| params.not_before = date_time_ymd(2030, 1, 2), NotYetValid),
+        (|params| params.distinguished_name.push(DnType::CommonName, "Delta"), OtherNames),
+        (|params| params.subject_alt_names.truncate(1), OtherNames),
+        (|params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::EmailProtection], OtherAuthority),
     ];
     for (change, why) in changes {
         let mut params = gamma();

@@ -59,22 +59,22 @@ pub(super) async fn joined(
 
 /// Waits until this domain is admitted and has access at all members. Returns the pool, and the members that lend.
 async fn settled(client: &Client, id: &str) -> anyhow::Result<(Pool, Vec<String>)> {
-    let has_access = |it: &Partner| {
-        it.dealings.registered == Some(Registration::Registered)
-            && it.dealings.registered_zones == it.dealings.their_zones
+    let has_access = |partner: &Partner| {
+        partner.dealings.registered == Some(Registration::Registered)
+            && partner.dealings.registered_zones == partner.dealings.their_zones
     };
     let is_settled = |(pool, partners): (Pool, Vec<Partner>)| {
         pool.is_member && pool.unmet.is_empty() && partners.iter().all(has_access)
     };
     let waiting = async {
-        while partners_in(client, id).await.is_ok_and(|it| !is_settled(it)) {
+        while partners_in(client, id).await.is_ok_and(|partners| !is_settled(partners)) {
             sleep(CHECK_INTERVAL).await;
         }
     };
     let _ = timeout(MEMBERS_TIMEOUT, waiting).await;
     let (pool, partners) = partners_in(client, id).await?;
-    let lenders = partners.into_iter().filter(|it| it.dealings.their_zones.is_some_and(|zones| zones > 0));
-    let mut lenders: Vec<String> = lenders.map(|it| it.name).collect();
+    let lenders = partners.into_iter().filter(|partner| partner.dealings.their_zones.is_some_and(|zones| zones > 0));
+    let mut lenders: Vec<String> = lenders.map(|lender| lender.name).collect();
     lenders.sort();
     Ok((pool, lenders))
 }
@@ -82,6 +82,6 @@ async fn settled(client: &Client, id: &str) -> anyhow::Result<(Pool, Vec<String>
 async fn partners_in(client: &Client, id: &str) -> anyhow::Result<(Pool, Vec<Partner>)> {
     let pool = pool::find(client, id).await?;
     let mut partners: Vec<Partner> = client.read("/v1/partners").await?;
-    partners.retain(|it| pool.members.contains(&it.name) || pool.founder.as_ref() == Some(&it.name));
+    partners.retain(|partner| pool.members.contains(&partner.name) || pool.founder.as_ref() == Some(&partner.name));
     Ok((pool, partners))
 }

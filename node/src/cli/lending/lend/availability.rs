@@ -149,7 +149,7 @@ pub(super) async fn require_machine(client: &Client) -> anyhow::Result<()> {
     let status = client.read::<Vec<Status>>("/v1/status").await?;
     let is_lent = |status: &Status| status.lending.as_ref().is_some_and(|lending| lending.lent);
     ensure!(
-        has_offer || status.iter().any(|it| it.is_drained() || it.cluster.is_some() || is_lent(it)),
+        has_offer || status.iter().any(|status| status.is_drained() || status.cluster.is_some() || is_lent(status)),
         "this node doesn't offer its own machine: run the command on the machine that you have lent, or first lend this \
          one with `tombolo lend`"
     );

@@ -56,15 +56,18 @@ pub(super) async fn check(client: &Client, body: &LoanBody, is_confirmed: bool) 
 pub(super) async fn warn_of_excess(client: &Client, lent: &Lent) {
     // The loan has changed even if the list isn't available.
     let loans: Vec<LoanStatus> = client.read("/v1/loans").await.unwrap_or_default();
-    let borrower = |it: &LoanStatus| if lent.loan.is_pool { it.pool.clone() } else { Some(it.partner.clone()) };
-    let is_meant = |it: &&LoanStatus| {
-        it.direction == LoanDirection::Lent && it.zone == lent.zone && borrower(it).as_ref() == Some(&lent.loan.to)
+    let borrower = |loan: &LoanStatus| if lent.loan.is_pool { loan.pool.clone() } else { Some(loan.partner.clone()) };
+    let is_meant = |loan: &&LoanStatus| {
+        loan.direction == LoanDirection::Lent
+            && loan.zone == lent.zone
+            && borrower(loan).as_ref() == Some(&lent.loan.to)
     };
     loans.iter().filter(is_meant).for_each(warn_of);
 }
 
 fn warn_of(loan: &LoanStatus) {
-    let is_exceeded = |it: &Resource| loan.limit.get(it.name()).is_some_and(|limit| loan.used.0.of(*it) > *limit);
+    let is_exceeded =
+        |resource: &Resource| loan.limit.get(resource.name()).is_some_and(|limit| loan.used.0.of(*resource) > *limit);
     for resource in Resource::ALL.into_iter().filter(is_exceeded) {
         let effect = match resource {
             Resource::Storage => "its data is kept, but a workload that writes beyond the limit will be stopped",

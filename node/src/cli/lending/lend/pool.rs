@@ -39,8 +39,9 @@ pub(super) async fn is_new(client: &Client, name: &str, is_confirmed: bool) -> a
         return Ok(false);
     }
     let federations: Vec<Federation> = client.read("/v1/federations").await?;
-    if let Some(other) =
-        federations.iter().find(|it| it.name.as_deref() == Some(name) && it.state == FederationPhase::Activated)
+    if let Some(other) = federations
+        .iter()
+        .find(|federation| federation.name.as_deref() == Some(name) && federation.state == FederationPhase::Activated)
     {
         ensure!(
             other.is_pool,

@@ -218,12 +218,12 @@ fn other(Loan { to, limit, partner, is_pool, .. }: &Loan) -> String {
 /// Names the programs that a borrower can run, and the sources of its images.
 fn programs(offers: &[&Flavour], runtime: Option<&Runtime>) -> String {
     let runs = |word: &str| {
-        offers.iter().flat_map(|offer| offer.characteristics.runtimes.iter().flatten()).any(|it| it == word)
+        offers.iter().flat_map(|offer| offer.characteristics.runtimes.iter().flatten()).any(|runtime| runtime == word)
     };
-    let registries =
-        runtime.map_or_else(|| "the machine's `runtime.registries`".to_owned(), |it| it.registries.join(", "));
+    let registries = runtime
+        .map_or_else(|| "the machine's `runtime.registries`".to_owned(), |runtime| runtime.registries.join(", "));
     let library = runs(library::IMAGES).then(|| "the borrower's library".to_owned());
-    let shared = runtime.map(|it| &it.shared_images).filter(|images| !images.is_empty());
+    let shared = runtime.map(|runtime| &runtime.shared_images).filter(|images| !images.is_empty());
     let shared = shared.map(|images| format!("this machine: {}", images.join(", ").cell()));
     let sources: Vec<String> =
         library.into_iter().chain(Some(registries.cell()).filter(|list| !list.is_empty())).chain(shared).collect();

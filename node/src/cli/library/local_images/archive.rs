@@ -145,7 +145,8 @@ impl Contents {
             // An index also lists attestations, and platforms that the engine hasn't pulled.
             let Some(Manifest { config, layers, manifests, .. }) = self.document(&next) else { continue };
             open.extend(manifests.iter().flatten().map(path).filter(|path| seen.insert(path.clone())));
-            let is_image = |path: &String| self.document::<Config>(path).is_some_and(|it| it.platform.os != "unknown");
+            let is_image =
+                |path: &String| self.document::<Config>(path).is_some_and(|config| config.platform.os != "unknown");
             let layers: Vec<_> = layers.iter().flatten().map(path).collect();
             if layers.iter().all(|path| self.layer(path).is_some()) {
                 images.extend(config.as_ref().map(path).filter(is_image).map(|config| Listed { config, layers }));
@@ -164,7 +165,7 @@ impl Contents {
         let mut layers = Vec::new();
         for (path, expected) in image.layers.iter().zip(&rootfs.diff_ids) {
             let Layer { stored, diff_id } = self.layer(path).context(NOT_AN_IMAGE)?;
-            ensure!(diff_id.is_none_or(|it| it.to_string() == digits(expected)), damaged(path));
+            ensure!(diff_id.is_none_or(|diff_id| diff_id.to_string() == digits(expected)), damaged(path));
             // Providers may have the layer already, compressed differently.
             let known = store.layer(digits(expected));
             *new_bytes += if known.is_some() { 0 } else { stored.size };

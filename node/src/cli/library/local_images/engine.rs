@@ -60,7 +60,7 @@ impl Inspected {
         let name = library_name(name);
         // Engines also find images by the start of their ids, and Podman by the end of their names.
         let has_name = self.repo_tags.iter().flatten().any(|tag| library_name(tag) == name);
-        let has_digest = self.repo_digests.iter().flatten().any(|it| it.split('@').next() == Some(&name.0));
+        let has_digest = self.repo_digests.iter().flatten().any(|digest| digest.split('@').next() == Some(&name.0));
         has_name && (!has_digest || self.looks_built())
     }
 

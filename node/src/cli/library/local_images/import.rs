@@ -71,8 +71,10 @@ impl Library {
     async fn open(client: &Client, item: &str, revision: &str) -> anyhow::Result<Self> {
         let mut library = Self { client: client.clone(), layers: BTreeMap::new(), current: BTreeMap::new() };
         let mut revisions: Vec<Revision> = client.read("/v1/library").await?;
-        revisions.retain(|it| it.from.is_none() && (it.item == item || it.item.starts_with(IMPORTED)));
-        let is_current = |it: &Revision| it.item == item && it.revision == revision;
+        revisions.retain(|revision| {
+            revision.from.is_none() && (revision.item == item || revision.item.starts_with(IMPORTED))
+        });
+        let is_current = |stored: &Revision| stored.item == item && stored.revision == revision;
         // The layers of the current revision take precedence, so that an unchanged image keeps its digest.
         revisions.sort_by_key(is_current);
         for revision in &revisions {
@@ -85,7 +87,7 @@ impl Library {
     async fn learn(&mut self, revision: &Revision, is_current: bool) -> Option<()> {
         let digest = revision.digest?;
         let Manifest { config, layers, .. } = self.document(&digest.to_string()).await?;
-        let config = config.filter(|it| it.media_type == oci::CONFIG)?;
+        let config = config.filter(|config| config.media_type == oci::CONFIG)?;
         let layers = layers?;
         let Config { rootfs, .. } = self.document(&config.digest).await?;
         for (layer, diff_id) in layers.iter().zip(&rootfs.diff_ids) {

@@ -156,7 +156,7 @@ mod tests {
             ("lan:5001/web", None),
             ("quay.io.example/web", None),
         ] {
-            assert_eq!(entry(&auths, image, has_secret).and_then(|it| it["auth"].as_str()), key, "{image}");
+            assert_eq!(entry(&auths, image, has_secret).and_then(|entry| entry["auth"].as_str()), key, "{image}");
         }
     }
 
@@ -164,7 +164,7 @@ mod tests {
     fn helper_of_a_registry_overrides_the_store() {
         let config = json!({ "credsStore": "pass", "credHelpers": { "a.example": "cloud", "b.example": "" } });
         assert_eq!(
-            ["a.example/x", "b.example/x", "x"].map(|it| helper(&config, it)),
+            ["a.example/x", "b.example/x", "x"].map(|image| helper(&config, image)),
             [Some("cloud"), None, Some("pass")]
         );
     }

@@ -258,7 +258,7 @@ mod tests {
         let files = files.map(|(name, text)| (name.to_owned(), text.into_bytes())).to_vec();
         let files = without_names(files, "/srv/tombolo");
         let text = |name: &str| {
-            let (_, bytes) = files.iter().find(|(it, _)| it == name).unwrap_or_else(|| panic!("{name}"));
+            let (_, bytes) = files.iter().find(|(file, _)| file == name).unwrap_or_else(|| panic!("{name}"));
             String::from_utf8(bytes.clone()).unwrap()
         };
         let members: Value = serde_json::from_str(&text("members.json")).unwrap();

@@ -205,11 +205,12 @@ fn isolation(flavours: &[Flavour]) -> Check {
     const ID: &str = "isolation";
     let (property, domain) = DOMAIN_ONLY;
     let is_closed =
-        |it: &Flavour| it.properties.additional.get(property).is_some_and(|offered_to| offered_to == domain);
+        |flavour: &Flavour| flavour.properties.additional.get(property).is_some_and(|offered_to| offered_to == domain);
     // Time-sliced GPUs have another reason to stay in the domain.
-    let is_time_sliced =
-        |it: &&Flavour| it.properties.additional.get(gpu::SHARE).is_some_and(|share| share == Share::TimeSliced.name());
-    if !flavours.iter().filter(|it| !is_time_sliced(it)).any(is_closed) {
+    let is_time_sliced = |flavour: &&Flavour| {
+        flavour.properties.additional.get(gpu::SHARE).is_some_and(|share| share == Share::TimeSliced.name())
+    };
+    if !flavours.iter().filter(|flavour| !is_time_sliced(flavour)).any(is_closed) {
         return Check::ok(ID, "partners may use the capacity of the cluster");
     }
     let found = "pod network isolation hasn't been confirmed in this cluster, so only this domain may use its capacity";

@@ -51,7 +51,8 @@ pub(super) fn is_open(config: &Config) -> bool {
 }
 
 pub(super) fn is_used(config: &Config) -> bool {
-    config.runtime.containers == ContainerEngine::Docker && config.vfabric.runtimes.iter().any(|it| it == RUNTIME)
+    config.runtime.containers == ContainerEngine::Docker
+        && config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME)
 }
 
 fn of_trial(trial: Result<Isolation, TrialFailure>, engine: &Path) -> [Check; 2] {

@@ -16,7 +16,8 @@ pub(super) async fn devices(config: Option<&Config>) -> Vec<Check> {
         return Vec::new();
     };
     let survey = runtime::find_gpus(config.runtime.cdi_dirs.clone()).await;
-    let mut checks: Vec<_> = survey.problems.iter().map(|it| Check::warning(ID, it.to_string(), it.remedy())).collect();
+    let mut checks: Vec<_> =
+        survey.problems.iter().map(|problem| Check::warning(ID, problem.to_string(), problem.remedy())).collect();
     if !survey.devices.is_empty() {
         checks.push(Check::ok(ID, summary(&survey.devices)));
     } else if checks.is_empty() {

@@ -65,7 +65,7 @@ fn quic(open: &[(&Peer, &Connection)]) -> Check {
     const ID: &str = "quic";
     let is_quic = |address: &str| address.contains("/quic");
     let offers_quic = |peer: &Peer| peer.addresses.iter().any(|address| is_quic(address));
-    let dialled: Vec<_> = open.iter().filter(|(peer, it)| it.dialled && offers_quic(peer)).collect();
+    let dialled: Vec<_> = open.iter().filter(|(peer, connection)| connection.dialled && offers_quic(peer)).collect();
     let fast = dialled.iter().filter(|(_, connection)| is_quic(&connection.address)).count();
     match (fast, dialled.len() - fast) {
         (0, 0) => Check::skipped(ID, "this node hasn't connected to any node that supports QUIC"),

@@ -37,11 +37,11 @@ pub(super) async fn show(global: &Global, path: ApiPath, partner: Option<&str>) 
     let unsigned = match client.post_empty("/v1/receipts").await {
         Ok(response) => response::read::<UsageSigned>(&response)?.unsigned,
         // A token that may only read gets the receipts of the last hourly signing.
-        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|it| it.status == 403) => Vec::new(),
+        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| error.status == 403) => Vec::new(),
         Err(error) => return Err(error),
     };
     let response = client.get(path).await?;
-    for name in unsigned.iter().filter(|name| partner.is_none_or(|it| it == *name)) {
+    for name in unsigned.iter().filter(|name| partner.is_none_or(|partner| partner == *name)) {
         terminal::eprint_line(&format!(
             "note: {} hasn't signed the latest usage receipt, because it is offline, is no longer a partner, or runs \
              a version of Tombolo older than 0.4",
@@ -58,7 +58,8 @@ pub(super) async fn show(global: &Global, path: ApiPath, partner: Option<&str>) 
         )?);
     }
     let partners: Vec<Partner> = client.read("/v1/partners").await?;
-    let names: BTreeMap<DomainKey, String> = partners.into_iter().map(|it| (it.key, it.name.cell())).collect();
+    let names: BTreeMap<DomainKey, String> =
+        partners.into_iter().map(|partner| (partner.key, partner.name.cell())).collect();
     print_table(&receipts, |side| names.get(&side.key).cloned().unwrap_or_else(|| identity(side)))
 }
 
@@ -108,7 +109,7 @@ pub(super) fn verify(global: &Global, file: &Path) -> anyhow::Result<()> {
             one => all.push(one),
         }
     }
-    if all.iter().all(|it| it.get("proof").is_none()) {
+    if all.iter().all(|receipt| receipt.get("proof").is_none()) {
         bail!("{name} contains no receipts: {REMEDY}");
     }
     let mut receipts = Vec::new();
@@ -178,17 +179,17 @@ fn directions(receipt: &Receipt) -> anyhow::Result<Vec<Direction<'_>>> {
             differs: differ(&one.borrowed, &other.lent),
         },
     ];
-    Ok(both.into_iter().filter(|it| it.counted != [&SignedHours::default(); 2]).collect())
+    Ok(both.into_iter().filter(|receipt| receipt.counted != [&SignedHours::default(); 2]).collect())
 }
 
 /// Returns each receipt with whether a later one in the list is for the same month and the same two nodes.
 fn with_supersession(receipts: &[Receipt]) -> impl Iterator<Item = (&Receipt, bool)> {
-    let subject = |it: &Receipt| {
-        let [one, other] = it.sides.each_ref().map(|side| side.node);
-        (it.month.clone(), one.min(other), one.max(other))
+    let subject = |receipt: &Receipt| {
+        let [one, other] = receipt.sides.each_ref().map(|side| side.node);
+        (receipt.month.clone(), one.min(other), one.max(other))
     };
-    let last: BTreeMap<_, _> = receipts.iter().enumerate().map(|(index, it)| (subject(it), index)).collect();
-    receipts.iter().enumerate().map(move |(index, it)| (it, last.get(&subject(it)) != Some(&index)))
+    let last: BTreeMap<_, _> = receipts.iter().enumerate().map(|(index, receipt)| (subject(receipt), index)).collect();
+    receipts.iter().enumerate().map(move |(index, receipt)| (receipt, last.get(&subject(receipt)) != Some(&index)))
 }
 
 fn signed_at(receipt: &Receipt) -> Time {
@@ -196,8 +197,8 @@ fn signed_at(receipt: &Receipt) -> Time {
 }
 
 fn moment(time: Time) -> String {
-    let time = i64::try_from(time.0).ok().and_then(|it| jiff::Timestamp::from_millisecond(it).ok());
-    time.map(|it| it.strftime("%Y-%m-%d %H:%M").to_string()).cell()
+    let time = i64::try_from(time.0).ok().and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok());
+    time.map(|time| time.strftime("%Y-%m-%d %H:%M").to_string()).cell()
 }
 
 /// Names a domain with the start of its key, since it has chosen the name itself.
@@ -206,7 +207,10 @@ fn identity(side: &ReceiptSide) -> String {
 }
 
 fn amounts(hours: &SignedHours) -> Option<String> {
-    let all = hours.amounts.iter().map(|(currency, it)| format!("{} {}", rounded(it.0 as f64 / 1e6), currency.cell()));
+    let all = hours
+        .amounts
+        .iter()
+        .map(|(currency, amount)| format!("{} {}", rounded(amount.0 as f64 / 1e6), currency.cell()));
     all.reduce(|sum, next| format!("{sum} + {next}"))
 }
 

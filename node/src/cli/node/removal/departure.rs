@@ -41,7 +41,7 @@ async fn delete_applications(client: &Client) -> anyhow::Result<()> {
     let remaining = async || {
         let mut all: Vec<Intent> = client.read("/v1/intents").await?;
         // The only problem of a deleted intent is data that has yet to be deleted.
-        all.retain(|it| it.phase != Phase::Deleted || !it.kept.is_empty() || it.problem.is_some());
+        all.retain(|intent| intent.phase != Phase::Deleted || !intent.kept.is_empty() || intent.problem.is_some());
         anyhow::Ok(all)
     };
     for intent in remaining().await? {
@@ -54,7 +54,7 @@ async fn delete_applications(client: &Client) -> anyhow::Result<()> {
         }
     };
     if timeout(DELETION_TIMEOUT, deleted).await.is_err() {
-        let names: Vec<_> = remaining().await?.into_iter().map(|it| it.name).collect();
+        let names: Vec<_> = remaining().await?.into_iter().map(|intent| intent.name).collect();
         terminal::eprint_line(&format!(
             "note: other machines may still be storing data for {}: ask their owners to delete it",
             listed(&names)
@@ -69,7 +69,9 @@ async fn clear_machine(client: &Client) -> anyhow::Result<()> {
     while let Deal::Draining { left: 1.., .. } = response::read(&client.post("/v1/drain", &drain).await?)? {
         sleep(POLL_INTERVAL).await;
     }
-    for kept in client.read::<Vec<Allocation>>("/v1/allocations").await?.iter().filter(|it| it.kept.is_some()) {
+    for kept in
+        client.read::<Vec<Allocation>>("/v1/allocations").await?.iter().filter(|allocation| allocation.kept.is_some())
+    {
         client
             .post("/v1/release", &ReleaseBody { id: kept.id.to_string(), delete_data: true, allow_return: false })
             .await?;
@@ -80,7 +82,7 @@ async fn clear_machine(client: &Client) -> anyhow::Result<()> {
 async fn end_partnerships(client: &Client) -> anyhow::Result<()> {
     let members: Vec<Member> = client.read("/v1/domain/members").await?;
     let partners: Vec<Partner> = client.read("/v1/partners").await?;
-    if partners.is_empty() || members.iter().any(|it| !it.is_self && !it.revoked) {
+    if partners.is_empty() || members.iter().any(|member| !member.is_self && !member.revoked) {
         return Ok(());
     }
     // First, because the news only reaches the other members while they are partners.

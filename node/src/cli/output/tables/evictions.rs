@@ -12,10 +12,10 @@ pub(crate) const EVICTIONS: Table<Eviction> = Table {
     path: "/v1/evictions",
     empty: EmptyTable { text: "no workloads have been evicted from this machine", ..NOTHING },
     columns: &[
-        ("OWNER", |it| it.owner.cell()),
-        ("NAME", |it| it.name.cell()),
-        ("EVICTED", |it| ago(clock::wall().since(it.since).as_secs())),
-        ("REASON", |it| it.reason.cell()),
+        ("OWNER", |eviction| eviction.owner.cell()),
+        ("NAME", |eviction| eviction.name.cell()),
+        ("EVICTED", |eviction| ago(clock::wall().since(eviction.since).as_secs())),
+        ("REASON", |eviction| eviction.reason.cell()),
     ],
     narrowings: &[Cut("REASON", 12)],
     ..Table::PLAIN

@@ -21,11 +21,11 @@ pub(crate) const INTENTS: Table<Intent> = Table {
         ..NOTHING
     },
     columns: &[
-        ("INTENT", |it| short_id(&it.id)),
-        ("NAME", |it| it.name.cell()),
-        ("USER", |it| it.user.map(|user| user.to_string()).cell()),
-        ("PHASE", |it| it.phase.cell()),
-        ("STATE", |it| state(&it.state, it.phase.name())),
+        ("INTENT", |intent| short_id(&intent.id)),
+        ("NAME", |intent| intent.name.cell()),
+        ("USER", |intent| intent.user.map(|user| user.to_string()).cell()),
+        ("PHASE", |intent| intent.phase.cell()),
+        ("STATE", |intent| state(&intent.state, intent.phase.name())),
         ("READY", ready),
         ("AGE", age),
         ("DETAILS", details),
@@ -40,12 +40,12 @@ pub(crate) const JOBS: Table<Intent> = Table {
     path: "/v1/intents",
     empty: EmptyTable { text: "there are no jobs with tasks", ..NOTHING },
     columns: &[
-        ("NAME", |it| it.name.cell()),
-        ("USER", |it| it.user.map(|user| user.to_string()).cell()),
-        ("PHASE", |it| it.phase.cell()),
-        ("TASKS", |it| it.tasks.as_ref().map(|tasks| tasks.count).cell()),
+        ("NAME", |job| job.name.cell()),
+        ("USER", |job| job.user.map(|user| user.to_string()).cell()),
+        ("PHASE", |job| job.phase.cell()),
+        ("TASKS", |job| job.tasks.as_ref().map(|tasks| tasks.count).cell()),
         ("AGE", age),
-        ("ID", |it| short_id(&it.id)),
+        ("ID", |job| short_id(&job.id)),
         ("STATE", job_state::state),
     ],
     optional: &["USER"],
@@ -75,6 +75,12 @@ fn details(intent: &Intent) -> String {
     let tasks = || intent.tasks.is_some().then(|| job_state::state(intent));
     let kept =
         || (!intent.kept.is_empty() && intent.state != Condition::Running).then(|| places_of_kept(intent).join("; "));
-    let urls = || addresses(intent).iter().map(|it| port_address::shown(&it.name, &it.url)).collect::<Vec<_>>().cell();
+    let urls = || {
+        addresses(intent)
+            .iter()
+            .map(|address| port_address::shown(&address.name, &address.url))
+            .collect::<Vec<_>>()
+            .cell()
+    };
     waiting(intent).or_else(|| problem(intent)).or_else(tasks).or_else(silent).or_else(kept).unwrap_or_else(urls)
 }

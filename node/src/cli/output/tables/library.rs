@@ -19,14 +19,14 @@ pub(crate) const LIBRARY: Table<Revision> = Table {
         kept: EntriesAt::Everywhere,
     },
     columns: &[
-        ("ITEM", |it| it.item.cell()),
-        ("REVISION", |it| it.revision.cell()),
-        ("STATE", |it| it.state.cell()),
-        ("SIZE", |it| size(it.bytes)),
-        ("HERE", |it| format!("{} %", (it.present_bytes * 100).checked_div(it.bytes).unwrap_or(100))),
-        ("FROM", |it| it.from.cell()),
-        ("LICENCE", |it| it.licence.cell()),
-        ("SHARED WITH", |it| it.shared_with.cell()),
+        ("ITEM", |revision| revision.item.cell()),
+        ("REVISION", |revision| revision.revision.cell()),
+        ("STATE", |revision| revision.state.cell()),
+        ("SIZE", |revision| size(revision.bytes)),
+        ("HERE", |revision| format!("{} %", (revision.present_bytes * 100).checked_div(revision.bytes).unwrap_or(100))),
+        ("FROM", |revision| revision.from.cell()),
+        ("LICENCE", |revision| revision.licence.cell()),
+        ("SHARED WITH", |revision| revision.shared_with.cell()),
     ],
     narrowings: &[Cut("REVISION", 12), Hide("LICENCE"), Cut("ITEM", 16), Cut("SHARED WITH", 12)],
     ..Table::PLAIN
@@ -40,22 +40,30 @@ pub(crate) const LIBRARY_SUBSCRIPTIONS: Table<LibrarySubscription> = Table {
         kept: EntriesAt::SupernodesOnly,
     },
     columns: &[
-        ("SUBSCRIPTION", |it| it.id.cell()),
-        ("PARTNER", |it| it.partner.cell()),
+        ("SUBSCRIPTION", |subscription| subscription.id.cell()),
+        ("PARTNER", |subscription| subscription.partner.cell()),
         ("ITEMS", selection),
-        ("INTERVAL", |it| it.interval.cell()),
-        ("FILES", |it| it.files.cell()),
-        ("ASKED", |it| ago(it.asked_s_ago)),
-        ("FAILURE", |it| it.failure.cell()),
+        ("INTERVAL", |subscription| subscription.interval.cell()),
+        ("FILES", |subscription| subscription.files.cell()),
+        ("ASKED", |subscription| ago(subscription.asked_s_ago)),
+        ("FAILURE", |subscription| subscription.failure.cell()),
     ],
     narrowings: &[Shorten("SUBSCRIPTION"), Cut("FAILURE", 12), Cut("ITEMS", 12)],
     ..Table::PLAIN
 };
 
 /// Returns the pattern of a subscription, with its criteria in brackets.
-fn selection(it: &LibrarySubscription) -> String {
-    let lists = [&it.kinds, &it.licences].into_iter().filter(|list| !list.is_empty()).map(|list| list.join(" or "));
-    let file = it.with_file.iter().map(|pattern| format!("with {pattern}"));
-    let criteria: Vec<_> = lists.chain(file).chain(it.max_bytes.map(|most| format!("up to {}", size(most)))).collect();
-    if criteria.is_empty() { it.pattern.cell() } else { format!("{} ({})", it.pattern, criteria.join(", ")).cell() }
+fn selection(subscription: &LibrarySubscription) -> String {
+    let lists = [&subscription.kinds, &subscription.licences]
+        .into_iter()
+        .filter(|list| !list.is_empty())
+        .map(|list| list.join(" or "));
+    let file = subscription.with_file.iter().map(|pattern| format!("with {pattern}"));
+    let criteria: Vec<_> =
+        lists.chain(file).chain(subscription.max_bytes.map(|most| format!("up to {}", size(most)))).collect();
+    if criteria.is_empty() {
+        subscription.pattern.cell()
+    } else {
+        format!("{} ({})", subscription.pattern, criteria.join(", ")).cell()
+    }
 }

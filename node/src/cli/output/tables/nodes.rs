@@ -16,25 +16,26 @@ use crate::{
 pub(crate) const STATUS: Table<Status> = Table {
     path: "/v1/status",
     columns: &[
-        ("NAME", |it| it.name.cell()),
-        ("NODE", |it| it.id.cell()),
-        ("ROLE", |it| it.role.cell()),
-        ("DOMAIN", |it| it.domain.name.cell()),
-        ("MEMBERS", |it| it.members.cell()),
-        ("SUPERNODES UP", |it| connected_count(it.supernodes.iter().map(|node| node.connected))),
-        ("PARTNERS", |it| it.partners.cell()),
-        ("FEDERATIONS", |it| federation_names(&it.federations)),
-        ("CONTRACTS", |it| it.contracts.cell()),
-        ("INTENTS", |it| it.intents.cell()),
-        ("STARTS", |it| it.starts.cell()),
-        ("VERSION", |it| it.version.cell()),
+        ("NAME", |status| status.name.cell()),
+        ("NODE", |status| status.id.cell()),
+        ("ROLE", |status| status.role.cell()),
+        ("DOMAIN", |status| status.domain.name.cell()),
+        ("MEMBERS", |status| status.members.cell()),
+        ("SUPERNODES UP", |status| connected_count(status.supernodes.iter().map(|node| node.connected))),
+        ("PARTNERS", |status| status.partners.cell()),
+        ("FEDERATIONS", |status| federation_names(&status.federations)),
+        ("CONTRACTS", |status| status.contracts.cell()),
+        ("INTENTS", |status| status.intents.cell()),
+        ("STARTS", |status| status.starts.cell()),
+        ("VERSION", |status| status.version.cell()),
     ],
-    warning: |it| it.warning.as_deref(),
-    note: |it| {
-        let size = if it.kept_bytes > 0 { format!("{} of ", size(it.kept_bytes)) } else { String::new() };
-        let kept = (it.kept > 0).then(|| format!("storing {size}data from stopped workloads: see `tombolo ps --disk`"));
-        let lending = it.lending.iter().flat_map(guests::summary);
-        let lines = it.gpus.iter().enumerate().map(gpus::own).chain(lending).chain(kept).chain(jobs(it));
+    warning: |status| status.warning.as_deref(),
+    note: |status| {
+        let size = if status.kept_bytes > 0 { format!("{} of ", size(status.kept_bytes)) } else { String::new() };
+        let kept =
+            (status.kept > 0).then(|| format!("storing {size}data from stopped workloads: see `tombolo ps --disk`"));
+        let lending = status.lending.iter().flat_map(guests::summary);
+        let lines = status.gpus.iter().enumerate().map(gpus::own).chain(lending).chain(kept).chain(jobs(status));
         lines.reduce(|above, line| format!("{above}\n{line}"))
     },
     ..Table::PLAIN
@@ -44,18 +45,18 @@ pub(crate) const PEERS: Table<Peer> = Table {
     path: "/v1/peers",
     empty: EmptyTable { text: "no other nodes have been found", ..NOTHING },
     columns: &[
-        ("NAME", |it| name_or_id(it.name.as_deref(), it.node)),
-        ("NODE", |it| it.node.cell()),
-        ("ROLE", |it| it.role.cell()),
-        ("DOMAIN", |it| it.domain.cell()),
-        ("REALM", |it| it.realm.cell()),
-        ("CONNECTED", |it| it.connected.cell()),
-        ("PATH", |it| match &it.through {
+        ("NAME", |peer| name_or_id(peer.name.as_deref(), peer.node)),
+        ("NODE", |peer| peer.node.cell()),
+        ("ROLE", |peer| peer.role.cell()),
+        ("DOMAIN", |peer| peer.domain.cell()),
+        ("REALM", |peer| peer.realm.cell()),
+        ("CONNECTED", |peer| peer.connected.cell()),
+        ("PATH", |peer| match &peer.through {
             Some(relay) => format!("through {}", relay.cell()),
-            None => it.connection.as_ref().map(|connection| connection.path().to_string()).cell(),
+            None => peer.connection.as_ref().map(|connection| connection.path().to_string()).cell(),
         }),
-        ("HEARD", |it| ago(it.last_heard_s)),
-        ("ADDRESSES", |it| it.addresses.cell()),
+        ("HEARD", |peer| ago(peer.last_heard_s)),
+        ("ADDRESSES", |peer| peer.addresses.cell()),
     ],
     narrowings: &[Hide("ADDRESSES"), Hide("NODE"), Hide("REALM"), Cut("NAME", 16)],
     ..Table::PLAIN
@@ -65,14 +66,14 @@ pub(crate) const MEMBERS: Table<Member> = Table {
     path: "/v1/domain/members",
     empty: EmptyTable { text: "no other members have been found", ..NOTHING },
     columns: &[
-        ("NAME", |it| name_or_id(it.name.as_deref(), it.node)),
-        ("NODE", |it| it.node.cell()),
-        ("USER", |it| it.user.map(|user| user.to_string()).cell()),
-        ("ROLE", |it| it.role.cell()),
-        ("CONNECTED", |it| if it.revoked { "removed".to_owned() } else { it.connected.cell() }),
-        ("CERTIFICATE ENDS IN", |it| duration(it.expires_in_s)),
-        ("REMOVED", |it| it.revoked.cell()),
-        ("THIS NODE", |it| it.is_self.cell()),
+        ("NAME", |member| name_or_id(member.name.as_deref(), member.node)),
+        ("NODE", |member| member.node.cell()),
+        ("USER", |member| member.user.map(|user| user.to_string()).cell()),
+        ("ROLE", |member| member.role.cell()),
+        ("CONNECTED", |member| if member.revoked { "removed".to_owned() } else { member.connected.cell() }),
+        ("CERTIFICATE ENDS IN", |member| duration(member.expires_in_s)),
+        ("REMOVED", |member| member.revoked.cell()),
+        ("THIS NODE", |member| member.is_self.cell()),
     ],
     optional: &["USER"],
     narrowings: &[Hide("NODE"), Hide("REMOVED"), Cut("NAME", 16)],
@@ -87,10 +88,10 @@ pub(crate) const TOKENS: Table<Token> = Table {
         kept: EntriesAt::Everywhere,
     },
     columns: &[
-        ("TOKEN", |it| it.name.cell()),
-        ("USER", |it| it.user.map(|user| user.to_string()).cell()),
-        ("SCOPE", |it| it.scope.to_string()),
-        ("EXPIRES IN", |it| duration(it.expires_in_s)),
+        ("TOKEN", |token| token.name.cell()),
+        ("USER", |token| token.user.map(|user| user.to_string()).cell()),
+        ("SCOPE", |token| token.scope.to_string()),
+        ("EXPIRES IN", |token| duration(token.expires_in_s)),
     ],
     optional: &["USER"],
     ..Table::PLAIN

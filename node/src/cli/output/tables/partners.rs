@@ -22,16 +22,16 @@ pub(crate) const PARTNERS: Table<ListedPartner> = Table {
         kept: EntriesAt::AddedBySupernodes("has no known partners, and only a supernode can invite them"),
     },
     columns: &[
-        ("PARTNER", |it| it.partner.name.cell()),
-        ("DOMAIN", |it| it.partner.domain.cell()),
-        ("STATE", |it| it.partner.state.cell() + if trouble(it).is_some() { " (trouble)" } else { "" }),
-        ("HEARD", |it| ago(it.partner.last_heard_s)),
-        ("MAY USE OURS", |it| it.partner.used_by.cell()),
-        ("WE MAY USE THEIRS", |it| their_zones(&it.partner)),
-        ("SUPERNODES UP", |it| connected_count(it.partner.supernodes.iter().map(|node| node.connected))),
+        ("PARTNER", |row| row.partner.name.cell()),
+        ("DOMAIN", |row| row.partner.domain.cell()),
+        ("STATE", |row| row.partner.state.cell() + if trouble(row).is_some() { " (trouble)" } else { "" }),
+        ("HEARD", |row| ago(row.partner.last_heard_s)),
+        ("MAY USE OURS", |row| row.partner.used_by.cell()),
+        ("WE MAY USE THEIRS", |row| their_zones(&row.partner)),
+        ("SUPERNODES UP", |row| connected_count(row.partner.supernodes.iter().map(|node| node.connected))),
     ],
     narrowings: &[Hide("SUPERNODES UP"), Hide("DOMAIN")],
-    note: |it| Some(format!("{}: {}", it.partner.name, crate::terminal::escape_controls(trouble(it)?))),
+    note: |row| Some(format!("{}: {}", row.partner.name, crate::terminal::escape_controls(trouble(row)?))),
     ..Table::PLAIN
 };
 
@@ -57,11 +57,11 @@ pub(crate) const REQUESTS: Table<PartnershipRequest> = Table {
     path: "/v1/partners/requests",
     empty: EmptyTable { text: "no domain has asked to become a partner", kept: EntriesAt::SupernodesOnly, ..NOTHING },
     columns: &[
-        ("DOMAIN", |it| it.domain.cell()),
-        ("FEDERATION ID", |it| it.key.cell()),
-        ("SINCE", |it| duration(it.since_s)),
-        ("STATE", |it| it.state.cell()),
-        ("MESSAGE", |it| it.message.cell()),
+        ("DOMAIN", |request| request.domain.cell()),
+        ("FEDERATION ID", |request| request.key.cell()),
+        ("SINCE", |request| duration(request.since_s)),
+        ("STATE", |request| request.state.cell()),
+        ("MESSAGE", |request| request.message.cell()),
     ],
     ..Table::PLAIN
 };
@@ -74,10 +74,10 @@ pub(crate) const KNOWN: Table<IntroducedDomain> = Table {
         ..NOTHING
     },
     columns: &[
-        ("DOMAIN", |it| it.domain.cell()),
-        ("VIA", |it| it.via.cell()),
-        ("FEDERATION ID", |it| it.federation_id.cell()),
-        ("ADDRESS", |it| it.address.cell()),
+        ("DOMAIN", |introduction| introduction.domain.cell()),
+        ("VIA", |introduction| introduction.via.cell()),
+        ("FEDERATION ID", |introduction| introduction.federation_id.cell()),
+        ("ADDRESS", |introduction| introduction.address.cell()),
     ],
     narrowings: &[Hide("ADDRESS")],
     ..Table::PLAIN
@@ -85,13 +85,13 @@ pub(crate) const KNOWN: Table<IntroducedDomain> = Table {
 
 pub(crate) const FEDERATOR: Table<OwnFederator> = Table {
     columns: &[
-        ("FEDERATION ID", |it| it.federator.federation_id.cell()),
-        ("OPERATOR", |it| it.federator.operator.cell()),
-        ("COUNTRY", |it| it.federator.country.cell()),
-        ("MCC", |it| it.federator.mcc.cell()),
-        ("MNC", |it| it.federator.mnc.cell()),
-        ("LOCATOR", |it| it.federator.locator.cell()),
-        ("GATEWAY", |it| it.gateway.cell()),
+        ("FEDERATION ID", |row| row.federator.federation_id.cell()),
+        ("OPERATOR", |row| row.federator.operator.cell()),
+        ("COUNTRY", |row| row.federator.country.cell()),
+        ("MCC", |row| row.federator.mcc.cell()),
+        ("MNC", |row| row.federator.mnc.cell()),
+        ("LOCATOR", |row| row.federator.locator.cell()),
+        ("GATEWAY", |row| row.gateway.cell()),
     ],
     ..Table::PLAIN
 };
@@ -104,17 +104,17 @@ pub(crate) const ZONES: Table<Zone> = Table {
         kept: EntriesAt::SupernodesOnly,
     },
     columns: &[
-        ("ZONE", |it| it.zone.cell()),
-        ("OWNER", |it| it.owner.cell()),
-        ("STATE", |it| it.state.cell()),
-        ("NODES", |it| it.nodes.cell()),
-        ("WHERE", |it| it.place.cell()),
-        ("SHARED WITH", |it| it.own.as_ref().map(shared_with).cell()),
-        ("LIMIT", |it| it.offered.as_ref().and_then(|it| it.limit.as_ref()).map(limits).cell()),
+        ("ZONE", |zone| zone.zone.cell()),
+        ("OWNER", |zone| zone.owner.cell()),
+        ("STATE", |zone| zone.state.cell()),
+        ("NODES", |zone| zone.nodes.cell()),
+        ("WHERE", |zone| zone.place.cell()),
+        ("SHARED WITH", |zone| zone.own.as_ref().map(shared_with).cell()),
+        ("LIMIT", |zone| zone.offered.as_ref().and_then(|offered| offered.limit.as_ref()).map(limits).cell()),
     ],
     narrowings: &[Hide("WHERE"), Hide("NODES"), Cut("SHARED WITH", 16)],
     note: registration_hint,
-    warning: |it| it.warning.as_deref(),
+    warning: |zone| zone.warning.as_deref(),
     ..Table::PLAIN
 };
 
@@ -126,19 +126,19 @@ pub(crate) const SUBSCRIPTIONS: Table<Subscription> = Table {
         kept: EntriesAt::SupernodesOnly,
     },
     columns: &[
-        ("SUBSCRIPTION", |it| it.id.cell()),
-        ("PARTNER", |it| it.partner.cell()),
-        ("SELECTOR", |it| match &it.flavour {
+        ("SUBSCRIPTION", |subscription| subscription.id.cell()),
+        ("PARTNER", |subscription| subscription.partner.cell()),
+        ("SELECTOR", |subscription| match &subscription.flavour {
             Some(flavour) => format!("offer {}", short_id(flavour)),
-            None => it.selector.cell(),
+            None => subscription.selector.cell(),
         }),
-        ("INTERVAL", |it| it.interval.cell()),
-        ("RAN", |it| ago(it.ran_s_ago)),
-        ("OFFERS", |it| it.offers.cell()),
-        ("NEW", |it| it.last.as_ref().map(|last| last.new.len()).cell()),
-        ("CHANGED", |it| it.last.as_ref().map(|last| last.changed.len()).cell()),
-        ("VANISHED", |it| it.last.as_ref().map(|last| last.vanished.len()).cell()),
-        ("FAILURE", |it| it.failure.cell()),
+        ("INTERVAL", |subscription| subscription.interval.cell()),
+        ("RAN", |subscription| ago(subscription.ran_s_ago)),
+        ("OFFERS", |subscription| subscription.offers.cell()),
+        ("NEW", |subscription| subscription.last.as_ref().map(|last| last.new.len()).cell()),
+        ("CHANGED", |subscription| subscription.last.as_ref().map(|last| last.changed.len()).cell()),
+        ("VANISHED", |subscription| subscription.last.as_ref().map(|last| last.vanished.len()).cell()),
+        ("FAILURE", |subscription| subscription.failure.cell()),
     ],
     narrowings: &[
         Shorten("SUBSCRIPTION"),
@@ -159,13 +159,15 @@ pub(crate) const FEDERATIONS: Table<Federation> = Table {
         kept: EntriesAt::AddedBySupernodes("has no known federations, and only a supernode can propose them"),
     },
     columns: &[
-        ("FEDERATION", |it| it.name.cell()),
-        ("ID", |it| short_id(&it.id)),
-        ("STATE", |it| it.state.cell()),
-        ("POLICY", |it| it.policy.cell()),
-        ("MEMBERS", |it| it.members.len().cell()),
-        ("OPEN PROPOSALS", |it| it.proposals.len().cell()),
-        ("NETWORKS", |it| it.networks.iter().map(|network| network.name.clone()).collect::<Vec<_>>().cell()),
+        ("FEDERATION", |federation| federation.name.cell()),
+        ("ID", |federation| short_id(&federation.id)),
+        ("STATE", |federation| federation.state.cell()),
+        ("POLICY", |federation| federation.policy.cell()),
+        ("MEMBERS", |federation| federation.members.len().cell()),
+        ("OPEN PROPOSALS", |federation| federation.proposals.len().cell()),
+        ("NETWORKS", |federation| {
+            federation.networks.iter().map(|network| network.name.clone()).collect::<Vec<_>>().cell()
+        }),
     ],
     narrowings: &[Hide("ID"), Cut("NETWORKS", 12)],
     ..Table::PLAIN
@@ -173,39 +175,43 @@ pub(crate) const FEDERATIONS: Table<Federation> = Table {
 
 pub(crate) const FELLOWS: Table<FederationMember> = Table {
     columns: &[
-        ("MEMBER", |it| it.domain.cell()),
-        ("KEY", |it| short_id(&it.key)),
-        ("INITIATOR", |it| it.initiator.cell()),
-        ("JOINED BY", |it| short_id(&it.joined_by)),
+        ("MEMBER", |member| member.domain.cell()),
+        ("KEY", |member| short_id(&member.key)),
+        ("INITIATOR", |member| member.initiator.cell()),
+        ("JOINED BY", |member| short_id(&member.joined_by)),
     ],
     ..Table::PLAIN
 };
 
 pub(crate) const NETWORKS: Table<FederationNetwork> = Table {
-    columns: &[("NETWORK", |it| it.name.cell()), ("MEMBERS", |it| it.members.cell()), ("NAMES", |it| it.names.cell())],
+    columns: &[
+        ("NETWORK", |network| network.name.cell()),
+        ("MEMBERS", |network| network.members.cell()),
+        ("NAMES", |network| network.names.cell()),
+    ],
     ..Table::PLAIN
 };
 
 pub(crate) const PROPOSALS: Table<Proposal> = Table {
     columns: &[
-        ("OPEN PROPOSAL", |it| short_id(&it.id)),
-        ("PURPOSE", |it| it.purpose.cell()),
-        ("ABOUT", |it| it.about.cell()),
-        ("BY", |it| it.by.cell()),
-        ("YES", |it| it.yes.cell()),
-        ("NO", |it| it.no.cell()),
-        ("ELECTORS", |it| it.electorate.cell()),
-        ("ENDS IN", |it| duration(it.ends_in_s)),
+        ("OPEN PROPOSAL", |proposal| short_id(&proposal.id)),
+        ("PURPOSE", |proposal| proposal.purpose.cell()),
+        ("ABOUT", |proposal| proposal.about.cell()),
+        ("BY", |proposal| proposal.by.cell()),
+        ("YES", |proposal| proposal.yes.cell()),
+        ("NO", |proposal| proposal.no.cell()),
+        ("ELECTORS", |proposal| proposal.electorate.cell()),
+        ("ENDS IN", |proposal| duration(proposal.ends_in_s)),
     ],
     ..Table::PLAIN
 };
 
 pub(crate) const DECISIONS: Table<SignedDecision> = Table {
     columns: &[
-        ("DECIDED", |it| short_id(&it.proposal)),
-        ("PURPOSE", |it| it.purpose.cell()),
-        ("ABOUT", |it| it.about.cell()),
-        ("OUTCOME", |it| it.outcome.cell()),
+        ("DECIDED", |decision| short_id(&decision.proposal)),
+        ("PURPOSE", |decision| decision.purpose.cell()),
+        ("ABOUT", |decision| decision.about.cell()),
+        ("OUTCOME", |decision| decision.outcome.cell()),
     ],
     ..Table::PLAIN
 };

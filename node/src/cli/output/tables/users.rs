@@ -14,13 +14,13 @@ pub(crate) const USERS: Table<User> = Table {
         ..NOTHING
     },
     columns: &[
-        ("USER", |it| it.name.to_string()),
-        ("TOKENS", |it| it.tokens.to_string()),
-        ("INTENTS", |it| it.intents.to_string()),
-        ("CPU", |it| used_of(it.used.0.cpu, it.limit.cpu)),
-        ("MEMORY", |it| used_of(it.used.0.memory, it.limit.memory)),
-        ("GPU", |it| used_of(it.used.0.gpu, it.limit.gpu)),
-        ("STORAGE", |it| used_of(it.used.0.storage, it.limit.storage)),
+        ("USER", |user| user.name.to_string()),
+        ("TOKENS", |user| user.tokens.to_string()),
+        ("INTENTS", |user| user.intents.to_string()),
+        ("CPU", |user| used_of(user.used.0.cpu, user.limit.cpu)),
+        ("MEMORY", |user| used_of(user.used.0.memory, user.limit.memory)),
+        ("GPU", |user| used_of(user.used.0.gpu, user.limit.gpu)),
+        ("STORAGE", |user| used_of(user.used.0.storage, user.limit.storage)),
     ],
     narrowings: &[Hide("TOKENS"), Hide("INTENTS")],
     ..Table::PLAIN

@@ -18,14 +18,16 @@ pub(crate) const VOLUMES: Table<Volume> = Table {
     path: "/v1/volumes",
     empty: EmptyTable { text: "no volumes of your own were found", remedy: None, kept: EntriesAt::Everywhere },
     columns: &[
-        ("VOLUME", |it| it.name.cell()),
-        ("STATE", |it| it.state.cell()),
-        ("USED", |it| it.used_bytes.map(size).cell()),
-        ("SIZE", |it| it.actual_size().map(size).cell()),
-        ("FULL", |it| it.used_percent().map(|percent| format!("{percent} %")).cell()),
-        ("PROVIDER", |it| short_node_id(&it.node)),
-        ("KEPT FOR", |it| it.kept_until.map(|until| time_left(clock::wall().until(until).as_secs())).cell()),
-        ("MOUNTS", |it| it.mounts.iter().map(|it| format!("{}:{}", it.service, it.path)).collect::<Vec<_>>().cell()),
+        ("VOLUME", |volume| volume.name.cell()),
+        ("STATE", |volume| volume.state.cell()),
+        ("USED", |volume| volume.used_bytes.map(size).cell()),
+        ("SIZE", |volume| volume.actual_size().map(size).cell()),
+        ("FULL", |volume| volume.used_percent().map(|percent| format!("{percent} %")).cell()),
+        ("PROVIDER", |volume| short_node_id(&volume.node)),
+        ("KEPT FOR", |volume| volume.kept_until.map(|until| time_left(clock::wall().until(until).as_secs())).cell()),
+        ("MOUNTS", |volume| {
+            volume.mounts.iter().map(|mount| format!("{}:{}", mount.service, mount.path)).collect::<Vec<_>>().cell()
+        }),
     ],
     narrowings: &[Cut("MOUNTS", 12), Hide("MOUNTS"), Cut("PROVIDER", 10)],
     ..Table::PLAIN
@@ -35,12 +37,12 @@ pub(crate) const HOSTED_VOLUMES: Table<HostedVolume> = Table {
     path: "/v1/hosted/volumes",
     empty: EmptyTable { text: "this node stores no volumes", remedy: None, kept: EntriesAt::Everywhere },
     columns: &[
-        ("ID", |it| it.allocation.cell()),
-        ("CUSTOMER", |it| it.customer.cell()),
-        ("WORKLOAD", |it| it.workload.cell()),
-        ("VOLUME", |it| it.name.cell()),
-        ("STATE", |it| it.state.cell()),
-        ("USED", |it| size(it.used_bytes)),
+        ("ID", |volume| volume.allocation.cell()),
+        ("CUSTOMER", |volume| volume.customer.cell()),
+        ("WORKLOAD", |volume| volume.workload.cell()),
+        ("VOLUME", |volume| volume.name.cell()),
+        ("STATE", |volume| volume.state.cell()),
+        ("USED", |volume| size(volume.used_bytes)),
     ],
     narrowings: &[Shorten("ID"), Cut("VOLUME", 12), Cut("WORKLOAD", 12)],
     ..Table::PLAIN

@@ -42,7 +42,7 @@ impl Script {
         // The directory may have moved since, and left a symbolic link behind.
         let text = fs::read_to_string(&path).unwrap_or_default();
         let registered = text.lines().find_map(|line| line.strip_prefix(REGISTERED)).map(Path::new);
-        let registered = registered.filter(|it| it.canonicalize().is_ok_and(|it| it == path));
+        let registered = registered.filter(|script| script.canonicalize().is_ok_and(|canonical| canonical == path));
         let path = text_of(registered.unwrap_or(&path))?.to_owned();
         Ok(Self { name: format!("tombolo-{}", hex::encode(&Digest::of(path.as_bytes()).0[..4])), path })
     }

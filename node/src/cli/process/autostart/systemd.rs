@@ -46,7 +46,7 @@ pub(super) fn user() -> String {
 }
 
 pub(super) fn lingers() -> bool {
-    output("loginctl", &["show-user", &user(), "--property=Linger"]).is_some_and(|it| it == "Linger=yes")
+    output("loginctl", &["show-user", &user(), "--property=Linger"]).is_some_and(|output| output == "Linger=yes")
 }
 
 /// Returns whether the user lingers afterwards. Some systems only let an administrator enable that.

@@ -141,7 +141,8 @@ mod tests {
         changed.sort();
         assert_eq!(changed, [journal, log]);
         let mut archive = tar::Archive::new(io::Cursor::new(pieces.blocking_recv().unwrap()));
-        let mut names: Vec<_> = archive.entries().unwrap().map(|it| it.unwrap().path().unwrap().into_owned()).collect();
+        let mut names: Vec<_> =
+            archive.entries().unwrap().map(|entry| entry.unwrap().path().unwrap().into_owned()).collect();
         names.sort();
         assert_eq!(names, ["data", "data/kept", "data/log"].map(PathBuf::from));
     }

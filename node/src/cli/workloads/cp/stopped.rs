@@ -24,15 +24,17 @@ pub(super) async fn locate(
     let own = volumes.iter().filter(|volume| volume.intent == intent.id);
     let mut mounts: Vec<_> = own.flat_map(|volume| volume.mounts.iter().map(move |mount| (volume, mount))).collect();
     match service.map(label) {
-        Some(name) if mounts.iter().any(|(_, it)| it.service == name) => mounts.retain(|(_, it)| it.service == name),
+        Some(name) if mounts.iter().any(|(_, mount)| mount.service == name) => {
+            mounts.retain(|(_, mount)| mount.service == name)
+        }
         Some(name) => mounts.retain(|(volume, _)| volume.workload == name),
         None => mounts.retain(|(volume, _)| volume.state != VolumeState::InUse),
     }
-    let listed = mounts.iter().map(|(_, it)| format!("{}:{}", it.service, it.path)).collect::<Vec<_>>().cell();
+    let listed = mounts.iter().map(|(_, mount)| format!("{}:{}", mount.service, mount.path)).collect::<Vec<_>>().cell();
     let holds = |(_, mount): &&(&Volume, &VolumeMount)| path.starts_with(&mount.path);
     let Some((volume, mount)) = mounts.iter().filter(holds).max_by_key(|(_, mount)| mount.path.len()) else {
         let may_run = service.is_none() && intent.phase == Phase::Running
-            || mounts.iter().all(|it| it.0.state == VolumeState::InUse);
+            || mounts.iter().all(|mount| mount.0.state == VolumeState::InUse);
         ensure!(
             may_run,
             "while a service isn't running, only its volumes can be copied: start the service, or use a path under \
@@ -46,7 +48,7 @@ pub(super) async fn locate(
         "several volumes are mounted at that path ({listed}): choose a service with --workload, or use `tombolo \
          volume export`"
     );
-    for (_, nested) in mounts.iter().filter(|(_, it)| is_hidden(it) && Path::new(&it.path).starts_with(path)) {
+    for (_, nested) in mounts.iter().filter(|(_, mount)| is_hidden(mount) && Path::new(&mount.path).starts_with(path)) {
         super::leave_out(nested.path.as_ref(), "a different volume is mounted there, so copy it separately");
     }
     Ok(Some(((*volume).clone(), path.strip_prefix(&mount.path)?.to_owned())))

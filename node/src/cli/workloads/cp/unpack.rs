@@ -97,7 +97,9 @@ fn write(
         Kind::Symlink(_) | Kind::Outside => return Ok(Some(LEADS_OUT)),
         Kind::HardLink(target) => {
             let first = below_root(target, top).and_then(|target| path_of(root, &target));
-            let is_file = |first: &PathBuf| *first != path && fs::symlink_metadata(first).is_ok_and(|it| it.is_file());
+            let is_file = |first: &PathBuf| {
+                *first != path && fs::symlink_metadata(first).is_ok_and(|metadata| metadata.is_file())
+            };
             let Some(first) = first.filter(is_file) else { return Ok(Some(LEADS_OUT)) };
             make_way().and_then(|()| fs::hard_link(first, &path))?;
         }

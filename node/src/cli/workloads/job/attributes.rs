@@ -67,8 +67,12 @@ pub(super) fn mark_provisional(path: &Path, job: IntentId) -> io::Result<()> {
 /// Returns whether a file, or every file in a folder, is unchanged since it was marked.
 pub(super) fn is_provisional(path: &Path, job: IntentId) -> bool {
     let are_all = |mut all: fs::ReadDir| all.all(|entry| entry.is_ok_and(|entry| is_provisional(&entry.path(), job)));
-    fs::symlink_metadata(path).is_ok_and(|it| {
-        if it.is_dir() { fs::read_dir(path).is_ok_and(are_all) } else { it.mtime_nsec() == mark(&it, job) }
+    fs::symlink_metadata(path).is_ok_and(|metadata| {
+        if metadata.is_dir() {
+            fs::read_dir(path).is_ok_and(are_all)
+        } else {
+            metadata.mtime_nsec() == mark(&metadata, job)
+        }
     })
 }
 

@@ -23,7 +23,8 @@ const LISTED: usize = 20;
 
 /// Returns the lines for `job show`.
 pub(super) fn details(job: &str, checkpoints: &[Checkpoint]) -> Vec<String> {
-    let line = |it: &Checkpoint| format!("  {job}/{} has a checkpoint ({})", it.task, describe(it));
+    let line =
+        |checkpoint: &Checkpoint| format!("  {job}/{} has a checkpoint ({})", checkpoint.task, describe(checkpoint));
     let more = (checkpoints.len() > LISTED).then(|| format!("  {} more with a checkpoint", checkpoints.len() - LISTED));
     checkpoints.iter().take(LISTED).map(line).chain(more).collect()
 }

@@ -15,7 +15,7 @@ fn words(command: &[String]) -> impl Iterator<Item = &Path> {
 }
 
 fn is_script(word: &Path) -> bool {
-    word.extension().is_some_and(|it| SCRIPTS.iter().any(|known| it.eq_ignore_ascii_case(known)))
+    word.extension().is_some_and(|extension| SCRIPTS.iter().any(|known| extension.eq_ignore_ascii_case(known)))
 }
 
 /// Returns a script or program in the current folder that the command seems to run.
@@ -39,8 +39,7 @@ pub(super) fn image(command: &[String]) -> &'static str {
 pub(super) fn name(command: &[String], others: &[Intent]) -> String {
     let program = words(command).take(3).find(|word| is_script(word)).or_else(|| words(command).next());
     let stem = program.and_then(Path::file_stem).unwrap_or_default().to_string_lossy().to_lowercase();
-    let stem: String =
-        stem.chars().map(|it| if it.is_ascii_alphanumeric() { it } else { '-' }).take(MAX_STEM).collect();
+    let stem: String = stem.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).take(MAX_STEM).collect();
     let stem = Some(stem.trim_matches('-')).filter(|stem| !stem.is_empty()).unwrap_or("job");
     let numbers =
         others.iter().filter_map(|other| other.name.strip_prefix(stem)?.strip_prefix('-')?.parse::<u32>().ok());

@@ -198,7 +198,7 @@ impl Destinations {
         });
         let first = all.next()?;
         Some(
-            all.find(|it| first.scope == Scope::File && it.scope != Scope::File && it.path() == first.path())
+            all.find(|other| first.scope == Scope::File && other.scope != Scope::File && other.path() == first.path())
                 .unwrap_or(first),
         )
     }
@@ -222,8 +222,10 @@ impl Destinations {
         let named = Path::new(&out.path);
         // Several outputs in a task's folder keep their names, unless one of them is that folder.
         let has_neighbours = || self.outs().any(|other| other != out && self.folder_of(other) == self.folder_of(out));
-        let has_namesake =
-            || self.outs().any(|it| it.path != out.path && Path::new(&it.path).file_name() == named.file_name());
+        let has_namesake = || {
+            self.outs()
+                .any(|output| output.path != out.path && Path::new(&output.path).file_name() == named.file_name())
+        };
         let own_name = if is_own && has_namesake() { Some(named) } else { named.file_name().map(Path::new) };
         let (local, name, scope) = match &out.shared {
             _ if !is_named => (Path::new(""), below.to_owned(), Scope::File),

@@ -323,7 +323,7 @@ impl<'a> Follower<'a> {
 
     /// Prints the new output of a single task; returns whether that runs. A command that doesn't wait prints all that is there.
     async fn print_live(&mut self) -> anyhow::Result<bool> {
-        let Some(task) = self.single.filter(|task| self.tasks().running.iter().any(|it| it.task == *task)) else {
+        let Some(task) = self.single.filter(|task| self.tasks().running.iter().any(|run| run.task == *task)) else {
             return Ok(false);
         };
         loop {
@@ -367,7 +367,10 @@ impl<'a> Follower<'a> {
         };
         let later = Uses { streams: now.streams.map(|now| prints && !now), files: writes && !now.files };
         self.read(&result, now).await?;
-        if prints && self.single.is_some() && self.last.as_ref().is_none_or(|it| it.failure.is_some() || !has_failed) {
+        if prints
+            && self.single.is_some()
+            && self.last.as_ref().is_none_or(|last| last.failure.is_some() || !has_failed)
+        {
             self.last = Some(result.clone());
         }
         if is_failure && let Some([_, errors]) = &mut self.unpacker.printer.transcripts {
@@ -434,8 +437,9 @@ impl<'a> Follower<'a> {
     /// Uses the held results that are next in order; `all` of them at the end.
     async fn release(&mut self, all: bool) -> anyhow::Result<()> {
         let failures = self.tasks().failures;
-        let is_final =
-            |result: &TaskResult| result.failure.is_none() || failures.iter().any(|it| it.task == result.task);
+        let is_final = |result: &TaskResult| {
+            result.failure.is_none() || failures.iter().any(|failure| failure.task == result.task)
+        };
         while let Some(entry) = self.held.first_entry()
             && (all || self.plan.keep_order && *entry.key() <= self.next && is_final(&entry.get().0))
         {

@@ -36,7 +36,7 @@ impl Printer {
     /// Prints new bytes of a stream.
     pub(super) fn print(&mut self, stream: usize, bytes: &[u8]) -> io::Result<()> {
         let is_terminal = if stream == 0 { io::stdout().is_terminal() } else { io::stderr().is_terminal() };
-        let unsent = self.transcripts.as_mut().map(|it| it[stream].advance(bytes)).transpose()?;
+        let unsent = self.transcripts.as_mut().map(|transcripts| transcripts[stream].advance(bytes)).transpose()?;
         let unsent = unsent.as_deref().unwrap_or(bytes);
         let shown = if is_terminal { &self.filters[stream].apply(unsent) } else { unsent };
         if stream == 0 {

@@ -76,7 +76,7 @@ impl Input {
         intent: &mut Intent,
         needs_storage: bool,
     ) -> anyhow::Result<Self> {
-        let Some(component) = intent.workloads.iter_mut().find(|it| it.tasks.is_some()) else {
+        let Some(component) = intent.workloads.iter_mut().find(|workload| workload.tasks.is_some()) else {
             return Ok(Self::default());
         };
         let command = component.command();
@@ -95,7 +95,8 @@ impl Input {
         }
         worker.columns = values.lists.iter().any(|list| list.is_column);
         let has_stdin = worker.stdin;
-        let scattered = listing.as_mut().filter(|_| worker.scatter).map(|it| scattering::take(it, &values.all_paths()));
+        let scattered =
+            listing.as_mut().filter(|_| worker.scatter).map(|listing| scattering::take(listing, &values.all_paths()));
         let scattered = scattered.transpose()?.unwrap_or_default();
         let mut bytes = listing.as_ref().map_or(0, Listing::bytes);
         if !scattered.is_empty() {

@@ -47,9 +47,12 @@ pub(super) fn unreplaced(component: &Component, values: &Values) -> Vec<String> 
         notes.push(format!("unknown placeholders are left as text: {unknown}; this job has {known}"));
     }
     let mut workload = component.workload.clone();
-    let variables = workload.make_pod().into_iter().flat_map(|pod| &pod.containers).flat_map(|it| &it.env);
+    let variables =
+        workload.make_pod().into_iter().flat_map(|pod| &pod.containers).flat_map(|container| &container.env);
     let mut others: Vec<_> = variables
-        .filter_map(|it| if let Value::Text(text) = &it.value { Some((&*it.name, text)) } else { None })
+        .filter_map(
+            |variable| if let Value::Text(text) = &variable.value { Some((&*variable.name, text)) } else { None },
+        )
         .collect();
     for worker in component.tasks.iter().flat_map(|tasks| &tasks.worker) {
         others.extend(worker.setup.iter().map(|setup| ("--setup", setup)));
@@ -65,5 +68,5 @@ pub(super) fn unreplaced(component: &Component, values: &Values) -> Vec<String> 
 
 /// Returns whether a text in braces looks like a name or a placeholder of GNU parallel, rather than like code.
 pub(super) fn is_name(text: &str) -> bool {
-    text.trim() == text && !text.contains("..") && text.chars().all(|it| it.is_alphanumeric() || " _-./%".contains(it))
+    text.trim() == text && !text.contains("..") && text.chars().all(|c| c.is_alphanumeric() || " _-./%".contains(c))
 }

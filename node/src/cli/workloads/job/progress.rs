@@ -125,7 +125,7 @@ impl Printed {
             return has_advanced;
         };
         // The times in it keep changing.
-        let kind = obstacle.replace(|it: char| it.is_ascii_digit(), "");
+        let kind = obstacle.replace(|c: char| c.is_ascii_digit(), "");
         let is_new = !self.obstacles.iter().any(|known| known.starts_with(&kind));
         self.obstacles.extend(is_new.then_some(kind));
         is_new || has_advanced
@@ -188,8 +188,11 @@ pub(super) fn details(job: &Intent) -> anyhow::Result<Vec<String>> {
     let running = tasks
         .running
         .iter()
-        .map(|it| format!("  {name}/{} runs on {}, in {}", it.task, short_node_id(&it.node), it.workload.cell()));
-    let failed = tasks.failures.iter().map(|it| format!("  {name}/{} failed: {}", it.task, it.failure.reason.cell()));
+        .map(|run| format!("  {name}/{} runs on {}, in {}", run.task, short_node_id(&run.node), run.workload.cell()));
+    let failed = tasks
+        .failures
+        .iter()
+        .map(|failure| format!("  {name}/{} failed: {}", failure.task, failure.failure.reason.cell()));
     let more = (tasks.failed as usize).checked_sub(tasks.failures.len()).filter(|more| *more > 0);
     let more = more
         .map(|more| format!("  {more} more have failed: run `tombolo job fetch {name}` to get a table of all tasks"));

@@ -18,7 +18,7 @@ pub(super) struct Redirection {
 impl Redirection {
     pub(super) fn find(output: impl AsFd, errors: impl AsFd) -> Option<Self> {
         let file = File::from(output.as_fd().try_clone_to_owned().ok()?);
-        let own = file.metadata().ok().filter(|it| it.is_file())?;
+        let own = file.metadata().ok().filter(|metadata| metadata.is_file())?;
         let other = File::from(errors.as_fd().try_clone_to_owned().ok()?).metadata().ok()?;
         Some(Self { file, start: own.len(), has_errors: (own.dev(), own.ino()) == (other.dev(), other.ino()) })
     }

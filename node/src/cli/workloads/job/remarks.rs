@@ -62,7 +62,8 @@ impl Remarks {
             destinations.outs().enumerate().filter(|(at, _)| self.has_success && !self.written.contains(at));
         let unwritten = unwritten.map(|(_, out)| if out.path == "." { "a file" } else { &out.path });
         let numbered = destinations.roots().into_iter().filter(|(_, is_numbered)| *is_numbered);
-        let numbered = numbered.flat_map(|(root, _)| claim::numbers(&root).map(move |it| root.join(it.to_string())));
+        let numbered =
+            numbered.flat_map(|(root, _)| claim::numbers(&root).map(move |number| root.join(number.to_string())));
         let mut roots = destinations.merged().into_iter().chain(numbered).take(MAX_PATHS);
         let walk = roots.next().map(|first| {
             roots
@@ -72,8 +73,9 @@ impl Remarks {
                 .build()
         });
         let files = walk.into_iter().flatten().flatten().take(MAX_PATHS);
-        let older =
-            files.filter(|it| !it.path().is_dir() && it.metadata().is_ok_and(|it| !has_changed_since(&it, began)));
+        let older = files.filter(|entry| {
+            !entry.path().is_dir() && entry.metadata().is_ok_and(|metadata| !has_changed_since(&metadata, began))
+        });
         let older: BTreeSet<_> = older.map(ignore::DirEntry::into_path).collect();
         let notes = [
             list("no task has written", unwritten, NAMED),

@@ -144,7 +144,7 @@ impl Writer {
             keeps_staging &= !to.is_own || *root != to.folder;
             match &staged {
                 Staged::Folder(attributes) => {
-                    create_folder(root, &to, *attributes, result).map(|it| folders.push((to.path(), it)))
+                    create_folder(root, &to, *attributes, result).map(|mode| folders.push((to.path(), mode)))
                 }
                 // Its target was checked for the depth that its name says.
                 Staged::Link(_) if has_link_above(root, &to.name) => {
@@ -224,7 +224,7 @@ impl Writer {
     pub(super) fn write_table(&mut self) -> anyhow::Result<()> {
         self.abandon();
         let Some(folder) =
-            self.destinations.main().filter(|it| !self.table.is_empty() && !claim::is_taken(it, self.id))
+            self.destinations.main().filter(|folder| !self.table.is_empty() && !claim::is_taken(folder, self.id))
         else {
             return Ok(());
         };
@@ -264,7 +264,10 @@ fn create_folder(root: &Path, to: &Destination, attributes: Attributes, result: 
     if is_root && to.scope == Scope::Shared {
         return fs::create_dir_all(path).map(|()| Attributes::default());
     }
-    let existing = fs::metadata(&path).ok().filter(|it| it.is_dir() && root == to.folder).map(|it| it.mode() & 0o777);
+    let existing = fs::metadata(&path)
+        .ok()
+        .filter(|metadata| metadata.is_dir() && root == to.folder)
+        .map(|metadata| metadata.mode() & 0o777);
     match existing {
         // A provider has no say in who can use a folder that the user already has.
         Some(mode) if mode & OWNER == OWNER => return Ok(Attributes { mode: None, ..attributes }),

@@ -73,7 +73,7 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     ensure!(
         listing.is_none() || args.sources.paths.len() >= tasks.sources.len(),
         "--in replaces the whole working folder of {name}, so you must list all of its sources again: --in {}",
-        Vec::from_iter(tasks.sources.iter().map(|it| worker::command::quoted(it))).join(" --in ")
+        Vec::from_iter(tasks.sources.iter().map(|source| worker::command::quoted(source))).join(" --in ")
     );
     let checkpoints = stored::parse(client.get(stored::path(&id, None)?).await)?.checkpoints;
     let mut scattered = Vec::new();

@@ -17,9 +17,9 @@ use crate::cli::{client::Client, workloads::intents};
 
 /// Removes and returns the files at or below these paths, sorted by name. Their folders stay.
 pub(super) fn take(listing: &mut Listing, paths: &BTreeSet<PathBuf>) -> anyhow::Result<Vec<File>> {
-    let is_named = |file: &File| !file.is_folder && file.name.ancestors().any(|it| paths.contains(it));
+    let is_named = |file: &File| !file.is_folder && file.name.ancestors().any(|ancestor| paths.contains(ancestor));
     let affected: BTreeSet<_> =
-        listing.files.iter().filter(|it| is_named(it)).flat_map(|it| it.path.ancestors()).collect();
+        listing.files.iter().filter(|file| is_named(file)).flat_map(|file| file.path.ancestors()).collect();
     ensure!(
         !affected.is_empty(),
         "there is nothing to scatter, because none of the --each values is the path of an input file: send the files \
@@ -76,7 +76,7 @@ pub(super) fn missing(files: &[File], paths: &BTreeSet<PathBuf>) -> Option<Strin
 pub(super) async fn paths_of(client: &Client, job: &str) -> anyhow::Result<BTreeSet<PathBuf>> {
     match client.read(intents::path(job)?.push("scattered")).await {
         // The daemon is too old to scatter files.
-        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|it| it.status == 404) => Ok(BTreeSet::new()),
+        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| error.status == 404) => Ok(BTreeSet::new()),
         found => found.map(|ScatteredInput { paths }| paths.into_iter().map(PathBuf::from).collect()),
     }
 }

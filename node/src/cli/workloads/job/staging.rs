@@ -28,13 +28,16 @@ impl Staging {
     /// Returns an unused path on the file system of `folder`, which needn't exist yet.
     pub(super) fn path_near(&mut self, folder: &Path) -> io::Result<PathBuf> {
         let folder = Path::new(".").join(folder);
-        let parent = folder.ancestors().find(|it| it.is_dir()).ok_or(io::ErrorKind::NotFound)?;
+        let parent = folder.ancestors().find(|ancestor| ancestor.is_dir()).ok_or(io::ErrorKind::NotFound)?;
         // The user may have removed one along with the results so far.
         self.folders.retain(|_, (temporary, _)| temporary.path().exists());
         let (temporary, _) = match self.folders.entry(parent.to_owned()) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
-                parent.ancestors().filter(|it| self.swept.insert(it.to_path_buf())).for_each(remove_leftovers);
+                parent
+                    .ancestors()
+                    .filter(|ancestor| self.swept.insert(ancestor.to_path_buf()))
+                    .for_each(remove_leftovers);
                 // Some network file systems have no locks, and then no command removes leftovers.
                 let lock = File::open(parent).ok().filter(|parent| parent.try_lock_shared().is_ok());
                 new.insert((Builder::new().prefix(PREFIX).tempdir_in(parent)?, lock))
@@ -53,7 +56,8 @@ impl Staging {
 /// Removes the temporary folders of commands that were killed.
 fn remove_leftovers(parent: &Path) {
     let entries = fs::read_dir(parent).into_iter().flatten().flatten();
-    let found: Vec<_> = entries.filter(|it| it.file_name().as_encoded_bytes().starts_with(PREFIX.as_bytes())).collect();
+    let found: Vec<_> =
+        entries.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(PREFIX.as_bytes())).collect();
     if !found.is_empty() && File::open(parent).is_ok_and(|parent| parent.try_lock().is_ok()) {
         found.iter().for_each(|leftover| drop(fs::remove_dir_all(leftover.path())));
     }

@@ -21,7 +21,7 @@ pub(super) fn path(job: &str, suspect: Option<Digest>) -> anyhow::Result<ApiPath
 /// Reads the response. It is empty if the daemon is too old to check, or the token may only read the job's status.
 pub(super) fn parse(response: anyhow::Result<serde_json::Value>) -> anyhow::Result<StoredResults> {
     match response {
-        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|it| matches!(it.status, 403 | 404)) => {
+        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| matches!(error.status, 403 | 404)) => {
             Ok(StoredResults::default())
         }
         response => read(&response?),

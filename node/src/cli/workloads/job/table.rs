@@ -64,12 +64,12 @@ fn line(result: &TaskResult, interruptions: usize) -> String {
 
 /// Returns text as a field that spreadsheets and CSV readers take for text. Most values need no change.
 fn field(text: &str) -> String {
-    let text = text.replace(|it: char| it.is_control() || matches!(it, '\u{2028}' | '\u{2029}'), " ");
+    let text = text.replace(|c: char| c.is_control() || matches!(c, '\u{2028}' | '\u{2029}'), " ");
     if text.starts_with('"') {
         format!("\"{}\"", text.replace('"', "\"\""))
     } else if text.trim_start().starts_with(['=', '+', '-', '@'])
         && text.trim().len() > 1
-        && text.split_whitespace().any(|it| it.parse::<f64>().is_err())
+        && text.split_whitespace().any(|word| word.parse::<f64>().is_err())
     {
         format!("'{text}")
     } else {

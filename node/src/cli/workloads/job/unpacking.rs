@@ -144,7 +144,10 @@ impl Unpacker {
             }
             Ok(())
         })?;
-        anyhow::ensure!(result.archive.as_ref().is_none_or(|it| it.digest == digest), "its stored result is damaged");
+        anyhow::ensure!(
+            result.archive.as_ref().is_none_or(|archive| archive.digest == digest),
+            "its stored result is damaged"
+        );
         Ok(())
     }
 }

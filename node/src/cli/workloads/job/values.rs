@@ -93,7 +93,8 @@ impl Reader<'_> {
 
     /// Returns the text as a table, if the command names one of its columns and never the whole line.
     fn table<'a>(&mut self, source: &str, text: &'a str) -> Option<Table<'a>> {
-        let has_ending = |ending| Path::new(source).extension().is_some_and(|it| it.eq_ignore_ascii_case(ending));
+        let has_ending =
+            |ending| Path::new(source).extension().is_some_and(|extension| extension.eq_ignore_ascii_case(ending));
         let is_table = has_ending("csv") || has_ending("tsv");
         let delimiter = if has_ending("csv") { ',' } else { '\t' };
         let first_line = Table::open(text, delimiter);
@@ -157,8 +158,7 @@ impl Reader<'_> {
 
 /// Returns the name and the values of `NAME=A,B`, unless that is a file.
 fn named_list<'a>(base: &Path, source: &'a str) -> Option<(&'a str, &'a str)> {
-    let is_name =
-        |name: &str| !name.is_empty() && name.chars().all(|it| it.is_ascii_alphanumeric() || "_-".contains(it));
+    let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c));
     source.split_once('=').filter(|(name, _)| is_name(name) && !base.join(source).exists())
 }
 

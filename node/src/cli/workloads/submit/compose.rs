@@ -111,11 +111,9 @@ fn check_folders(named: &[PathBuf]) -> anyhow::Result<()> {
 fn located(file: &Path) -> Option<PathBuf> {
     let path = std::path::absolute(file).ok().filter(|path| file != "-" && path.is_file())?;
     // `/dev/stdin` and `/dev/fd/0` lead to a file elsewhere.
-    let folder = path
-        .parent()?
-        .canonicalize()
-        .ok()
-        .filter(|it| it != Path::new("/dev") && !it.starts_with("/dev/fd") && !it.starts_with("/proc"))?;
+    let folder = path.parent()?.canonicalize().ok().filter(|folder| {
+        folder != Path::new("/dev") && !folder.starts_with("/dev/fd") && !folder.starts_with("/proc")
+    })?;
     Some(folder.join(path.file_name()?))
 }
 

@@ -182,7 +182,11 @@ impl ImageArgs {
             reach: if self.reach.is_empty() { vec![PERMITTED_HOSTS.to_owned()] } else { self.reach.clone() },
         };
         let place = fields(&self.place.clone().map(constraints).transpose()?.unwrap_or_default())?;
-        let price = self.max_price.map(|it| Price { max: it.amount, currency: it.currency, period: it.period.name() });
+        let price = self.max_price.map(|max_price| Price {
+            max: max_price.amount,
+            currency: max_price.currency,
+            period: max_price.period.name(),
+        });
         let spec = Spec { workloads: [workload], place, price };
         let document = Document { api_version: "tombolo/v1", kind: "Intent", metadata: Metadata { name }, spec };
         document.described()?;
@@ -199,7 +203,7 @@ impl ImageArgs {
     }
 
     fn ports(&self) -> Vec<Port> {
-        let web = self.port.iter().position(|it| it.protocol.is_none() && WEB_PORTS.contains(&it.port));
+        let web = self.port.iter().position(|port| port.protocol.is_none() && WEB_PORTS.contains(&port.port));
         let port = |(at, option): (usize, &PortOption)| {
             let numbered = || format!("{}-{}", option.protocol.unwrap_or("port"), option.port);
             Port { name: if Some(at) == web { "http".to_owned() } else { numbered() }, option: *option }
@@ -258,7 +262,7 @@ mod tests {
 
     fn intent(line: &str, args: &[&str]) -> anyhow::Result<Intent> {
         let Line { image, .. } = Line::try_parse_from(["submit"].into_iter().chain(line.split(' ')))?;
-        let document = image.document(None, args.iter().map(|it| (*it).to_owned()).collect())?.unwrap();
+        let document = image.document(None, args.iter().map(|arg| (*arg).to_owned()).collect())?.unwrap();
         let Described { intent, .. } = document.described()?;
         let saved = parse::parse(&serde_saphyr::to_string(&document)?)?.resolve(|path| Err(anyhow!("{path}")))?;
         assert_eq!(saved, intent, "the saved file means the same");
@@ -283,7 +287,7 @@ mod tests {
         assert_eq!((&*intent.name, component.replicas), ("my-app", 3));
         assert_eq!(component.workload.image, Image::Oci("ghcr.io:443/lab/My_App:1.2".to_owned()));
         let ports: Vec<_> =
-            component.workload.ports.iter().map(|it| (&*it.name, it.port, it.protocol.is_tcp())).collect();
+            component.workload.ports.iter().map(|port| (&*port.name, port.port, port.protocol.is_tcp())).collect();
         assert_eq!(ports, [("http", 80, true), ("udp-53", 53, false), ("port-8000", 8000, true)]);
         assert_eq!(component.local, [("http".to_owned(), 8080)].into());
         assert_eq!(

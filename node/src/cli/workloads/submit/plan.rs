@@ -30,7 +30,10 @@ pub(super) fn show(global: &Global, described: &Described, images: &Plan) -> any
         let port = |port: &ServicePort| {
             format!("{}:{}{}", service.name, port.port, if port.protocol.is_tcp() { "" } else { "/udp" })
         };
-        let has_all = intent.workloads.iter().any(|it| it.workload.all_ports && it.workload.name == service.name);
+        let has_all = intent
+            .workloads
+            .iter()
+            .any(|workload| workload.workload.all_ports && workload.workload.name == service.name);
         let all = has_all.then(|| format!("{}:*", service.name));
         let ports: Vec<_> = service.ports.iter().map(port).chain(all).collect();
         let workloads =

@@ -155,9 +155,9 @@ fn places(replicas: &[Workload]) -> Vec<String> {
         workloads.entry(name).or_default().push(replica);
     }
     // One that has ended no longer shows whether it had a contract.
-    let has_place = |it: &&Workload| {
-        it.contract.is_some()
-            || it.node.is_some() && !matches!(it.status, ReplicaStatus::Succeeded | ReplicaStatus::Failed)
+    let has_place = |workload: &&Workload| {
+        workload.contract.is_some()
+            || workload.node.is_some() && !matches!(workload.status, ReplicaStatus::Succeeded | ReplicaStatus::Failed)
     };
     workloads.retain(|_, replicas| replicas.iter().all(has_place));
     workloads.into_iter().map(|(name, replicas)| format!("{}: {}", name.cell(), place(&replicas))).collect()
@@ -207,7 +207,7 @@ fn report_failure(global: &Global, intent: &Intent, outcome: &str) {
     let problem = cells::problem(intent).unwrap_or_else(|| unfinished(intent));
     terminal::eprint_line(&format!("tombolo: {name} {outcome}: {problem}"));
     let command = |verb| global.command(&format!("tombolo {verb} {name}"));
-    let has_started = intent.workloads.iter().any(|it| it.exit_code.is_some() || it.restarts > 0);
+    let has_started = intent.workloads.iter().any(|workload| workload.exit_code.is_some() || workload.restarts > 0);
     let help = if has_started {
         format!("run `{}` to see its log", command("logs"))
     } else {

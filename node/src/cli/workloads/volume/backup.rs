@@ -106,7 +106,10 @@ pub(super) async fn back_up(global: &Global, args: &BackupArgs) -> anyhow::Resul
 pub(super) async fn list(global: &Global) -> anyhow::Result<()> {
     let print = async |value: &Value| {
         let all: Vec<ApplicationBackups> = response::read(value)?;
-        let rows: Vec<_> = all.iter().flat_map(|it| it.backups.iter().map(|one| row(&it.application, one))).collect();
+        let rows: Vec<_> = all
+            .iter()
+            .flat_map(|schedule| schedule.backups.iter().map(|one| row(&schedule.application, one)))
+            .collect();
         if rows.is_empty() {
             terminal::print_line("there are no backups: make one with `tombolo volume backup APP`")?;
         } else {

@@ -128,7 +128,8 @@ pub(super) async fn restore(global: &Global, args: RestoreArgs) -> anyhow::Resul
     let all = select::all(&client).await?;
     let mut volumes = Vec::new();
     for name in only.map_or(saved, |name| vec![name.to_owned()]) {
-        let has_id = |it: &&Volume| it.names().0 == application && VolumeId::of(&it.key).to_string() == name;
+        let has_id =
+            |volume: &&Volume| volume.names().0 == application && VolumeId::of(&volume.key).to_string() == name;
         let volume = match all.iter().filter(has_id).collect::<Vec<_>>()[..] {
             [volume] => volume.clone(),
             _ => select::one(&all, &format!("{application}/{name}")).map_err(|error| {
@@ -153,11 +154,10 @@ pub(super) async fn restore(global: &Global, args: RestoreArgs) -> anyhow::Resul
     for (volume, source) in &volumes {
         writer.write(global, volume, source, OldFiles::Overwritten).await?;
     }
-    let is_restored = |volume: &Volume| volumes.iter().any(|(it, _)| it == volume);
-    for other in all
-        .iter()
-        .filter(|it| only.is_none() && it.names().0 == application && !it.mounts.is_empty() && !is_restored(it))
-    {
+    let is_restored = |volume: &Volume| volumes.iter().any(|(restored, _)| restored == volume);
+    for other in all.iter().filter(|other| {
+        only.is_none() && other.names().0 == application && !other.mounts.is_empty() && !is_restored(other)
+    }) {
         terminal::eprint_line(&format!("note: {} isn't in this backup, so it is unchanged", other.name.cell()));
     }
     volumes.first().into_iter().for_each(|(volume, _)| note_next_step(volume));
@@ -217,7 +217,7 @@ impl Source {
     /// Returns the space that the files need, if the volume has that much.
     async fn check_size(&self, Volume { name, size_bytes, .. }: &Volume) -> anyhow::Result<u64> {
         let listing = meter::waiting("measuring the files", self.open().list()).await?;
-        let needed: u64 = listing.volumes.iter().map(|it| it.bytes).sum();
+        let needed: u64 = listing.volumes.iter().map(|volume| volume.bytes).sum();
         ensure!(
             size_bytes.is_none_or(|limit| needed <= limit),
             "{name} is too small for {} of files: enlarge it with `tombolo volume resize {name} {}Gi`",

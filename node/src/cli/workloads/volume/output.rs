@@ -41,7 +41,7 @@ impl Output {
         if path.exists() && !path.is_file() {
             return File::options().write(true).open(path).map(Self::Stream).with_context(cannot);
         }
-        let extension = path.extension().and_then(|it| it.to_str()).unwrap_or_default();
+        let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
         ensure!(
             !["zip", "zst", "xz", "bz2", "7z"].contains(&extension),
             WrongUsage(format!(
@@ -51,7 +51,8 @@ impl Output {
         let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path)).with_context(cannot)?;
         let partial = path.with_added_extension("tombolo-partial");
         // In a shared folder, somebody else may have created it.
-        let is_own = |it: fs::Metadata| it.is_dir() && it.uid() == rustix::process::geteuid().as_raw();
+        let is_own =
+            |metadata: fs::Metadata| metadata.is_dir() && metadata.uid() == rustix::process::geteuid().as_raw();
         if !fs::symlink_metadata(&partial).is_ok_and(is_own) {
             let created = DirBuilder::new().mode(0o700).create(&partial);
             created.with_context(|| format!("cannot create {}", partial.display()))?;

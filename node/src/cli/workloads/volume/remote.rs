@@ -61,7 +61,7 @@ impl Patience {
             }
             // Only the text is kept, since a broken pipe among the causes would count as success.
             let reason =
-                error.downcast_ref().map_or_else(|| error.to_string(), |it: &ApiError| it.detail.clone()).cell();
+                error.downcast_ref().map_or_else(|| error.to_string(), |error: &ApiError| error.detail.clone()).cell();
             let left = self.timeout.minus(Span::from_std(failing_since.get_or_insert_with(Stopwatch::start).elapsed()));
             if left == Span::ZERO {
                 bail!("{reason}; gave up after {}, so repeat the command later", self.timeout);

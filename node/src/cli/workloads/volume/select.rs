@@ -39,7 +39,8 @@ pub(super) fn one(all: &[Volume], name: &str) -> anyhow::Result<Volume> {
         "there is no volume '{name}': `tombolo volume list` shows the names of all volumes, as APP/VOLUME"
     );
     let names = own.iter().map(|volume| volume.name.cell()).collect::<Vec<_>>().join(", ");
-    match own.into_iter().filter(|it| wanted.is_none_or(|wanted| it.names().1 == wanted)).collect::<Vec<_>>()[..] {
+    match own.into_iter().filter(|volume| wanted.is_none_or(|wanted| volume.names().1 == wanted)).collect::<Vec<_>>()[..]
+    {
         [volume] => Ok(volume.clone()),
         [] => bail!(
             "there is no volume '{name}': {application} has {names}; if you have just added or deleted this volume, \
@@ -51,8 +52,8 @@ pub(super) fn one(all: &[Volume], name: &str) -> anyhow::Result<Volume> {
 
 /// Fails if the volume's workload is running, and names all of its services that have volumes.
 pub(super) fn require_stopped(all: &[Volume], volume: &Volume) -> anyhow::Result<()> {
-    let together = all.iter().filter(|it| it.intent == volume.intent && it.workload == volume.workload);
-    let services: BTreeSet<_> = together.flat_map(|it| &it.mounts).map(|mount| mount.service.cell()).collect();
+    let together = all.iter().filter(|other| other.intent == volume.intent && other.workload == volume.workload);
+    let services: BTreeSet<_> = together.flat_map(|volume| &volume.mounts).map(|mount| mount.service.cell()).collect();
     ensure!(
         volume.state != VolumeState::InUse,
         "{} is in use: run `tombolo stop {} {}` first",

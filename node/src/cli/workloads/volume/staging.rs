@@ -23,7 +23,7 @@ const KEEP_FREE: u64 = 256 << 20;
 
 /// Creates a private folder that is removed when it is dropped. It avoids `/tmp`, which is often in memory.
 pub(super) fn temporary() -> anyhow::Result<TempDir> {
-    let on_disk = Some(PathBuf::from("/var/tmp")).filter(|it| env::var_os("TMPDIR").is_none() && it.is_dir());
+    let on_disk = Some(PathBuf::from("/var/tmp")).filter(|folder| env::var_os("TMPDIR").is_none() && folder.is_dir());
     let parent = on_disk.unwrap_or_else(env::temp_dir);
     let folder =
         tempfile::Builder::new().prefix("tombolo-").permissions(Permissions::from_mode(0o700)).tempdir_in(&parent);

@@ -10,12 +10,12 @@ fn refuse_collection(batch: &mut Batch) -> u64 {
     let ended = batch.harness.now;
     let end = ToOrchestrator::Ended { request: batch.slots[0], reason: EndReason::Forgotten, text: String::new() };
     let mut effects = batch.harness.handle(Input::Manager(end));
-    while !batch.has_ended() && !effects.iter().any(|it| matches!(it, Effect::Rear(ToRear::LookUp { .. }))) {
+    while !batch.has_ended() && !effects.iter().any(|effect| matches!(effect, Effect::Rear(ToRear::LookUp { .. }))) {
         assert!(!deletes(&effects));
         assert!(batch.harness.now.since(ended) < Span::secs(100_000));
-        let order = effects
-            .iter()
-            .find_map(|it| if let Effect::Rear(ToRear::Acquire { request, .. }) = it { Some(*request) } else { None });
+        let order = effects.iter().find_map(|effect| {
+            if let Effect::Rear(ToRear::Acquire { request, .. }) = effect { Some(*request) } else { None }
+        });
         let refusal = rear_proto::Code::Unavailable.into();
         effects = match order {
             Some(request) => batch.harness.handle(Input::Manager(ToOrchestrator::Failed { request, refusal })),
@@ -30,7 +30,7 @@ fn refuse_collection(batch: &mut Batch) -> u64 {
 fn deletes(effects: &[Effect]) -> bool {
     effects
         .iter()
-        .any(|it| matches!(it, Effect::Rear(ToRear::Acquire { selector, .. }) if selector.need().cpu.is_zero()))
+        .any(|effect| matches!(effect, Effect::Rear(ToRear::Acquire { selector, .. }) if selector.need().cpu.is_zero()))
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn slot_waits_for_a_checkpoint_as_long_as_the_work_has_taken() {
 
 #[test]
 fn task_that_must_not_run_twice_waits_as_long_as_its_result_is_kept() {
-    let mut batch = Batch::with("count: 1", |_, it| it.workloads[0].workload.restart = Restart::Never);
+    let mut batch = Batch::with("count: 1", |_, intent| intent.workloads[0].workload.restart = Restart::Never);
     batch.connect(0);
     assert!(refuse_collection(&mut batch) >= 86_400);
     assert_eq!(batch.counts(), (0, 1));
@@ -70,7 +70,7 @@ fn results_stay_until_the_job_has_finished_or_is_deleted() {
 fn slot_returns_to_its_results_if_their_provider_has_room_first() {
     let mut batch = running("count: 1");
     refuse_collection(&mut batch);
-    assert!(batch.effects.iter().any(|it| matches!(it, Effect::Rear(ToRear::Acquire { data: Some(_), .. }))));
+    assert!(batch.effects.iter().any(|effect| matches!(effect, Effect::Rear(ToRear::Acquire { data: Some(_), .. }))));
     let progress = Progress { running: None, finished: vec![Attempt::first(1)] };
     batch.report(2, SlotNews::Connected { connection: 1, progress });
     assert!(batch.plan(2).is_empty());
@@ -79,7 +79,7 @@ fn slot_returns_to_its_results_if_their_provider_has_room_first() {
 #[test]
 fn collector_replaces_a_lost_worker_and_never_repeats_a_task_that_must_not_run_twice() {
     for (finished, failed) in [(vec![Attempt::first(1)], 0), (Vec::new(), 1)] {
-        let mut batch = Batch::with("count: 1", |_, it| it.workloads[0].workload.restart = Restart::Never);
+        let mut batch = Batch::with("count: 1", |_, intent| intent.workloads[0].workload.restart = Restart::Never);
         batch.connect(0);
         let request = batch.slots[0];
         let status = Status::Failed { reason: rear_proto::workload::Reason::new(Cause::Lost, "its node restarted") };

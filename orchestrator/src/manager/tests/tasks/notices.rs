@@ -39,7 +39,7 @@ fn interruptions_are_counted_across_restarts() {
 
 #[test]
 fn task_that_must_not_run_twice_moves_once_its_worker_confirms_that_it_has_not_begun() {
-    let mut batch = Batch::with("count: 1", |_, it| it.workloads[0].workload.restart = Restart::Never);
+    let mut batch = Batch::with("count: 1", |_, intent| intent.workloads[0].workload.restart = Restart::Never);
     batch.connect(0);
     notice(&mut batch, 0);
     assert!(batch.closed.is_empty());

@@ -19,7 +19,7 @@ fn tasks_of_a_faulty_provider_run_elsewhere() {
     assert_eq!((batch.counts(), batch.plan(0), &batch.closed[..]), ((1, 0), &[2][..], &batch.slots[1..]));
     // The next search finds the same provider.
     batch.pass(5);
-    assert_eq!(requests_in(&batch.effects).iter().filter(|it| it.starts_with("avoid")).count(), 2);
+    assert_eq!(requests_in(&batch.effects).iter().filter(|line| line.starts_with("avoid")).count(), 2);
     batch.connect(3);
     assert_eq!(batch.plan(3), [3]);
 }

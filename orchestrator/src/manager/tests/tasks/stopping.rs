@@ -25,7 +25,7 @@ fn job_ends_only_after_its_interrupted_and_finished_tasks_have_arrived() {
     batch.finish(0, 1);
     batch.begin(0, Some(2));
     batch.control(UserCommand::StopTasks);
-    assert!(batch.effects.iter().any(|it| matches!(it, Effect::Job(JobOrder::Give { interrupts: true, .. }))));
+    assert!(batch.effects.iter().any(|effect| matches!(effect, Effect::Job(JobOrder::Give { interrupts: true, .. }))));
     assert!(batch.plan(0).is_empty());
     assert!(batch.reason().starts_with("stopping"));
     interrupt(&mut batch, 0, 2);
@@ -132,8 +132,9 @@ fn leaving_providers_use_up_neither_retries_nor_losses() {
 
 #[test]
 fn interrupted_task_fails_if_it_must_not_run_twice() {
-    let mut batch =
-        Batch::with("count: 1", |_, it| it.workloads[0].workload.restart = rear_proto::workload::Restart::Never);
+    let mut batch = Batch::with("count: 1", |_, intent| {
+        intent.workloads[0].workload.restart = rear_proto::workload::Restart::Never
+    });
     batch.connect(0);
     interrupt(&mut batch, 0, 1);
     assert_eq!(batch.counts(), (0, 1));

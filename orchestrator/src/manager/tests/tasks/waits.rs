@@ -46,7 +46,7 @@ fn full_disk_stops_the_job_after_a_day_and_a_retry_returns_to_its_results() {
     batch.pass(25 * 3600);
     assert_eq!((batch.has_ended(), batch.kept()), (true, vec![Keep::Data]));
     let out = batch.harness.restart();
-    assert!(out.iter().any(|it| matches!(it, Effect::Vfabric(ToVfabric::Undeploy { keep: Keep::Data, .. }))));
+    assert!(out.iter().any(|effect| matches!(effect, Effect::Vfabric(ToVfabric::Undeploy { keep: Keep::Data, .. }))));
     batch.control(UserCommand::RetryTasks(Repair::default()));
-    assert!(batch.effects.iter().any(|it| matches!(it, Effect::Rear(ToRear::Acquire { data: Some(_), .. }))));
+    assert!(batch.effects.iter().any(|effect| matches!(effect, Effect::Rear(ToRear::Acquire { data: Some(_), .. }))));
 }

@@ -21,10 +21,11 @@ pub(super) struct Demand {
 
 /// Returns the quota of each container, by weighted max-min fairness.
 pub(super) fn divide(demands: &[Demand], machine: u64) -> Vec<u64> {
-    let mut quotas: Vec<_> = demands.iter().map(|it| it.reserved).collect();
-    let sharing: Vec<_> = demands.iter().enumerate().filter_map(|(at, it)| Some((at, it, it.spare?))).collect();
+    let mut quotas: Vec<_> = demands.iter().map(|demand| demand.reserved).collect();
+    let sharing: Vec<_> =
+        demands.iter().enumerate().filter_map(|(at, demand)| Some((at, demand, demand.spare?))).collect();
     // If one customer may have the whole machine, the kernel divides it better.
-    let reserved: u64 = sharing.iter().map(|(_, it, _)| it.reserved).sum();
+    let reserved: u64 = sharing.iter().map(|(_, demand, _)| demand.reserved).sum();
     let has_all = |spare: &SpareCpu| spare.offer.1.min(spare.customer.1).saturating_add(reserved) >= machine;
     if sharing.iter().all(|(.., spare)| *spare == sharing[0].2 && has_all(spare)) {
         sharing.iter().for_each(|(at, ..)| quotas[*at] = machine);
@@ -34,7 +35,9 @@ pub(super) fn divide(demands: &[Demand], machine: u64) -> Vec<u64> {
     let mut to_customers = BTreeMap::new();
     for round in ROUNDS {
         let mut open = sharing.clone();
-        while let Some(poorest) = (0..open.len()).min_by_key(|it| quotas[open[*it].0] * 1000 / open[*it].1.reserved) {
+        while let Some(poorest) =
+            (0..open.len()).min_by_key(|index| quotas[open[*index].0] * 1000 / open[*index].1.reserved)
+        {
             let (at, demand, SpareCpu { offer, customer, .. }) = open[poorest];
             let from_offer: &mut u64 = from_offers.entry(offer.0).or_default();
             let to_customer: &mut u64 = to_customers.entry(customer.0).or_default();

@@ -93,7 +93,7 @@ enum Rule {
 /// # Errors
 /// If the kernel refuses them.
 pub(crate) fn replace(redirects: &[Redirect]) -> io::Result<()> {
-    let redirects = redirects.iter().map(|it| Rule::Redirect(*it, Ipv4Addr::LOCALHOST));
+    let redirects = redirects.iter().map(|redirect| Rule::Redirect(*redirect, Ipv4Addr::LOCALHOST));
     fill(&REDIRECTS, [Rule::FollowMark].into_iter().chain(redirects))
 }
 
@@ -129,7 +129,7 @@ pub(crate) fn extend_timeouts() -> io::Result<()> {
 /// # Errors
 /// If the kernel has neither of its two modules for that.
 pub(crate) fn hold(held: &[Redirect], queue: u16) -> io::Result<()> {
-    let with = |rule: fn(Redirect, u16) -> Rule| fill(&HANDSHAKES, held.iter().map(|it| rule(*it, queue)));
+    let with = |rule: fn(Redirect, u16) -> Rule| fill(&HANDSHAKES, held.iter().map(|redirect| rule(*redirect, queue)));
     with(Rule::CompatQueue).or_else(|_| with(Rule::Queue))
 }
 

@@ -283,7 +283,12 @@ impl Session {
         // Without a guard, the node's next run ends the pause.
         self.guard = self.engine.start_guard(&self.id, &self.config.serve_args).ok();
         let paused = match self.engine.pause(&self.id).await {
-            Ok(()) => self.engine.standstill(&self.id).await.map_err(failed).and_then(|it| it.ok_or(Error::Changed)),
+            Ok(()) => self
+                .engine
+                .standstill(&self.id)
+                .await
+                .map_err(failed)
+                .and_then(|standstill| standstill.ok_or(Error::Changed)),
             Err(error) => {
                 tracing::warn!(id = self.id, %error, "cannot pause a pod");
                 Err(Error::CannotPause)

@@ -40,7 +40,8 @@ mod tests {
     fn copy(from: &Path, to: &Path, bytes: usize) -> bool {
         let run =
             |words: Vec<String>, input: File| Command::new(&words[0]).args(&words[1..]).stdin(input).output().unwrap();
-        let mounts = [to.to_owned(), to.join("site/mount")].into_iter().filter(|it| it.exists()).map(|it| (it, true));
+        let mounts =
+            [to.to_owned(), to.join("site/mount")].into_iter().filter(|path| path.exists()).map(|path| (path, true));
         let destination = Destination::new(to.to_owned(), false, mounts, pod_files::Owner::default());
         let mut file = tempfile::tempfile().unwrap();
         let mut archive = run(pack(from.to_str().unwrap(), "site"), file.try_clone().unwrap()).stdout;

@@ -70,8 +70,8 @@ mod tests {
             amounts: cpu(*millis),
             machine: machine.map(str::to_owned),
         };
-        let holding = holding.iter().map(|it| part(it, Some("a")));
-        let parts: Vec<_> = holding.chain(without_room.iter().map(|it| part(it, None))).collect();
+        let holding = holding.iter().map(|name| part(name, Some("a")));
+        let parts: Vec<_> = holding.chain(without_room.iter().map(|name| part(name, None))).collect();
         let Plan { dropped, replaced, successor, added } = plan(&parts, &cpu(wanted), pods_wait);
         let sizes = |parts: Vec<&Part>| parts.iter().map(|part| part.amounts.cpu.to_millis()).collect();
         (sizes(dropped), sizes(replaced), successor.cpu.to_millis(), added.cpu.to_millis())

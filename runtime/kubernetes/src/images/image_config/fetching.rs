@@ -108,8 +108,10 @@ fn is_local(host: &str) -> bool {
 impl Repository<'_> {
     async fn config(&mut self, architecture: &str) -> Result<Vec<u8>, Failure> {
         let mut manifest = self.manifest(self.name.version).await?;
-        let fits = |it: &Platform| it.os == "linux" && (architecture.is_empty() || it.architecture == architecture);
-        if let Some(listed) = manifest.manifests.iter().find(|it| it.platform.as_ref().is_none_or(fits)) {
+        let fits = |platform: &Platform| {
+            platform.os == "linux" && (architecture.is_empty() || platform.architecture == architecture)
+        };
+        if let Some(listed) = manifest.manifests.iter().find(|manifest| manifest.platform.as_ref().is_none_or(fits)) {
             manifest = self.manifest(&listed.digest).await?;
         }
         let config = manifest
@@ -185,7 +187,7 @@ async fn follow(url: &str, authorisation: Option<&str>) -> Result<Response<Bytes
 }
 
 fn authority(url: &Uri) -> &str {
-    url.authority().map_or("", |it| it.as_str())
+    url.authority().map_or("", |authority| authority.as_str())
 }
 
 async fn send(url: &Uri, authorisation: Option<&str>) -> Result<Response<Bytes>, Failure> {
@@ -193,7 +195,7 @@ async fn send(url: &Uri, authorisation: Option<&str>) -> Result<Response<Bytes>,
     let stream = TokioIo::new(stream.map_err(Failure::lasting)?);
     let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await.map_err(Failure::lasting)?;
     let _connection = AbortOnDropHandle::new(driver::tasks::spawn(connection));
-    let mut request = Request::get(url.path_and_query().map_or("/", |it| it.as_str()))
+    let mut request = Request::get(url.path_and_query().map_or("/", |path| path.as_str()))
         .header(HOST, authority(url))
         .header(ACCEPT, MANIFESTS)
         .header(USER_AGENT, "tombolo");
@@ -259,7 +261,7 @@ mod tests {
         let document = |value: serde_json::Value| (Response::builder(), value.to_string());
         let platform =
             |name| json!({ "digest": format!("sha256:{name}"), "platform": { "os": "linux", "architecture": name } });
-        let has_token = request.headers().get(AUTHORIZATION).is_some_and(|it| it == "Bearer t");
+        let has_token = request.headers().get(AUTHORIZATION).is_some_and(|header| header == "Bearer t");
         let (head, body) = match &*request.uri().to_string() {
             "/token?scope=repository%3Aweb%3Apull&service=test" => document(json!({ "token": "t" })),
             _ if !has_token => {
@@ -283,7 +285,9 @@ mod tests {
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let service =
-                    service_fn(move |it| async move { Ok::<_, Infallible>(respond(&address.to_string(), &it)) });
+                    service_fn(
+                        move |request| async move { Ok::<_, Infallible>(respond(&address.to_string(), &request)) },
+                    );
                 tokio::spawn(
                     hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service),
                 );

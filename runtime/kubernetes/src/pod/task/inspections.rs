@@ -31,7 +31,7 @@ impl PodTask {
             return Ok(false);
         }
         let is_compose_service = data.options().resumes;
-        for container in spec.pod.all_containers().filter(|it| images.of(it).is_none()) {
+        for container in spec.pod.all_containers().filter(|container| images.of(container).is_none()) {
             let is_new = !self.image_volumes.lock().contains_key(&container.image);
             let Some(made) = find(pod, &container.name).filter(|_| is_new).cloned() else { continue };
             let probe = if cluster.has_own_image() {
@@ -76,7 +76,8 @@ impl PodTask {
                 None => cluster.find_user(key, pod, &made, user).await?,
             };
             self.users.lock().insert(container.name.clone(), ids);
-            if let Some(security) = find(pod, &container.name).and_then(|it| it.security_context.as_mut()) {
+            if let Some(security) = find(pod, &container.name).and_then(|container| container.security_context.as_mut())
+            {
                 (security.run_as_user, security.run_as_group) = (Some(user.into()), Some(group.into()));
             }
         }
@@ -94,5 +95,5 @@ fn unknown_volumes(image: &str, why: &str) -> Ended {
 
 fn find<'a>(pod: &'a mut Pod, name: &str) -> Option<&'a mut Container> {
     let spec = pod.spec.as_mut()?;
-    spec.init_containers.iter_mut().flatten().chain(&mut spec.containers).find(|it| it.name == name)
+    spec.init_containers.iter_mut().flatten().chain(&mut spec.containers).find(|container| container.name == name)
 }

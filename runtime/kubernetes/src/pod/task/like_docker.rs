@@ -43,10 +43,13 @@ impl PodTask {
         let options = self.workload.data.options();
         let is_service = options.lifetimes == Lifetimes::Docker || options.resumes;
         for (number, made) in pod.init_containers.iter_mut().flatten().chain(&mut pod.containers).enumerate() {
-            let asked = spec.pod.all_containers().find(|it| it.name == made.name && (is_service || it.worker));
-            let size = asked.map_or(0, |it| limits(spec, it).memory_bytes.saturating_sub(START_MEMORY));
+            let asked = spec
+                .pod
+                .all_containers()
+                .find(|container| container.name == made.name && (is_service || container.worker));
+            let size = asked.map_or(0, |container| limits(spec, container).memory_bytes.saturating_sub(START_MEMORY));
             let mut mounts = made.volume_mounts.iter().flatten();
-            if size <= USUAL_SIZE || mounts.any(|it| Path::new(&it.mount_path) == Path::new(SHARED_MEMORY)) {
+            if size <= USUAL_SIZE || mounts.any(|mount| Path::new(&mount.mount_path) == Path::new(SHARED_MEMORY)) {
                 continue;
             }
             let name = format!("{VOLUME}-{number}");
@@ -66,7 +69,7 @@ impl PodTask {
             return;
         }
         for made in pod.init_containers.iter_mut().flatten().chain(&mut pod.containers) {
-            let Some(asked) = spec.pod.all_containers().find(|it| it.name == made.name) else { continue };
+            let Some(asked) = spec.pod.all_containers().find(|container| container.name == made.name) else { continue };
             let security = made.security_context.get_or_insert_default();
             security.allow_privilege_escalation = Some(data.options().wants_sudo || asked.wants_sudo());
             let added = security.capabilities.get_or_insert_default().add.get_or_insert_default();

@@ -85,7 +85,9 @@ impl PodTask {
         if notice.is_some_and(|notice| notice > *grace) {
             // A container that hangs shouldn't take that long to restart.
             let containers = pod.init_containers.iter_mut().flatten().chain(&mut pod.containers);
-            for probe in containers.flat_map(|it| it.liveness_probe.iter_mut().chain(&mut it.startup_probe)) {
+            for probe in
+                containers.flat_map(|container| container.liveness_probe.iter_mut().chain(&mut container.startup_probe))
+            {
                 probe.termination_grace_period_seconds = Some(seconds(grace).max(1));
             }
         }

@@ -63,7 +63,7 @@ impl PodTask {
         let mut states = cluster.pods.follow(key);
         let mut due = now();
         loop {
-            let runs = |pod: &Pod| spec.pod.containers.iter().any(|it| is_running(pod, &it.name));
+            let runs = |pod: &Pod| spec.pod.containers.iter().any(|container| is_running(pod, &container.name));
             let state = states.wait_for(|pod| pod.as_deref().is_some_and(runs)).await.map(|pod| pod.clone());
             let Ok(Some(pod)) = state else { return std::future::pending().await };
             let began = now();
@@ -104,7 +104,8 @@ impl PodTask {
 
     async fn look_at(&self, volumes: &PodVolumes, volume: &PlannedVolume, pod: &Pod, is_due: bool) {
         let Workload { spec, cluster, key, .. } = &*self.workload;
-        let is_unwritten = volumes.claims.lock().iter().any(|it| it.get(volume.id).is_some() && !it.is_persistent());
+        let is_unwritten =
+            volumes.claims.lock().iter().any(|claim| claim.get(volume.id).is_some() && !claim.is_persistent());
         let is_needed =
             if is_unwritten { cluster.is_written(key, pod, spec, volume).await == Some(true) } else { is_due };
         if !is_needed {
@@ -118,8 +119,8 @@ impl PodTask {
         let Ok(stored) = cluster.claims(&spec.id, key).await else { return };
         let mut claims = stored.current;
         for claim in &mut claims {
-            let known = volumes.claims.lock().iter().find(|it| it.uid == claim.uid).cloned();
-            for (id, known) in known.iter().flat_map(|it| it.volumes()) {
+            let known = volumes.claims.lock().iter().find(|other| other.uid == claim.uid).cloned();
+            for (id, known) in known.iter().flat_map(|claim| claim.volumes()) {
                 claim.contents.volumes.entry(id.to_string()).and_modify(|volume| volume.bytes = known.bytes);
             }
             if claim.get(volume.id).is_none() {
@@ -176,7 +177,7 @@ fn nearly_full(volumes: &PodVolumes) -> Vec<String> {
     let claims = volumes.claims.lock();
     let free = volumes.free.lock();
     let warning = |volume: &PlannedVolume| {
-        let (used, capacity) = claims.iter().find_map(|it| Some((it.get(volume.id)?.bytes, it.capacity)))?;
+        let (used, capacity) = claims.iter().find_map(|claim| Some((claim.get(volume.id)?.bytes, claim.capacity)))?;
         let left = capacity.saturating_sub(used).min(*free.get(&volume.key).unwrap_or(&capacity));
         let remedy = match volume.origin {
             Origin::Declared(_) => "enlarge it with `tombolo volume resize`",
@@ -190,8 +191,11 @@ fn nearly_full(volumes: &PodVolumes) -> Vec<String> {
 }
 
 fn has_used_volumes(pod: &Pod) -> bool {
-    let all = pod.status.iter().flat_map(|it| it.init_container_statuses.iter().chain(&it.container_statuses));
-    let mut states =
-        all.flatten().filter(|it| it.name != program::INSTALLER).flat_map(|it| it.state.iter().chain(&it.last_state));
+    let all =
+        pod.status.iter().flat_map(|status| status.init_container_statuses.iter().chain(&status.container_statuses));
+    let mut states = all
+        .flatten()
+        .filter(|status| status.name != program::INSTALLER)
+        .flat_map(|status| status.state.iter().chain(&status.last_state));
     states.any(|state| state.running.is_some() || state.terminated.is_some())
 }

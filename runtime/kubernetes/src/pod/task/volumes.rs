@@ -122,18 +122,19 @@ impl PodTask {
         let is_optional = |claim: &Claim, is_declared: bool| {
             !is_declared && claim.uid.is_empty() && !data.known().contains(&claim.name)
         };
-        let wants_more = layout.claims.iter().enumerate().any(|(index, it)| is_optional(it, layout.is_declared(index)));
+        let wants_more =
+            layout.claims.iter().enumerate().any(|(index, claim)| is_optional(claim, layout.is_declared(index)));
         let is_limited = !can_prepare || wants_more && !cluster.has_default_class().await.map_err(refusal)?;
         let mut warnings = warnings.unwrap_or_default();
         let mut unkept = None;
         if is_limited {
             let dropped = layout.retain(|claim, is_declared| !is_optional(claim, is_declared));
             warnings.extend(dropped.iter().filter_map(without_claim));
-            let of_images = dropped.into_iter().filter(|it| it.origin == Origin::Image);
-            unkept = of_images.flat_map(|it| it.paths).next().map(|(_, path)| path);
+            let of_images = dropped.into_iter().filter(|volume| volume.origin == Origin::Image);
+            unkept = of_images.flat_map(|volume| volume.paths).next().map(|(_, path)| path);
         }
-        let unread = spec.pod.all_containers().filter(|it| keeps_files && images.of(it).is_none());
-        warnings.extend(unread.map(|it| unread_image(it, &layout)));
+        let unread = spec.pod.all_containers().filter(|container| keeps_files && images.of(container).is_none());
+        warnings.extend(unread.map(|container| unread_image(container, &layout)));
         Ok(PodVolumes { layout, warnings, unkept, ..PodVolumes::default() })
     }
 
@@ -153,7 +154,7 @@ impl PodTask {
             return Ok(None);
         }
         for (index, wanted) in layout.claims.iter().enumerate() {
-            let is_small = |it: &&Claim| it.name == wanted.name && it.capacity < wanted.size;
+            let is_small = |claim: &&Claim| claim.name == wanted.name && claim.capacity < wanted.size;
             let Some(old) = stored.current.iter().find(is_small) else { continue };
             let has_pod = cluster.api::<Pod>(&key.0).get_opt(&key.1).await.map_err(refusal)?.is_some();
             // After a restart of this node, the claims of the customer's other pods aren't counted yet.
@@ -164,7 +165,8 @@ impl PodTask {
             cluster.permit_claims(&key.0, requested).await.map_err(refusal)?;
             let warnings = warnings.get_or_insert_default();
             // The size for an image's volume varies with the customer's other volumes, which is no reason for a copy.
-            let needs_room = layout.is_declared(index) || old.volumes().any(|(_, it)| it.bytes > old.capacity / 2);
+            let needs_room =
+                layout.is_declared(index) || old.volumes().any(|(_, volume)| volume.bytes > old.capacity / 2);
             if old.is_bound && cluster.expand(old, wanted.size).await.map_err(refusal)? || !needs_room {
                 continue;
             }
@@ -200,7 +202,7 @@ impl PodTask {
             .pod
             .volumes
             .iter()
-            .filter_map(|it| if let VolumeSource::Kept { size } = it.source { Some(size) } else { None });
+            .filter_map(|volume| if let VolumeSource::Kept { size } = volume.source { Some(size) } else { None });
         sizes.fold(stored.reserved_by_others, u64::saturating_add) <= spec.within.storage.to_units()
     }
 
@@ -236,7 +238,8 @@ impl PodTask {
     /// Takes over the claims of a pod that runs already. It may be older than some volumes of the layout.
     pub(super) async fn adopt_claims(&self, volumes: &mut PodVolumes, pod: &Pod) -> Result<(), Ended> {
         let sources = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
-        let mounted: Vec<_> = sources.filter_map(|it| Some(&it.persistent_volume_claim.as_ref()?.claim_name)).collect();
+        let mounted: Vec<_> =
+            sources.filter_map(|volume| Some(&volume.persistent_volume_claim.as_ref()?.claim_name)).collect();
         let dropped = volumes.layout.retain(|claim, _| mounted.contains(&&claim.name));
         volumes.warnings.extend(dropped.iter().filter_map(without_claim));
         if volumes.layout.claims.is_empty() && self.workload.data.known().is_empty() {
@@ -266,8 +269,9 @@ impl PodTask {
             tokio::time::sleep(CHECK_INTERVAL).await;
             stored = self.check_claims(layout).await?;
         }
-        let is_incomplete =
-            |claim: &Claim| layout.volumes.iter().any(|it| claim.get(it.id).is_some_and(|it| it.is_incomplete));
+        let is_incomplete = |claim: &Claim| {
+            layout.volumes.iter().any(|volume| claim.get(volume.id).is_some_and(|record| record.is_incomplete))
+        };
         if stored.current.iter().any(is_incomplete) {
             return Err(not_started(
                 "a copy into one of the service's volumes has not finished: stop the service, and then repeat the \
@@ -279,13 +283,13 @@ impl PodTask {
                 return Err(not_started(&format!("cannot remove the files of an unfinished import: {error}")));
             }
         }
-        let uid_of = |name: &str| stored.current.iter().find(|it| it.name == name).map_or("", |it| &it.uid);
+        let uid_of = |name: &str| stored.current.iter().find(|claim| claim.name == name).map_or("", |claim| &claim.uid);
         if layout.claims.iter().any(|claim| claim.uid != uid_of(&claim.name)) {
             return Err(not_started("while the workload was starting, one of its volumes was created or deleted"));
         }
         let new: Vec<_> = layout.claims.iter().filter(|claim| claim.uid.is_empty()).collect();
         if !new.is_empty() {
-            let unused = stored.current.iter().filter(|it| layout.claims.iter().all(|used| used.name != it.name));
+            let unused = stored.current.iter().filter(|claim| layout.claims.iter().all(|used| used.name != claim.name));
             let most = spec.within.storage.to_units().saturating_add(data.options().allowance);
             // Otherwise a workload could collect any number of volumes, by renaming them.
             if unused.map(|claim| claim.size).fold(0, u64::saturating_add) > most {
@@ -321,7 +325,8 @@ impl PodTask {
             let before = claim.clone();
             let layout = &volumes.layout;
             let index = layout.claims.iter().position(|planned| planned.name == claim.name);
-            let reserved = index.filter(|index| layout.is_declared(*index)).map_or(0, |it| layout.claims[it].size);
+            let reserved =
+                index.filter(|index| layout.is_declared(*index)).map_or(0, |index| layout.claims[index].size);
             claim.contents.unreserved = claim.size.saturating_sub(reserved);
             if let Some(planned) = index.map(|index| &layout.claims[index]) {
                 claim.volume.clone_from(&planned.volume);

@@ -10,7 +10,7 @@ done </proc/self/mountinfo >/dev/termination-log"#;
 
 /// Returns their paths, from the text of `/proc/self/mountinfo`. CRI-O doesn't mount them.
 pub(crate) fn image_volumes(mounts: &str) -> Vec<String> {
-    let is_id = |name: &str| name.len() == ID_LENGTH && name.bytes().all(|it| it.is_ascii_hexdigit());
+    let is_id = |name: &str| name.len() == ID_LENGTH && name.bytes().all(|byte| byte.is_ascii_hexdigit());
     let path = |line: &str| {
         let mut fields = line.split(' ').skip(3);
         let source = fields.next()?;

@@ -120,7 +120,7 @@ mod tests {
         let copy = || Action::CopyFromImage(image.path().to_str().unwrap().to_owned()).apply(&volume);
         copy().await.unwrap();
         assert_eq!(fs::metadata(&volume).unwrap().mode() & 0o777, 0o710);
-        assert_eq!([&volume, claim.path()].map(|it| fs::read_dir(it).unwrap().count()), [1, 1]);
+        assert_eq!([&volume, claim.path()].map(|folder| fs::read_dir(folder).unwrap().count()), [1, 1]);
         fs::write(volume.join("a"), "data").unwrap();
         copy().await.unwrap();
         assert_eq!(fs::read_to_string(volume.join("a")).unwrap(), "data");

@@ -114,7 +114,7 @@ fn found(change: impl Fn(&mut [Tables; 3])) -> (Vec<String>, Vec<String>) {
     let mut lying = chain();
     change(&mut lying);
     let violations = |auditor: &Auditor| -> Vec<String> {
-        auditor.violations().iter().map(|it| format!("{} at {}", it.what, it.node)).collect()
+        auditor.violations().iter().map(|violation| format!("{} at {}", violation.what, violation.node)).collect()
     };
     show(&mut auditor, &lying, 1);
     let soon = violations(&auditor);
@@ -212,7 +212,8 @@ fn a_stopped_node_is_no_far_end_and_has_none() {
         auditor.record_down(2);
         auditor.compare(Span::secs(at));
     }
-    let violations: Vec<_> = auditor.violations().iter().map(|it| format!("{} at {}", it.what, it.node)).collect();
+    let violations: Vec<_> =
+        auditor.violations().iter().map(|violation| format!("{} at {}", violation.what, violation.node)).collect();
     assert_eq!(violations, ["invariant 2 at consumer", "invariant 4 at relay"]);
 }
 
@@ -224,7 +225,7 @@ fn capacity_held_after_the_end_is_found() {
         auditor.record_initial(2, &tables);
         change(&mut tables);
         auditor.check_quiet(2, &tables, Span::secs(9));
-        auditor.violations().iter().map(|it| it.what.clone()).collect::<Vec<_>>()
+        auditor.violations().iter().map(|violation| violation.what.clone()).collect::<Vec<_>>()
     };
     assert!(quiet(|_| ()).is_empty());
     assert!(quiet(|tables| tables.flavours[0].epoch = "2".to_owned()).is_empty(), "a new epoch is allowed");

@@ -45,8 +45,10 @@ pub(super) fn checks(survey: &GpuSurvey, limits: Limits) -> Vec<Check> {
         }
     }
     for machine in &survey.closed {
-        let pools = machine.gpus.iter().map(|it| (&it.description, Some(it.all.saturating_add(it.unhealthy))));
-        for (description, count) in pools.chain(machine.unusable_gpus.iter().map(|it| (&it.description, it.count))) {
+        let pools = machine.gpus.iter().map(|pool| (&pool.description, Some(pool.all.saturating_add(pool.unhealthy))));
+        for (description, count) in
+            pools.chain(machine.unusable_gpus.iter().map(|pool| (&pool.description, pool.count)))
+        {
             closed.add(&machine.name, description, count);
         }
     }
@@ -147,7 +149,8 @@ impl<'a> Group<'a> {
 
     /// Describes its GPUs; `None` if it has none.
     fn gpus(&self) -> Option<String> {
-        let texts = self.counts.iter().map(|(kind, count)| count.map_or_else(|| kind.name(), |it| kind.counted(it)));
+        let texts =
+            self.counts.iter().map(|(kind, count)| count.map_or_else(|| kind.name(), |count| kind.counted(count)));
         texts.reduce(|all, text| format!("{all} and {text}"))
     }
 

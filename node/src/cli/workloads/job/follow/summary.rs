@@ -26,7 +26,7 @@ impl Follower<'_> {
         let is_removed = self.plan.removes && self.remove().await?;
         // A single program speaks for itself.
         let has_exited = tasks.count == 1
-            && (tasks.succeeded == 1 || tasks.failures.iter().any(|it| it.failure.exit_code.is_some()));
+            && (tasks.succeeded == 1 || tasks.failures.iter().any(|failure| failure.failure.exit_code.is_some()));
         if is_removed && tasks.count > 1 && tasks.failed > 0 {
             // The usual summary would suggest a retry.
             self.progress.note(&self.job, &format!("{} succeeded, {} failed", tasks.succeeded, tasks.failed));

@@ -100,7 +100,7 @@ fn describe(folder: &Path) -> BTreeMap<PathBuf, String> {
         let content = file.is_file().then(|| Digest::of(&fs::read(path).unwrap()));
         format!("{:o} {} {:?} {content:?}", file.mode(), file.mtime().min(RECENT), path.read_link().ok())
     };
-    entries.map(|it| (it.path().strip_prefix(folder).unwrap().to_owned(), describe(it.path()))).collect()
+    entries.map(|entry| (entry.path().strip_prefix(folder).unwrap().to_owned(), describe(entry.path()))).collect()
 }
 
 /// Runs tasks in a new worker, and returns the archive of each.

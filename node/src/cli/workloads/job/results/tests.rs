@@ -189,7 +189,7 @@ fn tasks_share_a_temporary_folder_until_a_duplicate_is_left_in_it() {
         let result = TaskResult { task, attempt: 1, ..TaskResult::default() };
         fetch.0.unpack(&result, Uses { streams: [false; 2], files: true }, &*archive(&[entry]), || ()).unwrap();
         fetch.writer().finish(&result).unwrap();
-        fs::read_dir(&folder).unwrap().map(|it| it.unwrap().path()).find(|it| it.is_dir())
+        fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).find(|path| path.is_dir())
     };
     let first = temporary_after(1, "out/a=1");
     assert!(first.is_some());
