@@ -448,9 +448,11 @@ mod tests {
     fn triggered_subscription_runs_at_once_but_never_twice_in_parallel() {
         let mut pulls = Pulls::default();
         pulls.put(ID, pull(Interval::Manual));
-        assert!(pulls.trigger(ID) && !pulls.trigger(PullId(2)));
+        assert!(pulls.trigger(ID));
+        assert!(!pulls.trigger(PullId(2)));
         let run = begin(&mut pulls, 7);
-        assert!(run.id == ID && pulls.trigger(ID));
+        assert!(run.id == ID);
+        assert!(pulls.trigger(ID));
         assert_eq!((pulls.begin(Time(8000)), pulls.next_wake()), (None, None));
         assert!(pulls.found(run, &offers(&[]), true).is_some());
         assert!(pulls.begin(Time(9000)).is_some(), "a trigger during a run must start another run");
@@ -503,7 +505,8 @@ mod tests {
         pulls.found(run, &offers(&[(1, 1)]), true);
         let other = Pull { partner: DomainKey([2; 32]), ..pull(Interval::Once) };
         assert!(pulls.put(ID, other));
-        assert!(pulls.begin(Time(1)).is_some() && pulls.get(ID).is_some_and(|known| known.seen.is_empty()));
+        assert!(pulls.begin(Time(1)).is_some());
+        assert!(pulls.get(ID).is_some_and(|known| known.seen.is_empty()));
         assert!(!pulls.put(PullId(2), pull(Interval::Every(Span::millis(1)))));
     }
 }

@@ -146,6 +146,7 @@ mod tests {
         let mut begin = |at| rounds.begin(Time(at), Span(10), Timer::SendNews, &mut timers);
         assert_eq!([begin(1), begin(2), begin(10)], [true, false, false]);
         assert_eq!(timers.due(Time(11)), Some(Timer::SendNews));
-        assert!(rounds.begin(Time(11), Span(10), Timer::SendNews, &mut timers) && timers.next_wake().is_none());
+        assert!(rounds.begin(Time(11), Span(10), Timer::SendNews, &mut timers));
+        assert!(timers.next_wake().is_none());
     }
 }

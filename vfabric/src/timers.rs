@@ -89,7 +89,8 @@ mod tests {
         let mut rng = Rng::from_number(1);
         let mut attempt = Tries::default();
         let waits: Vec<_> = (0..100).map(|_| attempt.failed(&config, &mut rng)).collect();
-        assert!(waits[0] >= Span::millis(187) && waits[0] <= Span::millis(313), "{waits:?}");
+        assert!(waits[0] >= Span::millis(187), "{waits:?}");
+        assert!(waits[0] <= Span::millis(313), "{waits:?}");
         assert!(waits[9..].iter().all(|wait| *wait >= Span::millis(11_250) && *wait <= Span::millis(18_750)));
     }
 }

@@ -33,6 +33,7 @@ mod tests {
         let first = clock.next();
         let second = clock.next();
         let after_restart = VersionClock::begin(2).next();
-        assert!(first < second && second < after_restart);
+        assert!(first < second);
+        assert!(second < after_restart);
     }
 }

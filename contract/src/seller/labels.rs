@@ -142,6 +142,7 @@ mod tests {
         assert_eq!(labels.inherited(&NEW, &label), Some(current), "that order may lapse");
         labels.used(current, name, Time(4));
         assert_eq!(labels.inherited(&NEW, &label), None);
-        assert!(labels.is_lost_to(&current, current) && !labels.is_lost_to(&current, name));
+        assert!(labels.is_lost_to(&current, current));
+        assert!(!labels.is_lost_to(&current, name));
     }
 }

@@ -211,13 +211,15 @@ mod tests {
         let from = NodeId([1; 32]);
         assert!(!inbox.should_confirm(Time(0), &from), "an unknown sender must have nothing to confirm");
         inbox.classify(from, 1, 0, true);
-        assert!(inbox.should_confirm(Time(0), &from) && inbox.should_confirm(Time(0), &from));
+        assert!(inbox.should_confirm(Time(0), &from));
+        assert!(inbox.should_confirm(Time(0), &from));
         for n in 0..40_000_u32 {
             let mut id = FlavourId([0; 16]);
             id.0[..4].copy_from_slice(&n.to_be_bytes());
             inbox.add_offer(&from, (None, (from, id)));
             if n == 400 {
-                assert!(!inbox.should_confirm(Time(99), &from) && inbox.should_confirm(Time(100), &from));
+                assert!(!inbox.should_confirm(Time(99), &from));
+                assert!(inbox.should_confirm(Time(100), &from));
             }
         }
         assert!(!inbox.should_confirm(Time(5099), &from), "a confirmation must be ignored during the pause");

@@ -230,7 +230,9 @@ mod tests {
     /// Returns a partner whose certificate 1 was replaced by 2, both from day 10, with an overlap until day 20.
     fn renewed(proof: RenewalProof) -> HttpPartner {
         let mut web = partner(1);
-        assert!(!web.learn(certificate(2, 10)) && web.learn(certificate(1, 10)) && !web.learn(certificate(1, 10)));
+        assert!(!web.learn(certificate(2, 10)));
+        assert!(web.learn(certificate(1, 10)));
+        assert!(!web.learn(certificate(1, 10)));
         web.renew(certificate(2, 10), proof, Time(20 * DAY));
         web
     }
@@ -238,10 +240,13 @@ mod tests {
     #[test]
     fn a_replaced_certificate_is_accepted_until_the_overlap_ends_and_never_returns() {
         let web = renewed(RenewalProof::Authority);
-        assert!(web.accepts(&[1; 32], Time(20 * DAY - 1)) && !web.accepts(&[1; 32], Time(20 * DAY)));
+        assert!(web.accepts(&[1; 32], Time(20 * DAY - 1)));
+        assert!(!web.accepts(&[1; 32], Time(20 * DAY)));
         assert!(web.accepts(&[2; 32], Time(20 * DAY)));
         let may_follow = |next: PresentedCertificate| web.certificates.may_follow(&next.facts, RenewalProof::Authority);
-        assert!(!may_follow(certificate(1, 10)) && !may_follow(certificate(2, 10)) && !may_follow(certificate(3, 9)));
+        assert!(!may_follow(certificate(1, 10)));
+        assert!(!may_follow(certificate(2, 10)));
+        assert!(!may_follow(certificate(3, 9)));
         assert!(may_follow(certificate(3, 10)));
     }
 
@@ -276,7 +281,8 @@ mod tests {
         assert_eq!(web.clone().added_again(partner(1)), web);
         assert!(!web.clone().pinned([2; 32]).accepts(&[1; 32], Time(0)));
         let mut other = web.added_again(partner(7));
-        assert!(!other.accepts(&[1; 32], Time(0)) && !other.accepts(&[2; 32], Time(0)));
+        assert!(!other.accepts(&[1; 32], Time(0)));
+        assert!(!other.accepts(&[2; 32], Time(0)));
         assert!(other.learn(certificate(7, 10)));
         assert!(!other.certificates.may_follow(&certificate(2, 10).facts, RenewalProof::Authority));
     }

@@ -153,7 +153,8 @@ mod tests {
         assert_eq!(table.get(&NodeId([7; 32])).unwrap().expires, Time(7));
         table.remove(&NodeId([7; 32]));
         table.remove(&NodeId([8; 32]));
-        assert!(!table.contains(&NodeId([7; 32])) && table.count() == 4);
+        assert!(!table.contains(&NodeId([7; 32])));
+        assert!(table.count() == 4);
     }
 
     #[test]

@@ -137,12 +137,14 @@ mod tests {
             (&[0, 7200, 1], " is 2h ahead of this node's clock, so the two nodes can't reserve"),
         ] {
             let text = trouble(clocks);
-            assert!(text.contains(expected) && text.is_empty() == expected.is_empty(), "{clocks:?}: {text}");
+            assert!(text.contains(expected), "{clocks:?}: {text}");
+            assert!(text.is_empty() == expected.is_empty(), "{clocks:?}: {text}");
         }
     }
 
     #[test]
     fn extreme_offsets_do_not_overflow() {
-        assert!(Offset::new(Time(0), Time::MAX).prevents_trade() && Offset::new(Time::MAX, Time(0)).prevents_trade());
+        assert!(Offset::new(Time(0), Time::MAX).prevents_trade());
+        assert!(Offset::new(Time::MAX, Time(0)).prevents_trade());
     }
 }

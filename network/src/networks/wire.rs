@@ -123,7 +123,8 @@ mod tests {
 
     #[test]
     fn partners_can_send_only_plain_short_names() {
-        assert!(entry("trainer").is_valid(1) && entry("trainer.alpha").is_valid(2));
+        assert!(entry("trainer").is_valid(1));
+        assert!(entry("trainer.alpha").is_valid(2));
         for name in ["trainer.gamma", "", "a\n10.0.0.1 b", "Trainer"] {
             assert!(!entry(name).is_valid(1), "{name}");
         }

@@ -384,12 +384,15 @@ mod tests {
     #[test]
     fn each_end_counts_once() {
         let mut table = TaskTable::new(3, 1);
-        assert!(table.end(Attempt::first(1), None) && !table.end(Attempt::first(1), None));
+        assert!(table.end(Attempt::first(1), None));
+        assert!(!table.end(Attempt::first(1), None));
         assert!(!table.end(Attempt::first(1), FAILURE));
-        assert!(table.end(Attempt::first(2), FAILURE) && !table.end(Attempt::first(2), FAILURE));
+        assert!(table.end(Attempt::first(2), FAILURE));
+        assert!(!table.end(Attempt::first(2), FAILURE));
         assert_eq!((table.failed(), table.attempt(2).number), (0, 2));
         assert!(table.end(table.attempt(2), FAILURE));
-        assert!(!table.end(Attempt::first(0), None) && !table.end(Attempt::first(4), None));
+        assert!(!table.end(Attempt::first(0), None));
+        assert!(!table.end(Attempt::first(4), None));
         assert_eq!((table.succeeded(), table.failed(), table.left()), (1, 1, 1));
         table.retry();
         assert_eq!((table.take(0, |_| false), table.attempt(2).number), (Some(2), 3));

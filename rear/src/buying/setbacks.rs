@@ -177,7 +177,8 @@ mod tests {
         for expected in [120, 960, 7680, 61_440, 86_400, 86_400] {
             assert_eq!(pause(&mut setbacks, now, Fault::Broken), expected);
             now = now + Span::secs(expected);
-            assert!(setbacks.is_last(now - Span::millis(1), MEMBER) && !setbacks.is_last(now, MEMBER));
+            assert!(setbacks.is_last(now - Span::millis(1), MEMBER));
+            assert!(!setbacks.is_last(now, MEMBER));
         }
         assert_eq!(pause(&mut setbacks, now + Span::secs(13 * 3600), Fault::Broken), 120);
     }

@@ -235,7 +235,8 @@ mod tests {
         assert_eq!(silence.record_failure(Time(night), lease, false), None);
         assert_eq!(silence.record_failure(Time(night + 20_000), lease, false), None);
         assert_eq!(silence.record_failure(Time(night + 40_000), lease, false), Some(Span::secs(70)));
-        assert!(silence.end() && !silence.end());
+        assert!(silence.end());
+        assert!(!silence.end());
         silence.record_sent(Time(night + 50_000));
         assert_eq!(silence.record_failure(Time(night + 55_000), lease, false), None);
     }
@@ -243,10 +244,8 @@ mod tests {
     #[test]
     fn open_peering_survives_timeouts_but_not_repeated_refusals() {
         let mut peering = peering();
-        assert!(
-            !peering.record_failure(Time(0), Span::secs(9), false)
-                && peering.record_failure(Time(0), Span::secs(10), false)
-        );
+        assert!(!peering.record_failure(Time(0), Span::secs(9), false));
+        assert!(peering.record_failure(Time(0), Span::secs(10), false));
         peering.handle_offer(Some(1));
         assert!((0..9).all(|_| !peering.record_failure(Time(0), Span::secs(1), false)));
         let contract_is_unknown = [true, true, false, true, true, true];
