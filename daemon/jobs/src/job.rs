@@ -42,7 +42,7 @@ pub(crate) struct News {
 
 enum Item {
     News(News),
-    /// An end that the agent has counted already. Each slot has one at a time.
+    /// A task result that is already in the ledger, and only needs a journal entry. Each slot has one at a time.
     Record(Entry),
     Check(Check),
     Forget,

@@ -165,7 +165,7 @@ impl Driver {
             self.introductions.connected(&peer);
         }
         let number = self.connections_with(&peer) + 1;
-        // A hole closes with its connection.
+        // Don't remember a hole-punched address: the NAT mapping ends with this connection.
         if has_dialled_address && !is_punched {
             self.book.reached(peer, address.clone());
         }

@@ -88,7 +88,9 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
     // With offers of its own, the node would run the first workloads itself.
     let mut node = ReadyNode::provide(global, &args.new, args.new.own_domain(), args.lend).await?;
     let mut settings = node.settings()?.filter(|_| node.can_be_supernode());
-    settings.as_mut().map(|settings| settings.promote(&node.status)).transpose()?;
+    if let Some(settings) = &mut settings {
+        settings.promote(&node.status)?;
+    }
     node.apply(settings).await?;
     let client = node.client()?;
     if !node.can_be_supernode() {
