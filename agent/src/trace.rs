@@ -30,6 +30,7 @@ pub(crate) struct StepCollector {
 
 kernel::rebase!(StepCollector: own, served);
 
+/// A request that this node is serving, with the steps collected for its response.
 #[derive(Debug)]
 struct ServedRequest {
     arrived: Time,

@@ -38,6 +38,7 @@ struct Entry {
 
 rebase!(Entry: until);
 
+/// What became of the order that used a key. A repeat of the order is refused accordingly.
 #[derive(Debug)]
 enum KeyOutcome {
     Closed(EndReason),

@@ -6,8 +6,8 @@
 //! caller must first decide whether to accept the offer.
 
 mod alias_index;
+mod free_by_zones;
 mod offer_index;
-mod pools;
 mod scan_budget;
 mod shortlist;
 #[cfg(test)]
@@ -31,9 +31,9 @@ use rear_proto::{
 
 use alias_index::AliasIndex;
 pub(crate) use alias_index::Aliases;
+use free_by_zones::FreeByZones;
+pub(crate) use free_by_zones::zones as zones_of;
 use offer_index::OfferIndex;
-use pools::Pools;
-pub(crate) use pools::zones as zones_of;
 pub(crate) use scan_budget::{SCAN_LIMIT, ScanBudget, words as words_of};
 pub(crate) use shortlist::shortlist;
 
@@ -55,7 +55,7 @@ pub(crate) struct Index {
     domain: OfferIndex,
     foreign: OfferIndex,
     alias_index: AliasIndex,
-    pools: Pools,
+    free_by_zones: FreeByZones,
     /// Candidates by expiry.
     expiring: BTreeSet<(Time, OfferNumber)>,
     /// Candidates of each provider, by expiry.
@@ -159,7 +159,7 @@ impl Index {
             domain: OfferIndex::default(),
             foreign: OfferIndex::default(),
             alias_index: AliasIndex::default(),
-            pools: Pools::default(),
+            free_by_zones: FreeByZones::default(),
             expiring: BTreeSet::new(),
             providers: BTreeMap::new(),
             sizes: BTreeMap::new(),
@@ -183,17 +183,17 @@ impl Index {
 
     /// Derives the aliases of all offers again, and the sums of free capacity that depend on their zones.
     fn update_aliases(&mut self) {
-        self.pools = Pools::default();
+        self.free_by_zones = FreeByZones::default();
         for (slot, offer) in &mut self.offers {
             let foreign = offer.reception.is_some() && offer.flavour.domain.key != self.own_domain;
             offer.aliases = self.alias_index.add(*slot, &offer.flavour, foreign);
-            self.pools.add(&offer.flavour, &offer.aliases);
+            self.free_by_zones.add(&offer.flavour, &offer.aliases);
         }
     }
 
     /// Returns the free capacity in the domain's zones.
-    pub(crate) const fn pools(&self) -> &Pools {
-        &self.pools
+    pub(crate) const fn free_by_zones(&self) -> &FreeByZones {
+        &self.free_by_zones
     }
 
     /// Returns the foreign offers that have this id for nodes of this domain.
@@ -315,7 +315,7 @@ impl Index {
         let mut offer = Offer { flavour: Arc::new(flavour), reception, aliases: Aliases::default(), bytes };
         let scope = self.scope_of(&offer);
         offer.aliases = self.alias_index.add(slot, &offer.flavour, scope == OfferScope::Foreign);
-        self.pools.add(&offer.flavour, &offer.aliases);
+        self.free_by_zones.add(&offer.flavour, &offer.aliases);
 
         match &offer.reception {
             None => self.own.add(slot, &offer.flavour),
@@ -341,7 +341,7 @@ impl Index {
         let offer = self.offers.remove(&slot)?;
         self.offering.remove(&(id, provider));
         self.alias_index.remove(slot, &offer.aliases);
-        self.pools.remove(&offer.flavour, &offer.aliases);
+        self.free_by_zones.remove(&offer.flavour, &offer.aliases);
 
         let scope = self.scope_of(&offer);
         match &offer.reception {

@@ -89,6 +89,7 @@ impl Manager {
         self.searches.start(now);
         self.offers.drop_future(cx, &self.subscriptions);
         self.offers.sweep(cx, &self.subscriptions);
+        // Without a provider, only the limit for the whole index applies.
         self.offers.enforce_limits(cx, &self.peers, None);
     }
 
@@ -114,7 +115,7 @@ impl Manager {
         self.subscriptions.end(&party.node);
         self.subscribe(cx.now, party, realm);
         self.digests.close(&party.node);
-        self.digests.offer_to(cx.now, &self.peers, &self.offers, &party.node);
+        self.digests.start_or_stop_sending(cx.now, &self.peers, &self.offers, &party.node);
     }
 
     /// Tells the feeds and digests that the set of offers that each viewer may see could have changed.

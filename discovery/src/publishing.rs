@@ -36,6 +36,7 @@ impl Rebase for Publishing {
     }
 }
 
+/// An offer as signed for one viewer. It is kept so that all catalogues can get it without another signature.
 #[derive(Debug)]
 struct SignedOffer {
     offer: Signed<Published>,

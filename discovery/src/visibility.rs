@@ -106,7 +106,7 @@ impl VisibilityState {
         self.own_domain.key
     }
 
-    pub(crate) const fn home_domain(&self) -> &Domain {
+    pub(crate) const fn own_domain_with_name(&self) -> &Domain {
         &self.own_domain
     }
 

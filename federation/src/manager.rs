@@ -250,7 +250,7 @@ impl Manager {
                     }
                     self.receipts.end_round(cx, &mut self.env, usage);
                 }
-                Task::Respond(held) => self.receipts.respond(cx, view!(self), *held, usage),
+                Task::Respond(deferred) => self.receipts.respond(cx, view!(self), *deferred, usage),
             }
         }
     }

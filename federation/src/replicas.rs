@@ -191,7 +191,7 @@ impl Replicas {
 
     /// Removes and returns the replica of a removed supernode, so that this node can take over its zones and partners.
     /// The zones are fenced until their nodes know of the removal.
-    pub(crate) fn release(
+    pub(crate) fn take_removed(
         &mut self,
         cx: &mut Context<'_>,
         own_domain: &OwnDomain,

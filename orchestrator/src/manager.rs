@@ -316,6 +316,8 @@ impl Manager {
                     if state.set.replicas.is_current(owner.replica, request) {
                         state.ended(cx, owner.replica, reason, text);
                     } else {
+                        // No replica uses this contract any more. Its end counts as a stop that the provider hasn't
+                        // confirmed.
                         state.stopped(cx, request, false);
                     }
                 });

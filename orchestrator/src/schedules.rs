@@ -122,6 +122,7 @@ impl Manager {
 
             let plan = plan(&view, cx.now);
             for run in plan.delete {
+                // Only the run is deleted. Providers keep its data for a while.
                 self.with(cx, run, |state, cx| state.delete(cx, false));
             }
             if let Some(at) = plan.start

@@ -91,13 +91,13 @@ pub struct Custody {
 
 /// The terms for keeping data that follow from this node's current settings.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Promise {
+pub(crate) struct RetentionTerms {
     kept_for: Span,
     becomes_overdue: bool,
     restore: Option<Key>,
 }
 
-impl Promise {
+impl RetentionTerms {
     pub(crate) fn of(config: &Config) -> Self {
         Self { kept_for: config.keep_data, becomes_overdue: config.becomes_overdue(), restore: config.restore }
     }
@@ -214,16 +214,16 @@ impl Allocation {
     }
 
     /// Sets the terms for keeping data that the data's owner is told from now on. The terms never become worse.
-    pub(crate) fn promise(&mut self, promise: Promise) {
+    pub(crate) fn apply_retention(&mut self, retention: RetentionTerms) {
         // Only the data of this domain and of borrowers that don't pay outlasts its retention period.
         let is_borrowed = self.share().is_some_and(|share| share.is_loan) && self.is_free();
         let is_of_own_domain = self.custody.customer == Some(Customer::Domain);
-        if promise.becomes_overdue && (is_borrowed || is_of_own_domain) {
+        if retention.becomes_overdue && (is_borrowed || is_of_own_domain) {
             self.custody.becomes_overdue = true;
         }
 
-        self.custody.kept_for = self.custody.kept_for.max(promise.kept_for);
-        self.custody.restore = promise.restore;
+        self.custody.kept_for = self.custody.kept_for.max(retention.kept_for);
+        self.custody.restore = retention.restore;
     }
 
     /// Returns whether the allocation is sold free of charge. An empty partition doesn't count, because it costs

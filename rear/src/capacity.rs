@@ -34,7 +34,7 @@ use self::{
     storage::Storage, terms::Terms,
 };
 use crate::{
-    allocation::{Allocation, Promise},
+    allocation::{Allocation, RetentionTerms},
     config::Config,
     messages::Context,
 };
@@ -57,9 +57,9 @@ pub(crate) struct Capacity {
     shortfalls: Shortfalls,
     /// Whether the limits that the Virtual Fabric enforces may have changed since it was last told: the room for
     /// writing beyond a reservation, the storage budgets of partners, and the spare CPU.
-    is_room_stale: bool,
+    are_limits_stale: bool,
     /// The terms for keeping data that new allocations get.
-    promise: Promise,
+    retention: RetentionTerms,
 }
 
 /// The account of an own flavour.
@@ -92,8 +92,8 @@ impl Capacity {
             storage: Storage::new(config),
             burstable: Burstable::default(),
             shortfalls: Shortfalls::default(),
-            is_room_stale: false,
-            promise: Promise::of(config),
+            are_limits_stale: false,
+            retention: RetentionTerms::of(config),
         }
     }
 

@@ -240,7 +240,7 @@ impl kernel::Manager for Manager {
 
         // Both calls do nothing unless the input has changed something that concerns them.
         self.review_guests(cx);
-        self.capacity.report_room(cx);
+        self.capacity.report_limits(cx);
     }
 
     fn clock_set(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {

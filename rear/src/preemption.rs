@@ -59,6 +59,7 @@ pub(crate) struct Occupant {
     pub(crate) must_leave: Option<NoticeCause>,
 }
 
+/// What a guest is doing, which decides whether and when it gives way in a turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Activity {
     /// Anything but a slot, such as a server. It never gives way in a turn.
@@ -170,22 +171,22 @@ impl Scene {
 
     /// Returns whether a slot gives way to a borrower at the time `at`, after the slots in `gone` have done so.
     fn gives_way(&self, slot: &Occupant, gone: &[Occupant], borrower: &Borrower, at: Time) -> bool {
-        let held_by_donor = held(&self.guests, slot.party).saturating_sub(&held(gone, slot.party));
-        let held_by_borrower = held(&self.guests, borrower.party);
-        if self.share(&held_by_donor) <= self.share(&held_by_borrower) {
+        let taken_by_donor = taken_by(&self.guests, slot.party).saturating_sub(&taken_by(gone, slot.party));
+        let taken_by_borrower = taken_by(&self.guests, borrower.party);
+        if self.share(&taken_by_donor) <= self.share(&taken_by_borrower) {
             return false;
         }
 
         // If the handover would put the borrower ahead, the slot first gets a whole turn. Otherwise the two parties
         // would take the place from each other after every task.
-        let donor_after = self.share(&held_by_donor.saturating_sub(&slot.part));
-        let borrower_after = self.share(&held_by_borrower.saturating_add(&borrower.part));
+        let donor_after = self.share(&taken_by_donor.saturating_sub(&slot.part));
+        let borrower_after = self.share(&taken_by_borrower.saturating_add(&borrower.part));
         donor_after >= borrower_after || at.since(slot.since) >= TURN
     }
 
     /// Returns the share of the offer that a party holds.
     pub(crate) fn share_of(&self, party: Party) -> u128 {
-        self.share(&held(&self.guests, party))
+        self.share(&taken_by(&self.guests, party))
     }
 
     /// Returns the largest share of the offer's cores, memory or GPUs, in millionths.
@@ -236,7 +237,7 @@ fn helps(guest: &Occupant, lack: &Resources) -> bool {
     !guest.part.min(lack).is_zero()
 }
 
-fn held(guests: &[Occupant], party: Party) -> Resources {
+fn taken_by(guests: &[Occupant], party: Party) -> Resources {
     sum(guests.iter().filter(|guest| guest.party == party).map(|guest| guest.part))
 }
 

@@ -51,6 +51,8 @@ impl Agent {
     }
 }
 
+/// The managers whose state the Network Manager reads directly, to look up host names. No other manager may bypass
+/// messages like this.
 struct OtherManagers<'a> {
     now: Time,
     federation: &'a federation::Manager,

@@ -94,6 +94,7 @@ impl Buyer {
         let contract = entry.id;
         self.advance(agenda, key, Stage::Live(contract));
         cx.emit(Effect::Keep(entry.row()));
+        // If there was a hold, it has become the contract, and so has no end to record.
         holds.finish(cx, me, agenda, entry.name(), None);
         rate(cx, seller, PeerOutcome::Answered);
         cx.emit(Effect::StepDone(trace, Action::ContractStored));

@@ -238,6 +238,7 @@ fn draft_order(now: Time, me: &ThisNode, plan: &OrderPlan) -> Order {
         order.set(USER, &user);
     }
     if me.role == Role::Supernode && !plan.is_of_domain {
+        // The seller is in another domain (`is_abroad`), so it gets ids that it can't trace to a name.
         me.add_holder(&mut order, Holder::new(me.id, plan.user), true);
         if let Some(label) = plan.data_label {
             order.set(DATA_LABEL, &(label.key, label.inherits));

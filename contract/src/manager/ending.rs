@@ -52,6 +52,7 @@ impl Manager {
         }
 
         let end = Notify::Yes.end(forwarded_reason(reason, side), cx.now);
+        // This contract doesn't end `by_itself`, so its other party isn't rated as failed.
         self.close_one(cx, link.other, end, false);
     }
 

@@ -194,6 +194,7 @@ impl Manager {
             && let Some(link) = entry.record.link
             && let Some(front) = self.contracts.get(&link.other)
         {
+            // The sale has ended, so it counts as having no allocation at REAR (`at_rear`).
             let back = BackOrder::restored(name.key, &link, false);
             self.seller.restore_ending(cx.now, &self.me, &mut self.agenda, front.name(), back);
         }

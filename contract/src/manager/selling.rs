@@ -119,6 +119,7 @@ impl Manager {
             .seller
             .sign_contract(cx, &self.me, &mut self.agenda, &mut self.contracts, draft, grant)
             .ok_or_else(no_credentials)?;
+        // The hold has become the contract, and so has no end to record.
         self.holds.finish(cx, &self.me, &mut self.agenda, name, None);
         Ok(Some(answer))
     }

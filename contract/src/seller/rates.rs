@@ -1,4 +1,4 @@
-//! Limits how often each buyer may order.
+//! Limits how often each buyer may order or renew, so that no buyer can fill the ledger with records.
 
 use kernel::{NodeId, RateLimit, Time, rebase};
 use rear_proto::{

@@ -67,6 +67,7 @@ impl Seller {
     ) {
         let Some(reserved) = hold.reserved.claimed() else { return };
         let Some(order) = reserved.order.claimed() else { return };
+        // While a relayed hold is open, REAR has an allocation for it (`at_rear`).
         let relay = hold.link.map(|link| BackOrder::restored(link.other.key, &link, true));
         let allocation =
             if relay.is_some() { forwarding(&name) } else { self.data_names.allocation(order, reserved.away()) };

@@ -1,4 +1,5 @@
-//! Accounts: who used whose capacity.
+//! Accounts: who used whose capacity. Usage is added up for each day and account, so it can only be grouped by what an
+//! account contains.
 
 use kernel::NodeId;
 use rear_proto::{

@@ -20,6 +20,7 @@ pub(crate) struct Backfill {
     renewed: BTreeMap<ContractId, Span>,
 }
 
+/// A contract that was active, and so has usage to add to the sums.
 #[derive(Debug)]
 struct Used {
     meter: Meter,

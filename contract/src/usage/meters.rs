@@ -45,6 +45,8 @@ impl Meter {
     }
 }
 
+/// What the meters store about this node's clock, to detect a gap even across a restart, and to undo it if the clock is
+/// set back.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Clock {
     /// The time of the latest heartbeat.
@@ -66,6 +68,7 @@ struct GapUse {
 
 impl Record for GapUse {}
 
+/// The user for whom a contract's usage counts.
 #[derive(Debug, Serialize, Deserialize)]
 struct UserRecord(UserName);
 

@@ -1,4 +1,5 @@
-//! Adds up the daily sums for each month and partner, in the units of a receipt.
+//! Adds up the daily sums for each month and partner, in the units of a receipt. Federation gets the results, and signs
+//! the receipts.
 
 use std::collections::BTreeMap;
 

@@ -42,7 +42,7 @@ impl Digests {
     }
 
     /// Starts sending digests to a partner's supernode if the partner may place orders here, and stops otherwise.
-    pub(crate) fn offer_to(&mut self, now: Time, peers: &Peers, offers: &Offers, node: &NodeId) {
+    pub(crate) fn start_or_stop_sending(&mut self, now: Time, peers: &Peers, offers: &Offers, node: &NodeId) {
         if !self.are_used(offers) {
             return;
         }
@@ -95,7 +95,7 @@ impl Digests {
         let partners = peers.endpoints.iter().filter(|(_, endpoint)| matches!(endpoint.realm, Realm::Partner(_)));
         let all: BTreeSet<NodeId> = receivers.chain(partners.map(|(node, _)| *node)).collect();
         for node in all {
-            self.offer_to(now, peers, offers, &node);
+            self.start_or_stop_sending(now, peers, offers, &node);
         }
         self.visibility_changed(now);
     }
@@ -105,7 +105,7 @@ impl Digests {
         if self.receivers.is_empty() {
             return;
         }
-        self.offers_changed(now, &self.pace(), offers.visibility().home_domain(), |viewer| {
+        self.offers_changed(now, &self.pace(), offers.visibility().own_domain_with_name(), |viewer| {
             let filter = offers.viewer_filter(now, Viewer::Partner(viewer));
             keys.iter()
                 .filter_map(|key| offers.index().offer(key))
@@ -120,7 +120,7 @@ impl Digests {
         let now = cx.now;
         while let Some((rules, viewer)) = self.due_check(now) {
             let content = outline(now, offers, viewer);
-            self.store_check(now, &rules, offers.visibility().home_domain().clone(), content);
+            self.store_check(now, &rules, offers.visibility().own_domain_with_name().clone(), content);
         }
 
         let pace = self.pace();

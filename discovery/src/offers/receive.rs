@@ -196,6 +196,7 @@ impl Offers {
                 }
             }
         }
+        // `exceeds_limit` is `false`: that only concerns a response with more offers than were requested.
         self.reject_offers(cx, peers, from, rejected, false);
     }
 

@@ -53,7 +53,7 @@ impl Offers {
                 of_others.add_guarantee(zone, guaranteed);
             }
         }
-        for (zones, free) in self.index.pools().iter() {
+        for (zones, free) in self.index.free_by_zones().iter() {
             of_others.add_node(zones.clone(), &free);
         }
 
@@ -64,7 +64,7 @@ impl Offers {
         let missing = of_all.missing();
 
         let mut spare = UnreservedCapacity::new();
-        for (zones, _) in self.index.pools().iter() {
+        for (zones, _) in self.index.free_by_zones().iter() {
             let mut most = of_others.spare(zones);
             for resource in Resource::ALL {
                 if missing.of(resource).is_zero() {

@@ -43,6 +43,7 @@ struct Test {
 
 kernel::rebase!(Test: not_before);
 
+/// The timer for the next test of a member's public addresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct NextTest(NodeId);
 

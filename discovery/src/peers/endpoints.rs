@@ -1,4 +1,5 @@
-//! The endpoints: nodes that can be queried, with their latency and reachability.
+//! The endpoints: nodes that can be queried, with their latency and reachability. These decide which nodes a search
+//! asks.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -223,6 +223,7 @@ pub(crate) fn partners_without_match<'a>(
     for partner in visibility.partners_on() {
         let domain = partner.domain.key;
         let reachable = peers.endpoints.all(Group::Partner(domain)).count();
+        // No order has been refused here (`was_refused`), so older digests count too.
         if reachable > 0 && peers.supernodes_without_match(now, domain, &wanted, false).len() == reachable {
             partners.push(partner);
         }

@@ -75,7 +75,7 @@ impl Federations {
     }
 
     /// Returns the open proposals to remove this domain for being absent on which it hasn't voted yet.
-    pub(crate) fn claims_of_absence(&self) -> Vec<Digest> {
+    pub(crate) fn absence_proposals(&self) -> Vec<Digest> {
         let Some(me) = self.domain else { return Vec::new() };
         let Some(governance) = self.governance() else { return Vec::new() };
 

@@ -182,6 +182,7 @@ impl GovernanceState {
 
         let has_vote = self.open_proposal(&digest).is_some_and(|(_, open)| open.ballot.electorate.contains(&by.domain));
         if has_vote {
+            // The proposer votes in favour, without a remark.
             self.vote(now, by, &digest, true, String::new(), changed)?;
         }
         Ok(digest)

@@ -371,7 +371,7 @@ impl Manager {
 
     /// Takes over the zones and partners of a supernode that was removed from the domain.
     fn take_over(&mut self, cx: &mut Context<'_>, supernode: NodeId) -> Result<(), Refusal> {
-        let replica = self.replicas.release(cx, &self.own_domain, supernode)?;
+        let replica = self.replicas.take_removed(cx, &self.own_domain, supernode)?;
         self.zones.adopt_replica(cx, &mut self.env, view!(self), replica);
         // A zone only opens again once all of its nodes know of the removal. To find out, send each member a HELLO: the
         // response contains the description of the domain that the member knows.

@@ -120,6 +120,7 @@ impl Manager {
             Grant::Nothing | Grant::Reply(_) => {}
             Grant::Loan(terms) => {
                 self.pass_loans_to_heir(cx, domain, &invitation.name, name);
+                // No offers are passed: they only serve to check a guarantee, and a loan only sets a limit.
                 // The operator may have deleted the zone. The borrower then sees no offers, and the lender no loan.
                 let _ = self.zones.share_loan(cx, &mut self.env, view!(self), domain, terms, &[]);
             }

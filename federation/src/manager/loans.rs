@@ -312,6 +312,8 @@ impl Manager {
         let limits: BTreeMap<_, _> = zones.map(|zone| (zone.clone(), link.quota(zone).limit)).collect();
         let name = link.name().to_owned();
 
+        // Force the removal, even if the old key still uses a zone. A forced removal doesn't look at the contracts in
+        // use, so none are passed.
         self.remove_partner(cx, &name, true, &[])?;
         // Whoever has the old key may also have seen an invitation that is still unused.
         self.invitations.withdraw(cx, &mut self.env, &name, &Grant::Nothing);
@@ -333,8 +335,10 @@ impl Manager {
     ) {
         let Some(succession) = self.successions.awaited_heir(invited_name) else { return };
         for (zone, limit) in succession.inherited() {
+            // `is_named` only matters in an invitation, and `share_loan` ignores it.
             let terms = LoanTerms { zone, limit, is_named: true };
-            // The operator may have deleted the zone meanwhile.
+            // No offers are passed: they only serve to check a guarantee, and a loan only sets a limit. An error is
+            // ignored, because the operator may have deleted the zone meanwhile.
             let _ = self.zones.share_loan(cx, &mut self.env, view!(self), heir, &terms, &[]);
         }
         self.successions.name_heir(cx, heir, invited_name, name);

@@ -91,6 +91,7 @@ impl Manager {
         self.peers.release(&node);
         // Send the node one last HELLO, so that it gets the description that lists its removal.
         self.send_hello(cx, node);
+        // Unlike a foreign node that is merely forgotten, this node counts as `removed`.
         self.peers.announce_gone(cx, node, true);
         // If the node was a supernode, partners must no longer see the zones that it managed.
         if self.replicas.contains(&node) {

@@ -60,6 +60,7 @@ impl Manager {
         let PartnerRequest { trust, from, credentials, addresses, .. } =
             self.partner_requests.settle(&domain).ok_or(Code::NotFound)?;
         self.add_partner(cx, domain, name.clone(), trust)?;
+        // With `registers` set, the new link also requests access to the partner's zones.
         self.zones.create_link(cx, &mut self.env, view!(self), domain, &name, true);
         self.admit_partner_node(cx, from, &domain, &credentials, addresses);
         self.partner_response(&domain)?;

@@ -56,7 +56,7 @@ impl Manager {
         }
 
         // Object to every proposal that would remove this domain for being absent.
-        for proposal in self.federations.claims_of_absence() {
+        for proposal in self.federations.absence_proposals() {
             let remark = "this domain's node is running".to_owned();
             // Only an issuer can vote, and only before the deadline. If the vote fails, the teller, which is the node
             // that counts the votes, may still notice that this domain is connected.
@@ -83,6 +83,7 @@ impl Manager {
         self.free_name_for(cx, pool, &key, &name);
         let name = self.name_for_member(&Domain { key, name });
         self.add_partner(cx, key, name.clone(), trust)?;
+        // With `registers` set, the new link also requests access to the partner's zones.
         self.zones.create_link(cx, &mut self.env, view!(self), key, &name, true);
         Ok(())
     }

@@ -2,6 +2,9 @@
 //!
 //! A supernode sends the whole list to each member that connects, and every change to all connected members. The
 //! domain's supernodes thus agree on its partners, and its other nodes know which domains to trust.
+//!
+//! A message that a member doesn't acknowledge is not repeated by itself. Instead, the member gets the whole list
+//! again, after a pause that grows with each failure (see `Peers::handle_partners_response`).
 
 use kernel::{DomainKey, NodeId};
 use rear_proto::{

@@ -1,4 +1,5 @@
-//! Detects wrong clocks: every HELLO contains its sender's time.
+//! Detects wrong clocks: every HELLO contains its sender's time. Sellers refuse the orders of a buyer whose clock is
+//! too far off, so the operator gets a warning.
 
 use std::fmt;
 

@@ -1,4 +1,5 @@
-//! Duplicates: other nodes that run with this node's key, as reported by members that are connected to both.
+//! Duplicates: other nodes that run with this node's key, as reported by members that are connected to both. The domain
+//! only accepts one of the two, so the operator gets a warning that says which.
 
 use kernel::{NodeId, Span, Time};
 use rear_proto::{flavour::Party, signed::alike};

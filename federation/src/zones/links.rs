@@ -379,6 +379,7 @@ impl Zones {
             }
         }
         for (domain, name) in without_link {
+            // With `registers` set, the new link also requests access to the partner's zones.
             self.create_link(cx, env, view, domain, &name, true);
         }
 

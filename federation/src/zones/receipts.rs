@@ -65,12 +65,13 @@ pub(crate) enum Task {
     /// Sign with all partners. The ticket is that of the operator who has asked for it, if any.
     Sign(Option<Ticket>),
     /// Add this node's sums to a response.
-    Respond(Box<HeldResponse>),
+    Respond(Box<DeferredResponse>),
 }
 
-/// The response to a HELLO in which a partner has offered its sums.
+/// The response to a HELLO in which a partner has offered its sums. It waits until Contract has supplied this
+/// node's own sums, which are sent with it.
 #[derive(Debug)]
-pub(crate) struct HeldResponse {
+pub(crate) struct DeferredResponse {
     ticket: Ticket,
     offer: Offer,
     response: Hello,
@@ -171,7 +172,7 @@ impl Receipts {
     ) {
         match (offer, answer) {
             (Some(offer), Response::Hello(hello)) if may_sign(view, cx.now, &offer.from) => {
-                self.await_sums(cx, Task::Respond(Box::new(HeldResponse { ticket, offer, response: hello })));
+                self.await_sums(cx, Task::Respond(Box::new(DeferredResponse { ticket, offer, response: hello })));
             }
             (_, answer) => cx.emit(Effect::Reply { ticket, answer }),
         }
@@ -195,10 +196,10 @@ impl Receipts {
         &mut self,
         cx: &mut Context<'_>,
         view: DomainView<'_>,
-        held: HeldResponse,
+        deferred: DeferredResponse,
         usage: &PartnerUsage,
     ) {
-        let HeldResponse { ticket, offer, mut response } = held;
+        let DeferredResponse { ticket, offer, mut response } = deferred;
         let months = offer.statements.iter().filter_map(month_of).collect();
         let own = self.sign_months(view, cx.now, offer.from, months, usage);
         response.set(USAGE, &own);

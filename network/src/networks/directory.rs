@@ -1,4 +1,5 @@
-//! The names that the nodes of a domain have announced to a supernode.
+//! The names that the nodes of a domain have announced to a supernode. The supernode uses them to list a network's
+//! names, and to find the node that a connection must be passed on to.
 
 use std::collections::BTreeMap;
 

@@ -37,7 +37,7 @@ impl Batch {
                 set.redeploy(cx, index);
             } else if slot.takes_tasks() && self.take_instance(cx, set, index, node) {
                 set.deploy(cx, index);
-            } else if !self.is_on_hold(set, index) {
+            } else if !self.stays_open_suspended(set, index) {
                 set.close_slot(cx, index);
             }
         }

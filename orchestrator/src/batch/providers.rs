@@ -77,7 +77,7 @@ impl Batch {
     }
 
     /// Returns whether a suspended slot stays open, because it may get tasks again.
-    pub(super) fn is_on_hold(&self, set: &ReplicaSet, index: usize) -> bool {
+    pub(super) fn stays_open_suspended(&self, set: &ReplicaSet, index: usize) -> bool {
         set[index].slot().is_some_and(|slot| slot.is_suspended && !slot.is_retiring && !slot.is_leaving)
             && self.table.has_open()
     }

@@ -1,4 +1,5 @@
-//! Tasks that were killed because their provider's machine ran out of memory.
+//! Tasks that were killed because their provider's machine ran out of memory. That need not be the task's fault, so it
+//! counts as an interruption rather than a failure, and the slot avoids the offer.
 
 use kernel::Span;
 use rear_proto::{
@@ -27,7 +28,7 @@ impl Batch {
         let may_be_cause = !slot.is_leaving && !slot.interrupted.contains(&attempt) && !self.is_stopping();
         self.worker_interrupted(cx, set, index, attempt);
 
-        let is_open = self.table.is_wanted(attempt) && self.table.holder(attempt.task).is_none();
+        let is_open = self.table.is_wanted(attempt) && self.table.slot_of(attempt.task).is_none();
         if may_be_cause && is_open {
             let is_lost_too_often = self.table.lose(attempt.task);
             if is_lost_too_often {

@@ -158,6 +158,7 @@ impl Batch {
     /// Takes a task from a slot, so that another slot can get it. This doesn't count against the task.
     pub(super) fn take_back(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, task: u32) {
         let Some(slot) = set[index].slot_mut() else { return };
+        // The worker `may_run` the task still, so it needs a new plan without it.
         slot.remove(task, true);
         self.table.reopen(task);
         cx.changed = true;

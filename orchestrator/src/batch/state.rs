@@ -264,7 +264,7 @@ impl Batch {
     /// Counts the end of an attempt at the provider `node`, unless the attempt's task has ended before.
     pub(super) fn count_end(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, end: TaskEnd, node: Option<NodeId>) {
         let task = end.attempt.task;
-        let holder = self.table.holder(task);
+        let holder = self.table.slot_of(task);
         if !self.table.end(end.attempt, end.failure) {
             return;
         }

@@ -183,7 +183,7 @@ impl Batch {
             return self.count_end(cx, set, end, None);
         }
 
-        if self.table.holder(attempt.task) == Some(index) {
+        if self.table.slot_of(attempt.task) == Some(index) {
             self.take_back(cx, set, index, attempt.task);
         }
         self.take_back_queue(cx, set, index);

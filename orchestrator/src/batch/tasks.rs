@@ -30,6 +30,7 @@ pub(crate) struct Block {
 
 impl Record for Block {}
 
+/// The failures and losses of one task, which decide whether it runs again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 struct Trouble {
     failures: u32,
@@ -176,7 +177,7 @@ impl TaskTable {
     }
 
     /// Returns the slot that has a task.
-    pub(crate) fn holder(&self, task: u32) -> Option<usize> {
+    pub(crate) fn slot_of(&self, task: u32) -> Option<usize> {
         self.given.get(&task).copied()
     }
 

@@ -79,7 +79,7 @@ impl Batch {
 
         for &index in &connected {
             let has_no_work = set.slot(index).is_some_and(|slot| slot.is_idle() && slot.interrupted.is_empty());
-            if has_no_work && !self.is_on_hold(set, index) {
+            if has_no_work && !self.stays_open_suspended(set, index) {
                 set.close_slot(cx, index);
             }
         }
@@ -333,7 +333,7 @@ impl Batch {
         }
 
         let task = attempt.task;
-        let holder = self.table.holder(task);
+        let holder = self.table.slot_of(task);
         let other_holder = holder.filter(|holder| *holder != index).and_then(|holder| set[holder].slot());
         let other_keeps_task = other_holder.is_some_and(|other| {
             let both_run = other.running == Some(task) && !is_finished;

@@ -56,6 +56,7 @@ fn replica_service(
     index: usize,
     taken: &mut BTreeSet<[u8; 4]>,
 ) -> ServiceView {
+    // With `may_start`, the replica already counts while it is starting.
     let backend = backend(set, index, true).or_else(|| unready_backend(set, index));
     // Don't use the name under which the replica runs: a replica with data may have kept the name that it had as the
     // only replica.

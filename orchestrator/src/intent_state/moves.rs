@@ -120,6 +120,7 @@ impl IntentState {
                 None => part.sources.first().map(|source| source.place),
             })
             .collect();
+        // `deletes_data` is `false`: a move takes the data along.
         let revision = Revision { stopped, settled, ..Revision::submission(intent, false) };
 
         let needed_parts = Rollout::plan(&self.set, &revision)?.moves;

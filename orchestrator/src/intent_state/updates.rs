@@ -125,6 +125,7 @@ impl IntentState {
         let phase = self.phase();
         self.placer.return_to_data(cx, &mut self.set, phase)?;
         if self.set.has_stopped_parts() {
+            // An empty list of names starts all services.
             self.update(cx, &Revision::start(&self.set, &[])?)?;
         }
         Ok(())

@@ -181,6 +181,7 @@ impl Manager {
                 }
             }
             if turn.misses >= MAX_MISSES {
+                // The turn `was_in_vain`, so the intent has to wait before it gets another.
                 self.end_turn(cx, true);
             }
             return;

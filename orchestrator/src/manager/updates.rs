@@ -149,7 +149,7 @@ impl Manager {
             }
         });
 
-        // The change may have removed schedules.
+        // The change may have removed schedules. Their runs are deleted, but not the runs' data.
         self.delete_runs(cx, id, false);
         respond(proposal.ticket, id, result, cx);
     }

@@ -1,4 +1,5 @@
-//! The ids by which a provider recognises a workload in its orders.
+//! The ids by which a provider recognises a workload in its orders: to refuse a workload that it has evicted, and to
+//! lead a borrower with a new domain key back to its data.
 
 use kernel::Key;
 use manager_messages::DataLabel;

@@ -1,4 +1,5 @@
-//! The data that one replica has left at its provider.
+//! The data that one replica has left at its provider. `custody.rs` keeps these records, so that a later replica can
+//! return to the data, and so that the provider can be told what to delete.
 
 use kernel::{RequestId, Time};
 use manager_messages::{Keep, Program};

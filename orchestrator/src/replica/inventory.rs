@@ -1,5 +1,8 @@
 //! The stored list of the volumes in each place. It includes the volumes of images, and the volumes that no service
 //! mounts any more.
+//!
+//! An update is checked against this list (`rollout/parting.rs`), and a move takes from it the volumes that it has to
+//! copy.
 
 use std::collections::BTreeMap;
 
@@ -70,6 +73,8 @@ pub(crate) struct Holding<'a> {
 }
 
 impl Holding<'_> {
+    /// Returns whether the provider can copy the volumes, and still has them after the replica's contract has ended. A
+    /// provider shows that it can copy by listing its volumes, or by reporting writable files.
     pub(crate) fn can_be_copied(&self) -> bool {
         (self.contents.is_reported || self.data.has_writable_files)
             && self.data.kept_for > kernel::Span::ZERO

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// Placeholder for the place of data that an earlier version didn't store. It is replaced once REAR names the place.
-pub(super) const NOWHERE: DataPlace =
+pub(super) const UNKNOWN_PLACE: DataPlace =
     DataPlace::Remote(RemoteData { origin: FlavourId([0; 16]), channel: Key([0; 16]) });
 
 /// Number of times that a replica asks its previous provider again for the result of a job. The pauses add up to a
@@ -130,7 +130,8 @@ pub(crate) struct ReplicaData {
     pub(crate) place: DataPlace,
     /// The provider, as it is shown to users.
     pub(crate) node: NodeId,
-    /// How long the provider keeps the data after the contract ends; zero if the provider runs an earlier version.
+    /// How long the provider keeps the data after the contract ends. Zero if the provider keeps no data or runs an
+    /// earlier version, and for a service whose buyers share one account (see `rear/src/custody.rs`).
     pub(crate) kept_for: Span,
     /// Whether the replica has run there, so that there is data.
     pub(crate) is_written: bool,
@@ -146,7 +147,8 @@ pub(crate) struct ReplicaData {
     /// Whether the provider offers the runtime `compose`, and so knows volumes by their names. This is true of a
     /// container engine, and of a cluster after version 0.3.
     pub(crate) is_in_engine: bool,
-    /// Whether the replica had its image's volumes here before it declared any.
+    /// Whether the replica had its image's volumes here before it declared any. This also shows that the provider keeps
+    /// volumes that aren't declared, which the checks of an update rely on.
     pub(crate) began_in_image: bool,
     /// Whether the replica was stopped before its provider had reported creating any volume.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

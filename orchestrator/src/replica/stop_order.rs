@@ -39,6 +39,8 @@ pub(super) fn depends_on(intent: &Intent, dependent: &str, other: &str) -> bool 
 
 /// Returns whether a workload directly depends on another workload, or on one of its services.
 fn needs(dependent: &Component, other: &Component) -> bool {
+    // `depends_on` also names services in the workload's own pod, so the workload would otherwise seem to need itself.
+    // `service_needs` orders those services.
     if dependent.workload.name == other.workload.name {
         return false;
     }

@@ -1,4 +1,7 @@
 //! When an intent arrived, when it first ran, and since when it has been interrupted.
+//!
+//! The times are not only for display. The arrival tells older intents from newer ones, and once an intent has run, the
+//! replicas that an update adds count as trials.
 
 use kernel::{ClockCorrection, Rebase, Span, Time};
 

@@ -127,7 +127,8 @@ impl Versions<'_> {
 
     /// Returns whether `next` asks anything of its provider that `replica` doesn't.
     pub(super) fn needs_more(&self, replica: &Replica, next: &Replica) -> bool {
-        // Use the same `where` for both, so that only the needs of the workloads differ.
+        // Use the same `where` for both, and leave out the abilities that the whole intent needs, so that only the
+        // needs of the workloads differ.
         let constraints = &self.old.intent().place;
         let old = selector(replica.workload(), constraints, &[]);
         let new = selector(next.workload(), constraints, &[]);
@@ -274,9 +275,13 @@ fn has_siblings(intent: &Intent, replica: &Replica) -> bool {
 /// Returns why a provider can't give its volumes the form that a workload declares, with the remedy.
 pub(super) fn misfit_of_volumes(Holding { data, contents, .. }: &Holding<'_>, component: &Component) -> Option<String> {
     let declared = component.declared_volumes();
+    // Only a provider that can copy volumes lists them. One that has reported writable files can do so too, but may
+    // have no volume to list yet.
     let is_listed = contents.is_reported || data.has_writable_files;
 
-    // In version 0.3, a cluster knows a volume by its position, and can't resize it.
+    // In version 0.3, a cluster knows a volume by its position, and can't resize it. Each of these flags rules out such
+    // a provider: it offers the runtime `compose` (`is_in_engine`), it has reported a volume that only the image
+    // declares (`began_in_image`), or it lists its volumes.
     let may_be_positional = !(data.is_in_engine || data.began_in_image || is_listed);
     let stored = contents.existing().map(|(key, volume)| (key, volume.size, volume.position));
     let wanted = declared.iter().map(|(key, volume)| (key, Some(volume.size), volume.position));
@@ -287,6 +292,8 @@ pub(super) fn misfit_of_volumes(Holding { data, contents, .. }: &Holding<'_>, co
         ));
     }
 
+    // A provider at which the replica began with only its image's volumes has already kept volumes while the workload
+    // declared none.
     if declared.is_empty() && !data.began_in_image && !is_listed {
         let why = "its provider runs an earlier version of Tombolo, which deletes a workload's volumes when none of \
              them is mounted. Keep at least one mount, or ask the provider to upgrade Tombolo";

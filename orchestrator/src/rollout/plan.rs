@@ -28,7 +28,7 @@ use crate::{
         },
         set::ReplicaSet,
         state::Replica,
-        updates::next_version::{Claim, Fate},
+        updates::next_version::{DataClaim, Fate},
     },
 };
 
@@ -305,7 +305,7 @@ impl Rollout {
 
     /// Makes the new intent the current one. Returns the indexes of the new replicas that may claim idle data, each
     /// with what it may claim.
-    pub(crate) fn switch(self, cx: &mut Context<'_>, set: &mut ReplicaSet) -> BTreeMap<usize, Claim> {
+    pub(crate) fn switch(self, cx: &mut Context<'_>, set: &mut ReplicaSet) -> BTreeMap<usize, DataClaim> {
         let mut claims = BTreeMap::new();
         for (index, replica) in self.new.replicas.iter().enumerate() {
             let parting = self.parting_of_predecessor(index);
@@ -316,7 +316,7 @@ impl Rollout {
 
             let was_stopped =
                 set.intent().component(replica.component()).is_some_and(|component| component.replicas == 0);
-            let claim = if was_stopped || parting.is_some() { Claim::DataOrFiles } else { Claim::Data };
+            let claim = if was_stopped || parting.is_some() { DataClaim::DataOrFiles } else { DataClaim::Data };
             claims.insert(index, claim);
         }
 

@@ -1,4 +1,5 @@
-//! Checks the recorded steps of a story against its table.
+//! Checks the recorded steps of a story against its table. Tests and simulations use this to show that nodes really
+//! take the documented steps.
 
 use rear_proto::{Action, StepManager};
 

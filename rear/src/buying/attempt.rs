@@ -90,7 +90,7 @@ impl Attempt {
     }
 
     /// Returns whether the offer belongs to this node's own domain, and is free of charge.
-    pub(crate) const fn is_free_at_home(&self) -> bool {
+    pub(crate) const fn is_free_in_domain(&self) -> bool {
         self.is_of_domain() && !self.is_priced()
     }
 

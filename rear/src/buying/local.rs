@@ -44,7 +44,7 @@ impl Buyer {
         let found = if options.avoids(Site::Local) || was_too_small {
             Ok(None)
         } else {
-            self.claim(cx, capacity, request, wish, trace)
+            self.take_for_request(cx, capacity, request, wish, trace)
         };
 
         if let Ok(Some(allocation)) = found {
@@ -70,7 +70,7 @@ impl Buyer {
     ///
     /// # Errors
     /// If the request returns to kept data, and can't have it. No other node could help then.
-    fn claim(
+    fn take_for_request(
         &mut self,
         cx: &mut Context<'_>,
         capacity: &mut Capacity,

@@ -134,6 +134,7 @@ impl OperatorOrders {
         order.stage = Stage::Reserving(key);
         orders.insert(key, id);
 
+        // Unlike a workload, the operator's order brings no maximum price of its own.
         let ceiling = sellers.ceiling(&attempt, None);
         let plan = Box::new(OrderPlan {
             key,

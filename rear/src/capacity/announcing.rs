@@ -125,7 +125,7 @@ impl Capacity {
     /// Tells Discovery the current state of a flavour, which Discovery shows to other nodes.
     pub(super) fn announce(&mut self, cx: &mut Context<'_>, id: FlavourId, epoch: Epoch) {
         // Whatever changes an offer may also change the limits of running workloads, and which guests have to leave.
-        self.is_room_stale = true;
+        self.are_limits_stale = true;
         self.terms.request_review();
         self.offers.set_epoch(&id, epoch);
 

@@ -1,4 +1,5 @@
-//! The party that asks for capacity of this node.
+//! The party that asks for capacity of this node. Sales and this node's own use are granted by the same code, which
+//! tells them apart by this type.
 
 use kernel::{AllocationId, DomainKey, Key, NodeId, Resources};
 use manager_messages::{Customer, Holder};

@@ -87,7 +87,7 @@ impl Capacity {
         if let Some(customer) = visited.and_then(|data| data.custody.customer.clone()) {
             allocation.custody.customer = Some(customer);
         }
-        allocation.promise(self.promise);
+        allocation.apply_retention(self.retention);
 
         if let Consumer::Remote { name, .. } = consumer {
             cx.emit(Effect::Contract(ToContract::DataAt { name, allocation: Some(id) }));

@@ -238,6 +238,7 @@ impl Queue {
         terms: &Terms,
         mut offered: Flavour,
     ) -> Flavour {
+        // The offer shows the room for an owner that has no standby order.
         let available = self.room_for(offers, allocations, terms, &offered, None, None);
         let mut shown = LendingTerms::default();
         shown.notice = terms.notice_of(&offered);
@@ -253,6 +254,7 @@ impl Queue {
         let guests = allocations.parts_of(&offered.id).filter_map(|part| part.guest);
         shown.youngest = guests.map(|guest| guest.since).max();
         if shown.youngest.is_some() {
+            // The room that is kept ahead of an owner without a standby order isn't preemptible.
             let kept = self.ahead(offered.id, None, None);
             shown.preemptible = allocations.without_guests(&offered).saturating_sub(&kept).saturating_sub(&available);
         }

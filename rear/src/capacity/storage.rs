@@ -50,9 +50,10 @@ struct Writer {
     has_asked: bool,
 }
 
-/// The party that kept data counts for. A partner is one party, whichever supernode has ordered.
+/// The party that kept data counts for. Once there is too much kept data, only the parties that keep at least an equal
+/// part are refused, so that one customer's data can't lock out all the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Keeper {
+enum DataOwner {
     Partner(DomainKey),
     Node(NodeId),
     Unknown,
@@ -83,18 +84,18 @@ impl Storage {
         consumer: Consumer<'_>,
         kept: Option<&Allocation>,
     ) -> Result<Quantity, Refusal> {
-        let (keeper, share) = match consumer {
+        let (data_owner, share) = match consumer {
             Consumer::Remote { customer: Customer::Partner(share), .. } => {
-                (Keeper::Partner(share.partner), Some(share))
+                (DataOwner::Partner(share.partner), Some(share))
             }
-            Consumer::Remote { buyer, .. } => (Keeper::Node(buyer), None),
-            Consumer::Local { .. } => (Keeper::Node(offers.me()), None),
+            Consumer::Remote { buyer, .. } => (DataOwner::Node(buyer), None),
+            Consumer::Local { .. } => (DataOwner::Node(offers.me()), None),
         };
         match kept {
             // A returning customer always gets the storage that it had before, whatever has been sold since.
             Some(kept) if is_assured(kept, wanted) => return Ok(offered.available.storage.max(wanted)),
             Some(_) => {}
-            None => self.check_kept(offers, allocations, &offered.id, wanted, keeper)?,
+            None => self.check_kept(offers, allocations, &offered.id, wanted, data_owner)?,
         }
 
         // The order takes the place of the kept data, so the data must not count against the order.
@@ -132,17 +133,18 @@ impl Storage {
         allocations: &Allocations,
         flavour: &FlavourId,
         wanted: Quantity,
-        keeper: Keeper,
+        data_owner: DataOwner,
     ) -> Result<(), Refusal> {
         let me = offers.me();
-        let counts = allocations.kept().map(|data| (Keeper::of(me, data), 1));
-        let sizes = allocations.kept_of(flavour).map(|data| (Keeper::of(me, data), data.resources.storage.to_units()));
+        let counts = allocations.kept().map(|data| (DataOwner::of(me, data), 1));
+        let sizes =
+            allocations.kept_of(flavour).map(|data| (DataOwner::of(me, data), data.resources.storage.to_units()));
 
-        let refused = if keeps_too_many(allocations) && keeper.has_equal_part(MAX_KEPT, counts) {
+        let refused = if keeps_too_many(allocations) && data_owner.has_equal_part(MAX_KEPT, counts) {
             "workloads"
         } else if !wanted.is_zero()
             && let Some(limit) = self.exceeded_part(offers, allocations, flavour)
-            && keeper.has_equal_part(limit, sizes)
+            && data_owner.has_equal_part(limit, sizes)
         {
             "volumes"
         } else {
@@ -214,7 +216,9 @@ impl Storage {
     }
 }
 
-impl Keeper {
+impl DataOwner {
+    /// Returns the party whose part of the kept data an allocation counts towards. A partner is one party, whichever
+    /// of its supernodes has ordered, so it gets no larger part by having more of them.
     fn of(me: NodeId, allocation: &Allocation) -> Self {
         if let Some(share) = allocation.share() {
             Self::Partner(share.partner)
@@ -227,12 +231,12 @@ impl Keeper {
         }
     }
 
-    /// Returns whether this keeper has at least the part of `limit` that it would get if all keepers shared it equally.
+    /// Returns whether this party has at least the part of `limit` that it would get if all parties shared it equally.
     /// `amounts` has an entry for each kept allocation.
     fn has_equal_part(self, limit: u64, amounts: impl Iterator<Item = (Self, u64)>) -> bool {
         let mut sums = BTreeMap::<Self, u64>::new();
-        for (keeper, amount) in amounts.filter(|(_, amount)| *amount > 0) {
-            let sum = sums.entry(keeper).or_default();
+        for (data_owner, amount) in amounts.filter(|(_, amount)| *amount > 0) {
+            let sum = sums.entry(data_owner).or_default();
             *sum = sum.saturating_add(amount);
         }
         sums.get(&self).is_some_and(|own| *own >= limit / sums.len() as u64)

@@ -51,7 +51,7 @@ impl Capacity {
             self.update(cx, &id, |allocation| allocation.custody.customer = Some(Customer::Partner(share.clone())));
             // The partner may have had no storage limit until now.
             self.storage.open_budget(&self.allocations, id);
-            self.is_room_stale = true;
+            self.are_limits_stale = true;
         }
     }
 
@@ -67,7 +67,7 @@ impl Capacity {
         let before = self.allocations.unreserved(allocation);
         self.allocations.note_written(id, bytes);
         self.storage.note_writer(id, bytes);
-        self.is_room_stale = true;
+        self.are_limits_stale = true;
 
         // The offer only changes if the bytes beyond the reserved storage do.
         let after = self.allocations.get(&id).map(|writer| self.allocations.unreserved(writer));
@@ -86,14 +86,14 @@ impl Capacity {
 
     pub(crate) fn note_disk_use(&mut self, id: &AllocationId, used: DiskUse) {
         if self.storage.note_disk_use(id, used) {
-            self.is_room_stale = true;
+            self.are_limits_stale = true;
         }
     }
 
     pub(crate) fn note_burstable(&mut self, id: AllocationId) {
         let Some(allocation) = self.allocations.get(&id) else { return };
         if self.burstable.add(allocation) {
-            self.is_room_stale = true;
+            self.are_limits_stale = true;
         }
     }
 
@@ -109,8 +109,8 @@ impl Capacity {
     }
 
     /// Tells the Virtual Fabric the limits that have changed.
-    pub(crate) fn report_room(&mut self, cx: &mut Context<'_>) {
-        if std::mem::take(&mut self.is_room_stale) {
+    pub(crate) fn report_limits(&mut self, cx: &mut Context<'_>) {
+        if std::mem::take(&mut self.are_limits_stale) {
             self.storage.report_budgets(cx, &self.allocations);
             self.burstable.report(cx, &self.offers, &self.allocations);
             self.storage.report_room(cx, &self.offers, &self.allocations);

@@ -7,7 +7,7 @@ use rear_proto::data::Deletion;
 
 use super::{Custodian, delete_data};
 use crate::{
-    allocation::{Allocation, Expiry, KeptData, Promise, Role, Status},
+    allocation::{Allocation, Expiry, KeptData, RetentionTerms, Role, Status},
     capacity::Capacity,
     messages::{Context, Effect},
 };
@@ -56,7 +56,7 @@ impl Custodian {
     pub(crate) fn resume(&mut self, cx: &mut Context<'_>, capacity: &mut Capacity, stored: &Allocation) {
         let id = stored.id;
         let is_restored = self.config.restore.is_some_and(|restore| stored.custody.restore != Some(restore));
-        capacity.update(cx, &id, |allocation| allocation.promise(Promise::of(&self.config)));
+        capacity.update(cx, &id, |allocation| allocation.apply_retention(RetentionTerms::of(&self.config)));
         if is_restored {
             restart_time(cx, capacity, id);
         }

@@ -30,6 +30,7 @@ pub struct Eviction {
     subject: Subject,
 }
 
+/// How the evicted workload is recognised when it comes back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 enum Subject {
     /// The workload whose orders carry this id.

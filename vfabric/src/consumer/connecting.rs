@@ -104,6 +104,7 @@ impl Consumer {
         let waiting = peering.attempt.pending;
         if waiting.is_some() {
             cx.requests.forget(waiting);
+            // A timeout doesn't show that the provider has forgotten the contract (`contract_is_unknown`).
             self.peering_failed(cx, contract, Code::Timeout.into(), false);
         } else {
             self.request(cx, contract);

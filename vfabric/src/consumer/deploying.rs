@@ -67,7 +67,7 @@ impl Consumer {
             let old_place = replica.on;
             let old_name = replica.workload.name.clone();
             self.start_stopping(cx, provider, request, old_place, old_name, Keep::Wanted);
-            self.release_orchestrator(request);
+            self.skip_stop_report(request);
         }
 
         if self.replicas.named(on, &workload.name).is_some() {
@@ -424,6 +424,7 @@ impl Consumer {
     pub(crate) fn handle_instance_end(&mut self, cx: &mut Context<'_>, provider: &mut Provider, instance: &Instance) {
         let on = Placement::Local(instance.allocation);
         for request in self.stopping_with_name(on, &instance.workload) {
+            // The instance has ended on this very node, which confirms the stop.
             self.report_stopped(cx, request, true);
         }
         if let Some(request) = self.replicas.named(on, &instance.workload)
@@ -439,6 +440,7 @@ impl Consumer {
             self.drop_replica(cx, request);
         }
         for request in self.stopping_under(contract) {
+            // The stop stays unconfirmed, because the contract has ended before the provider's response.
             self.report_stopped(cx, request, false);
         }
     }

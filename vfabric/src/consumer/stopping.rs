@@ -169,7 +169,7 @@ impl Consumer {
     }
 
     /// Notes that the orchestrator does not wait for this replica to stop.
-    pub(crate) fn release_orchestrator(&mut self, request: RequestId) {
+    pub(crate) fn skip_stop_report(&mut self, request: RequestId) {
         if let Some(replica) = self.stopping_replicas.get_mut(&request) {
             replica.reported = true;
         }
@@ -186,6 +186,7 @@ impl Consumer {
         let instance = Instance { allocation, workload: replica.workload.clone() };
         let is_stopping = provider.stop_here(cx, &instance, replica.keep);
         if !is_stopping {
+            // Nothing is left to stop on this node, so the stop counts as confirmed.
             self.report_stopped(cx, request, true);
         } else if cx.now < replica.until {
             cx.timers.set(Timer::RetryUndeploy(request), replica.until);
@@ -200,6 +201,7 @@ impl Consumer {
         }
         cx.requests.forget(replica.attempt.pending.take());
         if !self.peerings.contains_key(&contract) {
+            // Without a peering, the provider can't be told, so the stop stays unconfirmed.
             return self.report_stopped(cx, request, false);
         }
 

@@ -94,7 +94,7 @@ kernel::rebase!(ClearingState: since);
 
 /// The state of a *held* worker: one that has been told to start no further task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Hold {
+pub(crate) enum WorkerHold {
     /// The worker may still be running a task.
     Finishing,
     /// The worker has no running task, and its customer has fetched the results or is away.
@@ -124,7 +124,7 @@ pub(crate) struct HostedWorkload {
     /// second order, to remove them.
     pub(crate) drops_containers: bool,
     pub(crate) data: HostedData,
-    pub(crate) hold: Option<Hold>,
+    pub(crate) hold: Option<WorkerHold>,
     /// Whether the customer has yet to confirm the latest status.
     pub(crate) unconfirmed: bool,
     /// The tries to report the latest status to the customer.
@@ -248,7 +248,7 @@ impl HostedWorkload {
 
     /// Returns whether the workload is a held worker that has finished its task.
     pub(crate) fn is_idle(&self) -> bool {
-        self.hold == Some(Hold::Idle)
+        self.hold == Some(WorkerHold::Idle)
     }
 
     /// Returns whether the workload must not be started a second time.

@@ -95,6 +95,7 @@ impl Provider {
         let mut hosted = HostedWorkload::new(workload);
         hosted.request = Some(request);
         hosted_allocation.workloads.insert(instance.workload.clone(), hosted);
+        // The replica is this node's own, so it doesn't run for another domain (`abroad`).
         self.start_instance(cx, instance.clone(), options, within, false);
         Ok(true)
     }

@@ -8,7 +8,7 @@ use kernel::AllocationId;
 use manager_messages::{Purpose, ToRear};
 use rear_proto::workload::Status;
 
-use super::{Provider, allocation::Hold};
+use super::{Provider, allocation::WorkerHold};
 use crate::{
     context::Context,
     messages::{Effect, Instance, RuntimeCommand},
@@ -75,7 +75,7 @@ impl Provider {
 
             let instance = Instance { allocation: id, workload: name.clone() };
             if must_hold {
-                hosted.hold = Some(Hold::Finishing);
+                hosted.hold = Some(WorkerHold::Finishing);
                 cx.emit(Effect::Runtime(RuntimeCommand::Hold { instance, key, grace }));
             } else {
                 hosted.hold = None;
@@ -87,8 +87,8 @@ impl Provider {
     /// Handles the runtime's report that a held worker has finished its task.
     pub(crate) fn worker_held(&mut self, cx: &mut Context<'_>, replicas: &mut Replicas, instance: &Instance) {
         let Some(hosted) = self.hosted(instance) else { return };
-        if hosted.hold == Some(Hold::Finishing) {
-            hosted.hold = Some(Hold::Idle);
+        if hosted.hold == Some(WorkerHold::Finishing) {
+            hosted.hold = Some(WorkerHold::Idle);
             self.continue_making_room(cx, replicas, instance.allocation);
         }
     }

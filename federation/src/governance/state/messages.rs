@@ -154,6 +154,7 @@ impl GovernanceState {
         }
 
         if let Some(id) = self.oldest_ended() {
+            // The federation only makes room, so it doesn't count as deleted by its initiator.
             self.drop_ended(now, &id, false, changed);
             return Ok(());
         }

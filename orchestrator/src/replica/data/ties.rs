@@ -33,7 +33,7 @@ use crate::{
         placer::Placer,
         reasons::{DATA_GONE, EMPTY_START, Why},
         set::ReplicaSet,
-        state::{NOWHERE, Provider, RESULT_RETRIES, Replica, ReplicaData, Run, State, Trouble, Volumes},
+        state::{Provider, RESULT_RETRIES, Replica, ReplicaData, Run, State, Trouble, UNKNOWN_PLACE, Volumes},
     },
     view::{Obstacle, Phase, Tie},
 };
@@ -168,10 +168,14 @@ impl Replica {
     /// Records how long the provider keeps the replica's data. `terms` are those of another node: for data on this
     /// node, the configuration applies.
     fn note_terms(&mut self, cx: &mut Context<'_>, terms: Option<DataTerms>) {
-        let Some(data) = self.data.as_mut().filter(|data| data.place != NOWHERE) else { return };
+        // The replica couldn't return to data whose place an earlier version didn't store. `kept_for` therefore stays
+        // zero, as if the data ended with the contract.
+        let Some(data) = self.data.as_mut().filter(|data| data.place != UNKNOWN_PLACE) else { return };
         let (kept_for, becomes_overdue) = match (data.place, terms) {
             (DataPlace::Local(_), _) => (cx.config.keep_data, cx.config.becomes_overdue),
             (DataPlace::Remote(_), Some(terms)) => (terms.kept_for, terms.becomes_overdue),
+            // The provider runs an earlier version, or keeps no data. The terms known so far stay, which for a new
+            // place means that nothing is kept.
             (DataPlace::Remote(_), None) => return,
         };
 
@@ -301,6 +305,8 @@ impl ReplicaSet {
                 replica.course.is_preempted = true;
             }
         } else if let Some(place) = place {
+            // A search only finds offers with the runtimes that the workload needs. A contract that the user has named
+            // proves no such thing.
             let is_in_engine = self.contract.is_none() && replica.workload.needs_compose();
             replica.data = Some(ReplicaData { is_in_engine, ..ReplicaData::new(place, node, Span::ZERO) });
         }
@@ -318,6 +324,7 @@ impl ReplicaSet {
     pub(in crate::replica) fn note_lapse(&mut self, index: usize) {
         let may_fail_over = self.replicas.away(&self.intent, index) == Span::ZERO;
         let replica = &mut self.replicas[index];
+        // An outdated provider ignores the rules for data, so it has kept no files to return to.
         let keeps_files = replica.policy.data.keeps_files() && replica.provider != Provider::Outdated;
         let is_worth_returning = replica.has_volumes() || (keeps_files && !may_fail_over);
 
@@ -367,6 +374,7 @@ impl Placer {
         }
 
         set.release(cx, index);
+        // The data is gone if the provider has stated terms without it, or had never promised to keep it.
         if terms.is_some() || data.kept_for == Span::ZERO {
             self.lose_data(cx, set, index);
             return true;
@@ -411,7 +419,7 @@ impl Placer {
         set.reasons.explain(set.about(index, &why));
 
         // The provider may yet be restored with its data, so keep searching if there is a place to search for.
-        if place == NOWHERE {
+        if place == UNKNOWN_PLACE {
             set.rest(cx, index);
         } else {
             set.search_later(cx, index);

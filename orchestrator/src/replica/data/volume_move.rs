@@ -171,6 +171,7 @@ impl Source {
         // Others may have written to the volumes while the access was closed, so the final copy must be repeated.
         self.progress = self.progress.min(Copied::Most);
         visits.close(cx, set, self.access());
+        // A copy only reads its source, so the access doesn't ask to write.
         match visits.open(cx, set, self.access(), self.place.into(), false) {
             Ok(()) => earlier_failure,
             Err(refusal) => Some(refusal),
@@ -269,6 +270,7 @@ impl Part {
             self.order = Some((request, None));
             self.cluster = None;
             self.sizes = next.component(&self.heir).map(VolumeSizes::new).unwrap_or_default();
+            // The target `may_be_here`, so this node is tried first.
             self.request_target(cx, next, request, true);
         }
     }
@@ -546,6 +548,7 @@ impl Part {
             user: cx.line.shares.node_user.or(next.user),
             prefers_firm: true,
             workload: Some(workload_key(next, &self.heir)),
+            // The target must not inherit earlier data with this label, because the copy would overwrite it.
             data_label: data_label(next, &self.name, false),
             stands_by: true,
             together: if chooses_home { Some(Together::default()) } else { None },

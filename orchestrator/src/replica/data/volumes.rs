@@ -142,6 +142,7 @@ impl ReplicaSet {
         // New amounts alone are not worth writing the row.
         let volumes_before = old.existing().map(|(key, volume)| (key, volume.is_missing));
         let volumes_after = new.existing().map(|(key, volume)| (key, volume.is_missing));
+        // The first list is stored in any case, since it shows that the provider can copy volumes.
         if volumes_before.ne(volumes_after) || !old.is_reported {
             cx.is_dirty = true;
         }

@@ -74,6 +74,7 @@ impl Placer {
             CapacityState::Open(place) => {
                 for index in 0..set.replicas.len() {
                     match set[index].state {
+                        // The place is `fresh`, unless the replica is reclaiming it after a restart.
                         State::LookingUp { request } => self.place(cx, set, index, request, place.clone(), true),
                         State::Reclaiming { request, .. } => self.place(cx, set, index, request, place.clone(), false),
                         _ => {}

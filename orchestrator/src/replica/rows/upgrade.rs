@@ -9,14 +9,14 @@ use crate::{
     replica::{
         data::keep::Stop,
         set::ReplicaSet,
-        state::{NOWHERE, Replica, ReplicaData, Volumes},
+        state::{Replica, ReplicaData, UNKNOWN_PLACE, Volumes},
     },
 };
 
 impl Replica {
     /// Takes the place of the replica's data from REAR, if the row didn't have it.
     pub(crate) fn learn_place(&mut self, cx: &mut Context<'_>, place: DataPlace) {
-        if let Some(data) = self.data.as_mut().filter(|data| data.place == NOWHERE) {
+        if let Some(data) = self.data.as_mut().filter(|data| data.place == UNKNOWN_PLACE) {
             data.place = place;
             cx.is_dirty = true;
         }
@@ -69,7 +69,7 @@ impl ReplicaSet {
                     StepNode::Node(node) if usize::from(step.replica) == index && node != cx.me => Some(node),
                     StepNode::Node(_) | StepNode::Behind(_) => None,
                 });
-                ReplicaData::new(NOWHERE, provider.unwrap_or(cx.me), Span::ZERO)
+                ReplicaData::new(UNKNOWN_PLACE, provider.unwrap_or(cx.me), Span::ZERO)
             }
         };
 

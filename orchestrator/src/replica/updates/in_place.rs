@@ -75,6 +75,7 @@ impl ReplicaSet {
     pub(crate) fn stays_in_place(&self, index: usize) -> bool {
         let replica = &self.replicas[index];
 
+        // The new version has taken over the volumes `in_place`, so the stricter rule for retries applies.
         replica.is_changing && self.is_live() && replica.policy.retries_update(true)
     }
 

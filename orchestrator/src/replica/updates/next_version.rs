@@ -39,7 +39,7 @@ pub(crate) enum Fate {
 
 /// What a new replica takes over from an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Claim {
+pub(crate) enum DataClaim {
     /// The volumes, or the account.
     Data,
     /// The volumes or the account if there are any, and otherwise the files of the stopped containers.
@@ -196,7 +196,12 @@ impl ReplicaSet {
 impl Placer {
     /// Requests capacity for the replicas that an update has added or replaced. `claims` says which idle data each of
     /// them may take over.
-    pub(crate) fn start_new(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, claims: &BTreeMap<usize, Claim>) {
+    pub(crate) fn start_new(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        claims: &BTreeMap<usize, DataClaim>,
+    ) {
         self.queue.forget_need();
         self.wait_anew(set, cx.now);
 
@@ -205,7 +210,7 @@ impl Placer {
             if set[index].is_new() {
                 set.custody.claim(cx, DataKind::Volumes, index, &mut set.replicas, &mut set.releases);
                 set[index].course.is_returning = set.releases.awaits_stop(index, &set[index]);
-                if claim == Claim::DataOrFiles {
+                if claim == DataClaim::DataOrFiles {
                     set.custody.claim(cx, DataKind::Files, index, &mut set.replicas, &mut set.releases);
                 }
             }

@@ -159,6 +159,7 @@ impl ReplicaSet {
     /// concern the replicas that ran before the update.
     pub(in crate::replica) fn is_trial(&self, index: usize) -> bool {
         let replica = &self.replicas[index];
+        // The stricter rule for a version that has taken over volumes `in_place` doesn't apply here.
         let may_repeat = self.is_live() && replica.policy.retries_update(false);
         may_repeat && (replica.is_trial || self.old_copies.serves_for(index))
     }

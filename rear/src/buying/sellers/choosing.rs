@@ -91,13 +91,13 @@ impl Sellers {
 
         // A guest can lose its work, so room that is free of charge in this node's own domain comes first.
         if search.data.is_none() && attempts.iter().any(|attempt| attempt.has_notice || attempt.packing.matters()) {
-            attempts.sort_by_key(|attempt| (!attempt.is_free_at_home(), attempt.packing));
+            attempts.sort_by_key(|attempt| (!attempt.is_free_in_domain(), attempt.packing));
 
             // The index may not have all of the domain's offers, so anything less than ideal waits for the first
             // discovery.
             let will_discover = search.rounds == 0 && self.config.rounds > 0;
             if self.knows_own_offers && will_discover {
-                attempts.retain(|attempt| attempt.is_free_at_home() && !attempt.packing.matters());
+                attempts.retain(|attempt| attempt.is_free_in_domain() && !attempt.packing.matters());
             }
         }
 

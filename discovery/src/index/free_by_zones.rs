@@ -1,4 +1,7 @@
 //! Free capacity in the domain's zones: one sum for all offers that are in the same set of zones.
+//!
+//! The sums protect guarantees. `offers/zones.rs` works out from them how much a partner can have without taking what
+//! is guaranteed to other partners.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,9 +14,9 @@ use rear_proto::{
 use super::Aliases;
 use crate::lending;
 
-/// The free capacity for each set of zones that offers are in. This has nothing to do with the pools that domains form.
+/// The free capacity for each set of zones that offers are in.
 #[derive(Debug, Default)]
-pub(crate) struct Pools(BTreeMap<BTreeSet<ZoneId>, Sum>);
+pub(crate) struct FreeByZones(BTreeMap<BTreeSet<ZoneId>, Sum>);
 
 #[derive(Debug, Default)]
 struct Sum {
@@ -33,7 +36,7 @@ fn counts(flavour: &Flavour, aliases: &Aliases) -> bool {
     !aliases.zoned.is_empty() && flavour.provider.node == flavour.owner
 }
 
-impl Pools {
+impl FreeByZones {
     pub(super) fn add(&mut self, flavour: &Flavour, aliases: &Aliases) {
         if !counts(flavour, aliases) {
             return;
