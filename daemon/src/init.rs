@@ -188,6 +188,10 @@ fn begin(
     config.transport.map_ports = config.role == Role::Supernode || matches!(domain, Domain::Found(_));
     let Programs { runtimes, containers, gpus } = programs;
     config.runtime.containers = containers;
+    // A cluster's operators decide what its pods may reach, so only a single machine starts out as open as Docker is.
+    if containers != ContainerEngine::Kubernetes {
+        config.runtime.own_reach = vec![orchestrator::intent::PERMITTED_HOSTS.to_owned()];
+    }
     let (of_cluster, here): (Vec<_>, Vec<_>) =
         runtimes.iter().cloned().partition(|runtime| containers == ContainerEngine::Kubernetes && runtime == RUNTIME);
     if offer && !here.is_empty() {

@@ -183,6 +183,7 @@ impl RunningNode {
             let runtime = &config.runtime;
             let policy = Policy {
                 reach: runtime.reach.clone(),
+                own_reach: runtime.own_reach.clone(),
                 scratch: runtime.scratch,
                 registries: runtime.registries.clone(),
                 shared_images: runtime.shared_images.clone(),

@@ -36,7 +36,7 @@ use vfabric::{
 
 pub use self::pod::Policy;
 use self::{
-    pod::{NODE_VARIABLE, limits, permitted_hosts},
+    pod::{NODE_VARIABLE, limits},
     start_log::StartLine,
 };
 use crate::cluster::Places;
@@ -147,7 +147,7 @@ impl WorkloadExecutor {
         match workload.program().clone() {
             Program::Component { digest, mounts } => {
                 workload.env.insert(NODE_VARIABLE.to_owned(), host_name);
-                let spec = self.spec(&instance, workload, within, digest);
+                let spec = self.spec(&instance, workload, within, digest, abroad);
                 self.start_with(instance, Some(digest), async move |backends| {
                     backends.start(Start::Component { spec, mounts }).await?;
                     line.write(line.owner().await.as_deref());
@@ -353,10 +353,11 @@ impl WorkloadExecutor {
         workload: Deployment,
         within: Resources,
         digest: kernel::Digest,
+        abroad: bool,
     ) -> runtime::Spec {
         let limits = limits(&workload, within);
         let Deployment { resources, ports, args, env, restart, reach, .. } = workload;
-        let network = permitted_hosts(&reach, &self.policy.reach);
+        let network = self.policy.hosts(&reach, abroad);
         runtime::Spec {
             id: instance.to_string(),
             component: digest,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kernel::{Quantity, Resources, Span};
-use orchestrator::intent::LocalBuild;
+use orchestrator::intent::{LocalBuild, NO_HOSTS, PERMITTED_HOSTS};
 use rear_proto::{
     Refusal, gpu,
     library::Reference,
@@ -21,6 +21,8 @@ pub(crate) const NODE_VARIABLE: &str = "TOMBOLO_NODE";
 pub struct Policy {
     /// Hosts to which workloads may send requests, if they ask for them; none by default.
     pub reach: Vec<String>,
+    /// Further hosts for the workloads of this domain, which needn't ask for them.
+    pub own_reach: Vec<String>,
     /// Whether workloads may have a scratch directory.
     pub scratch: bool,
     /// Registries from which this node gets container images of other domains.
@@ -31,12 +33,25 @@ pub struct Policy {
     pub oci_runtime: Option<String>,
 }
 
+impl Policy {
+    /// Returns the hosts that a workload gets; `abroad` if it belongs to another domain.
+    pub(crate) fn hosts(&self, requested: &[String], abroad: bool) -> Vec<String> {
+        if abroad {
+            return permitted_hosts(requested, &self.reach);
+        }
+        if requested.is_empty() {
+            return permitted_hosts(&[PERMITTED_HOSTS.to_owned()], &self.own_reach);
+        }
+        permitted_hosts(requested, &[self.reach.as_slice(), &self.own_reach].concat())
+    }
+}
+
 /// Returns the hosts that a workload requests and this node permits: `example.org` and `example.org:80` have one port in
 /// common. This node's `*` permits only the ports of the web.
-pub(crate) fn permitted_hosts(requested: &[String], permitted: &[String]) -> Vec<String> {
+fn permitted_hosts(requested: &[String], permitted: &[String]) -> Vec<String> {
     let expanded =
         permitted.iter().flat_map(|own| if own.trim() == "*" { vec!["*:80", "*:443"] } else { vec![own.as_str()] });
-    let requested = requested.iter().filter(|entry| *entry != orchestrator::intent::NO_HOSTS);
+    let requested = requested.iter().filter(|entry| *entry != NO_HOSTS);
     let pairs = requested.flat_map(|requested| expanded.clone().map(move |own| (own, requested)));
     pairs.filter_map(|(own, requested)| runtime::common_hosts(own, requested)).collect()
 }
@@ -97,7 +112,7 @@ pub(crate) fn pod(
             container.image = format!("sha256:{}", build.id);
         }
     }
-    let reach = permitted_hosts(&reach, &policy.reach);
+    let reach = policy.hosts(&reach, abroad);
     if let Some(entry) = reach.iter().find(|entry| !is_host_name(entry)) {
         return Err(format!(
             "containers can only reach hosts by name, and '{entry}' in 'reach' is not a host name: replace \
@@ -190,12 +205,25 @@ mod tests {
         let hosts = |requested: &str, permitted: &[&str]| {
             permitted_hosts(&[requested.to_owned()], &permitted.iter().map(|&own| own.to_owned()).collect::<Vec<_>>())
         };
-        let all = hosts(orchestrator::intent::PERMITTED_HOSTS, &["a.test", "*.b.test:443", "192.0.2.1", "*"]);
+        let all = hosts(PERMITTED_HOSTS, &["a.test", "*.b.test:443", "192.0.2.1", "*"]);
         assert_eq!(all, ["a.test", "*.b.test:443", "*:80", "*:443"]);
         assert!(all.iter().all(|entry| is_host_name(entry)));
         assert!(hosts("mail.test:25", &["*"]).is_empty());
         assert!(hosts("192.0.2.1", &["*:*"]).is_empty());
         assert_eq!(hosts("git.test:22", &["*:*"]), ["git.test:22"]);
+    }
+
+    #[test]
+    fn only_own_workloads_get_the_hosts_of_own_reach_and_need_not_ask() {
+        let lending = Policy { reach: vec!["lent.test".to_owned()], ..Policy::default() };
+        let open = Policy { own_reach: vec![PERMITTED_HOSTS.to_owned()], ..lending.clone() };
+        assert_eq!(open.hosts(&[], false), ["*"]);
+        assert_eq!(open.hosts(&["git.test:22".to_owned()], false), ["git.test:22"]);
+        assert!(open.hosts(&[NO_HOSTS.to_owned()], false).is_empty());
+
+        assert!(open.hosts(&[], true).is_empty());
+        assert_eq!(open.hosts(&[PERMITTED_HOSTS.to_owned()], true), ["lent.test"]);
+        assert!(lending.hosts(&[], false).is_empty());
     }
 
     #[test]

@@ -21,7 +21,7 @@ pub(crate) fn reach<'a>(service: &Field<'a>, top: &Field<'a>) -> Vec<String> {
         return vec![NO_HOSTS.to_owned()];
     }
     let Some(field) = setting(&[service, top], "reach") else {
-        top.note("containers can only reach internet hosts that their provider allows (none by default)");
+        top.note("on a borrowed machine, containers can only reach the internet hosts that its owner allows");
         return vec![PERMITTED_HOSTS.to_owned()];
     };
     let entries = if field.is_list() { field.items() } else { vec![field] };

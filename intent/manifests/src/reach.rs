@@ -14,8 +14,8 @@ pub(crate) fn read(template: &Template, has_gpus: bool) -> Vec<String> {
         // Nearly all of these download a model, and would fail only after their large image has arrived.
         if has_gpus {
             template.at.note(
-                "the pod can download only from hosts that its provider permits in runtime.reach (none by default); \
-                 blocked hosts are listed in the pod's log",
+                "on a borrowed machine, the pod can download only from hosts that its provider permits in runtime.reach \
+                 (none by default); blocked hosts are listed in the pod's log",
             );
         }
         return vec![PERMITTED_HOSTS.to_owned()];

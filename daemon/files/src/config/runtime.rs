@@ -30,6 +30,10 @@ kernel::settings! {
         /// Each entry is "host", "host:port" or a pattern such as "*.hf.co". The entry "*" allows ports 80 and 443 on
         /// any host name that resolves to a public address. None by default.
         pub reach: Vec<String>,
+        /// Further hosts that only workloads of your own domain may connect to, written as in `reach`. A workload that
+        /// names no hosts gets all of them. None unless you set it, but `tombolo init` writes `["*:*"]`, which is the
+        /// whole internet, into new configurations outside of Kubernetes.
+        pub own_reach: Vec<String>,
         /// Whether a WebAssembly component that requests storage gets an empty directory of its own for temporary
         /// files.
         pub scratch: bool,
@@ -155,6 +159,7 @@ impl Default for Runtime {
             compile_memory_mib: 2048,
             compile_time: Span::secs(600),
             reach: Vec::new(),
+            own_reach: Vec::new(),
             scratch: false,
             registries: registries.map(str::to_owned).into(),
             shared_images: Vec::new(),

@@ -116,7 +116,8 @@ pub(crate) struct RunArgs {
     /// The maximum price of each of the job's containers, such as 0.5EUR/h
     #[arg(long, value_name = "PRICE")]
     max_price: Option<Rate>,
-    /// Internet hosts that the tasks may connect to, if their provider permits it
+    /// Internet hosts that the tasks may connect to, if their provider permits it [default: none on a borrowed
+    /// machine, and those in `runtime.own-reach` on your own]
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     reach: Vec<String>,
     /// A container port to make reachable on this machine
