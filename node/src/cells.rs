@@ -317,8 +317,28 @@ pub(crate) fn state(state: &Condition, phase: &str) -> String {
     format!("{style}{}{style:#}", word.cell())
 }
 
+/// Returns whether an intent is a job that its user has stopped. The API calls such a job failed, because some of its
+/// tasks haven't succeeded, but people don't.
+pub(crate) fn is_stopped_job(intent: &Intent) -> bool {
+    intent.phase == Phase::Failed && intent.tasks.as_ref().is_some_and(|tasks| tasks.stopped)
+}
+
+/// Returns the phase of an intent, for people.
+pub(crate) fn phase(intent: &Intent) -> String {
+    if is_stopped_job(intent) { "Stopped".to_owned() } else { intent.phase.cell() }
+}
+
+/// Returns the state of an intent in its colour.
+pub(crate) fn intent_state(intent: &Intent) -> String {
+    let condition = if is_stopped_job(intent) { &Condition::Stopped } else { &intent.state };
+    state(condition, intent.phase.name())
+}
+
 /// Returns the sentence about the trouble of an intent, if it has any.
 pub(crate) fn problem(intent: &Intent) -> Option<String> {
+    if is_stopped_job(intent) {
+        return None;
+    }
     intent.problem.as_ref().or(intent.reason.as_ref()).map(|text| names::in_text(&text.cell()))
 }
 

@@ -16,6 +16,9 @@ pub struct Explanation {
     pub name: String,
     /// The intent's phase.
     pub phase: Phase,
+    /// Whether it is a job that its user has stopped; left out if not. Its `phase` is then `Failed`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopped: bool,
     /// The reason for the intent's phase, if there is one.
     pub reason: Option<String>,
     /// The error code if `reason` describes a refused request, such as `QuotaExceeded`; `null` otherwise.

@@ -41,5 +41,15 @@ pub fn of_intent(managers: &Managers, now: Time, id: &IntentId) -> Vec<IntentEve
         };
         IntentEvent { at: *at, kind: kind.into(), workload: replica.clone(), text, warning, count: *count }
     };
-    managers.orchestrator.events(id).map(shown).collect()
+    let events: Vec<&Event> = managers.orchestrator.events(id).collect();
+    let mut sentences: Vec<_> = events.iter().copied().map(shown).collect();
+
+    // The end of a stopped job has the kind `failed`, like its phase, but it is nothing to warn people about.
+    let is_stopped_job = view.tasks.as_ref().is_some_and(|tasks| tasks.is_stopped);
+    let end = events.iter().rposition(|event| matches!(event.change, Change::Failed(_)));
+    if is_stopped_job && let Some(end) = end {
+        sentences[end].text = format!("{} was stopped", view.name);
+        sentences[end].warning = false;
+    }
+    sentences
 }

@@ -28,6 +28,10 @@ pub(crate) async fn explain(global: &Global, id: &str) -> anyhow::Result<()> {
 
 fn lines(explanation: &Explanation, is_verbose: bool) -> Vec<String> {
     let Explanation { name, phase, reason, waited_s, remaining_s, position, workloads, .. } = explanation;
+    if explanation.stopped {
+        let name = name.cell();
+        return vec![format!("{HEADING}{name}{HEADING:#} was stopped: run `tombolo job retry {name}` to resume it")];
+    }
     let mut lines = vec![format!("{HEADING}{}{HEADING:#} is {}", name.cell(), phase.cell())];
     if let Some(waited) = waited_s.map(Span::secs) {
         lines.push(match remaining_s.map(Span::secs) {

@@ -122,7 +122,12 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     if intent.state == Condition::Waiting {
         warn_of_lost_access(global).await?;
     }
-    terminal::print_line(&format!("{HEADING}{}{HEADING:#} {} {}", intent.name.cell(), intent.id, intent.phase.cell()))?;
+    terminal::print_line(&format!(
+        "{HEADING}{}{HEADING:#} {} {}",
+        intent.name.cell(),
+        intent.id,
+        cells::phase(&intent)
+    ))?;
     if let Some(user) = intent.user {
         terminal::print_line(&format!("user: {user}"))?;
     }
@@ -143,6 +148,10 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     let services = services::of(&client, intent.id).await;
     for workload in &intent.workloads {
         let name = services::name_of(&services, workload).cell();
+        if cells::is_stopped_job(&intent) && workload.state == Condition::Failed {
+            terminal::print_line(&format!("{name}: {}", cells::intent_state(&intent)))?;
+            continue;
+        }
         let usage = usage.iter().flat_map(|usage| &usage.replicas).find(|replica| replica.workload == workload.name);
         terminal::print_line(&format!("{name}: {}", describe(workload, usage)))?;
         if let Some(names) = services::sharing(&services, &workload.workload) {

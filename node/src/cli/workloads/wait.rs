@@ -70,8 +70,12 @@ pub(crate) async fn wait(global: &Global, args: WaitArgs) -> anyhow::Result<()> 
             };
         }
         if has_ended {
-            let reason = intent.reason.as_ref().map(|reason| format!(": {}", names::in_text(&reason.cell())));
-            terminal::eprint_line(&format!("tombolo: {name} {BAD}{phase}{BAD:#}{}", reason.unwrap_or_default()));
+            if crate::cli::cells::is_stopped_job(&intent) {
+                terminal::eprint_line(&format!("tombolo: {name} was stopped"));
+            } else {
+                let reason = intent.reason.as_ref().map(|reason| format!(": {}", names::in_text(&reason.cell())));
+                terminal::eprint_line(&format!("tombolo: {name} {BAD}{phase}{BAD:#}{}", reason.unwrap_or_default()));
+            }
             let codes = intent.workloads.iter().filter_map(|workload| u8::try_from(workload.exit_code?).ok());
             return Err(codes
                 .filter(|code| *code != 0)

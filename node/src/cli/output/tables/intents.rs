@@ -8,7 +8,7 @@ use kernel::Time;
 
 use super::{NOTHING, Table, empty::EmptyTable};
 use crate::{
-    cells::{Cell, addresses, duration, places_of_kept, problem, short_id, silence, state, waiting},
+    cells::{Cell, addresses, duration, intent_state, phase, places_of_kept, problem, short_id, silence, waiting},
     cli::output::{job_state, port_address},
     terminal::Narrowing::{Cut, Hide},
 };
@@ -24,8 +24,8 @@ pub(crate) const INTENTS: Table<Intent> = Table {
         ("INTENT", |intent| short_id(&intent.id)),
         ("NAME", |intent| intent.name.cell()),
         ("USER", |intent| intent.user.map(|user| user.to_string()).cell()),
-        ("PHASE", |intent| intent.phase.cell()),
-        ("STATE", |intent| state(&intent.state, intent.phase.name())),
+        ("PHASE", phase),
+        ("STATE", intent_state),
         ("READY", ready),
         ("AGE", age),
         ("DETAILS", details),
@@ -42,7 +42,7 @@ pub(crate) const JOBS: Table<Intent> = Table {
     columns: &[
         ("NAME", |job| job.name.cell()),
         ("USER", |job| job.user.map(|user| user.to_string()).cell()),
-        ("PHASE", |job| job.phase.cell()),
+        ("PHASE", phase),
         ("TASKS", |job| job.tasks.as_ref().map(|tasks| tasks.count).cell()),
         ("AGE", age),
         ("ID", |job| short_id(&job.id)),
