@@ -4,7 +4,8 @@ use kernel::{Quantity, Span};
 
 /// Term of intents that set none.
 pub const DEFAULT_TERM: Span = Span::secs(3600);
-/// How long an intent waits for capacity before its first start, unless it sets `wait`.
+/// How long an intent waits for capacity before its first start, unless it sets `wait`. The orchestrator extends this
+/// if the providers are only busy.
 pub const DEFAULT_WAIT: Span = Span::secs(60);
 /// The same for an intent that consists of jobs, or has tasks: these have to take turns.
 pub const JOB_WAIT: Span = Span::secs(86_400);

@@ -8,6 +8,8 @@
 //! | used service | as its users do | as its users do | one lease |
 //! | capacity | a minute | 10 minutes | five leases, as a cluster waits for a machine |
 //!
+//! A server that would fit on a busy machine waits as long as a job, which only the orchestrator can tell.
+//!
 //! A replica that must not run twice never leaves. One with data waits five leases, and then only tries another path to its provider.
 //! Preemption is routine, so a container's own files are also worth [waiting for](Policy::stays_with_files) then.
 

@@ -8,6 +8,10 @@ fn waits(intent: &Value) -> bool {
     text(intent, "phase") == "Discovering" && text(intent, "reason").contains("Unavailable")
 }
 
+fn waits_for_a_day(intent: &Value) -> bool {
+    intent["queueDeadline"].as_u64() == intent["createdAt"].as_u64().map(|created| created + 86_400_000)
+}
+
 fn url(intent: &Value) -> String {
     intent["workloads"][0]["endpoints"][0]["url"].as_str().unwrap().to_owned()
 }
@@ -19,6 +23,7 @@ async fn an_intent_waits_for_the_room_that_another_gives_back() {
     running(&pair.consumer, &first).await;
     let second = submit(&pair.consumer, &page(&pair.sandbox, "second")).await;
     pair.consumer.follow(&second, waits).await.unwrap();
+    pair.consumer.follow(&second, waits_for_a_day).await.unwrap();
     pair.consumer.expect(&["delete", &first]).await.unwrap();
     running(&pair.consumer, &second).await;
     pair.audited().await;

@@ -58,6 +58,8 @@ pub struct Offer {
     pub round_trip_ms: Option<u32>,
     /// The most that this domain may use; `None` if only a supernode knows.
     pub limit: Option<Resources>,
+    /// How much of that limit the contracts that this node knows have taken.
+    pub used: Resources,
 }
 
 /// Why each provider can't take a workload, starting with the most promising.
@@ -88,6 +90,11 @@ enum Obstacle {
         /// Whether the limit of the loan may be the cause, rather than the provider's capacity.
         may_be_limit: bool,
     },
+    /// Other workloads of this domain have taken so much of its limit at the provider that the rest is too small.
+    LimitReached {
+        resource: Resource,
+        limit: Quantity,
+    },
     /// The provider is a lent machine of this domain, whose storage would not suffice even after a preemption.
     StorageInUse,
     /// The provider has paused lending or is outside its lending hours, as this sentence says.
@@ -106,7 +113,7 @@ impl Obstacle {
     /// Returns the obstacle's position in an explanation. The obstacles that tell the user most have the rank 0.
     const fn rank(&self) -> u8 {
         match self {
-            Self::Full { .. } | Self::StorageInUse | Self::Closed(_) => 0,
+            Self::Full { .. } | Self::LimitReached { .. } | Self::StorageInUse | Self::Closed(_) => 0,
             Self::OverLimit(_) => 1,
             Self::TooSmall(_) | Self::TooSmallNow(_) => 2,
             Self::NoOffer(Access::Offline | Access::Draining | Access::Suspended) => 3,
@@ -114,6 +121,11 @@ impl Obstacle {
             Self::NoOffer(Access::Open | Access::Unshared | Access::Unknown) => 5,
             Self::Unmet(_) | Self::Indivisible => 6,
         }
+    }
+
+    /// Returns whether the provider suits the workload, and only has no room for it at the moment.
+    const fn is_busy(&self) -> bool {
+        matches!(self, Self::Full { .. } | Self::LimitReached { .. } | Self::StorageInUse | Self::Closed(_))
     }
 
     fn sentence(&self, name: &str, subject: Subject) -> String {
@@ -126,6 +138,10 @@ impl Obstacle {
                 let limit = if *may_be_limit { ", or you have reached the loan's limit" } else { "" };
                 format!("{name} is full{limit} (not enough free {})", noun(*resource))
             }
+            Self::LimitReached { resource, limit } => format!(
+                "you have reached the loan's limit at {name} (other workloads use too much of its quota of {})",
+                amount(*resource, *limit)
+            ),
             Self::StorageInUse => format!(
                 "{name} doesn't have enough free storage, and borrowers' volumes aren't deleted to make room \
                  (request less with --disk, or see `tombolo explain` for how to free some storage)"
@@ -215,10 +231,23 @@ impl Offer {
             return Err(Obstacle::Closed(closed.sentence(&provider.name, now)));
         }
 
-        self.flavour.available.holds(&need).map_err(|Shortage { resource, .. }| Obstacle::Full {
-            resource,
-            may_be_limit: self.limit.is_none_or(|limit| limit.of(resource) != Quota::UNLIMITED),
-        })
+        let Err(Shortage { resource, .. }) = self.flavour.available.holds(&need) else { return Ok(()) };
+        if let Some(limit) = self.limit
+            && let Err(Shortage { resource, .. }) = limit.saturating_sub(&self.used).holds(&need)
+        {
+            return Err(Obstacle::LimitReached { resource, limit: limit.of(resource) });
+        }
+        // The limit also covers reservations, kept data and other members' contracts, which this node may not know.
+        let may_be_limit = self.limit.is_none_or(|limit| limit.of(resource) != Quota::UNLIMITED);
+        Err(Obstacle::Full { resource, may_be_limit })
+    }
+
+    /// Returns what this domain could use of the offer if nothing else ran there.
+    fn capacity_when_idle(&self) -> Resources {
+        match &self.limit {
+            Some(limit) => self.flavour.base.min(limit),
+            None => self.flavour.base,
+        }
     }
 }
 
@@ -277,13 +306,44 @@ impl Diagnosis {
         Self::new(named, local_build, Subject::Job)
     }
 
-    /// Explains why no provider suits a replica. Returns `None` if an offer would suit the selector once it is idle, or
-    /// if the offers are merely too small.
-    pub(crate) fn of_unsuitable(
+    /// Explains why a replica gets no place. Returns `None` if the offers are merely full or too small, which the
+    /// refusal of its search already says.
+    pub(crate) fn of_replica(
         selector: &Selector,
         local_build: Option<LocalBuild>,
         providers: &[Provider],
+        now: Time,
     ) -> Option<Self> {
+        match Self::of_unsuitable(selector, local_build.clone(), providers) {
+            Some(diagnosis) => Some(diagnosis),
+            None => Self::of_limit(selector, local_build, providers, now),
+        }
+    }
+
+    /// Explains why no provider has room for a replica, if this domain's limit at one of them may be the cause.
+    fn of_limit(
+        selector: &Selector,
+        local_build: Option<LocalBuild>,
+        providers: &[Provider],
+        now: Time,
+    ) -> Option<Self> {
+        let mut named = Vec::new();
+        let mut may_be_limit = false;
+        for provider in eligible(local_build.is_some(), providers) {
+            let obstacle = provider.obstacle(selector, now)?;
+            if matches!(obstacle, Obstacle::LimitReached { .. } | Obstacle::Full { may_be_limit: true, .. }) {
+                may_be_limit = true;
+            }
+            if obstacle.is_busy() {
+                named.push((provider.name.clone(), obstacle));
+            }
+        }
+        if may_be_limit { Self::new(named, local_build, Subject::Replica) } else { None }
+    }
+
+    /// Explains why no provider suits a replica. Returns `None` if an offer would suit the selector once it is idle, or
+    /// if the offers are merely too small.
+    fn of_unsuitable(selector: &Selector, local_build: Option<LocalBuild>, providers: &[Provider]) -> Option<Self> {
         let mut named = Vec::new();
         for provider in eligible(local_build.is_some(), providers) {
             let obstacle = provider.obstacle_when_idle(selector)?;
@@ -323,15 +383,16 @@ impl Diagnosis {
         Some(Self { named, unnamed, local_build, subject })
     }
 
-    /// Returns whether waiting won't help unless somebody changes the job or a provider.
+    /// Returns whether a provider suits the workload, and only has no room for it at the moment.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.named.iter().any(|(_, obstacle)| obstacle.is_busy())
+    }
+
+    /// Returns whether the job can't run unless it changes or an offer grows, so that its user should be warned when
+    /// she submits it. The providers that the explanation leaves out may only be busy.
     pub fn is_permanent(&self) -> bool {
-        let may_pass = self.named.iter().any(|(_, obstacle)| {
-            matches!(
-                obstacle,
-                Obstacle::Full { .. } | Obstacle::StorageInUse | Obstacle::Closed(_) | Obstacle::NoOffer(_)
-            )
-        });
-        self.unnamed == 0 && !may_pass
+        let may_offer_later = self.named.iter().any(|(_, obstacle)| matches!(obstacle, Obstacle::NoOffer(_)));
+        self.unnamed == 0 && !self.is_busy() && !may_offer_later
     }
 }
 
@@ -349,6 +410,32 @@ impl fmt::Display for Diagnosis {
             None => f.write_str(&obstacles),
         }
     }
+}
+
+/// Returns whether some replicas would all have a place if nothing else ran at the providers. Each replica is given by
+/// its selector, and by its image if only this node has that.
+pub(crate) fn fit_when_idle(replicas: &[(Selector, Option<LocalBuild>)], providers: &[Provider]) -> bool {
+    let mut machines = Vec::new();
+    for provider in providers {
+        for offer in &provider.offers {
+            machines.push((provider, offer, offer.capacity_when_idle()));
+        }
+    }
+
+    'replicas: for (selector, local_build) in replicas {
+        for (provider, offer, left) in &mut machines {
+            let has_image = provider.is_this_node || local_build.is_none();
+            if has_image
+                && let Some(share) = offer.share_when_idle(selector)
+                && left.holds(&share).is_ok()
+            {
+                *left = left.saturating_sub(&share);
+                continue 'replicas;
+            }
+        }
+        return false;
+    }
+    true
 }
 
 /// Tells the user that a job has given up its worker.

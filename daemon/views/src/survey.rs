@@ -6,7 +6,7 @@ use agent::Managers;
 use federation::messages::PartnerView;
 use kernel::{DomainKey, NodeId, Resources, Time};
 use orchestrator::survey::{Access, Offer, Provider};
-use rear_proto::{Flavour, flavour::Partitionable, membership::Role, operator::Quota};
+use rear_proto::{Flavour, flavour::Partitionable, local::Side, membership::Role, operator::Quota};
 
 use crate::capacity::runs_workloads;
 
@@ -41,9 +41,9 @@ pub fn others(managers: &Managers, now: Time) -> Vec<Provider> {
         if !runs_workloads(view.flavour) || down.contains(&provider.node) {
             continue;
         }
-        let limit = match discovery.zone_of(&provider.node, *id) {
-            Some(zone) => limits(managers, domain.key).remove(zone),
-            None => Some(Quota::whole().limit),
+        let (limit, used) = match discovery.zone_of(&provider.node, *id) {
+            Some(zone) => (limits(managers, domain.key).remove(zone), used_in_zone(managers, provider.node, zone)),
+            None => (Some(Quota::whole().limit), Resources::default()),
         };
         let seller = if own == Some(domain.key) {
             all.entry(Seller::Member(*owner)).or_insert_with(|| named(owner.short()))
@@ -51,7 +51,7 @@ pub fn others(managers: &Managers, now: Time) -> Vec<Provider> {
             all.entry(Seller::Domain(domain.key)).or_insert_with(|| named(domain.name.clone()))
         };
         if seller.access != Access::Suspended {
-            seller.offers.push(Offer { flavour: view.flavour.clone(), round_trip_ms: view.round_trip_ms, limit });
+            seller.offers.push(Offer { flavour: view.flavour.clone(), round_trip_ms: view.round_trip_ms, limit, used });
         }
     }
     all.into_iter()
@@ -63,7 +63,7 @@ fn this_node(managers: &Managers) -> Option<Provider> {
     let offer = |mut flavour: Flavour| {
         // A node can take any amount of its own capacity.
         flavour.policies.partitionable = Some(Partitionable::default());
-        Offer { flavour, round_trip_ms: Some(0), limit: Some(Quota::whole().limit) }
+        Offer { flavour, round_trip_ms: Some(0), limit: Some(Quota::whole().limit), used: Resources::default() }
     };
     let offers: Vec<_> = managers.rear.flavours().filter(runs_workloads).map(offer).collect();
     let access = if managers.rear.is_draining() { Access::Draining } else { Access::Open };
@@ -99,4 +99,16 @@ fn partner(managers: &Managers, view: PartnerView) -> Provider {
 fn limits(managers: &Managers, partner: DomainKey) -> BTreeMap<&str, Resources> {
     let Some(link) = managers.federation.interconnect().link(&partner) else { return BTreeMap::new() };
     link.offered().filter_map(|(zone, _)| Some((zone.as_str(), link.granted(zone)?.quota.limit))).collect()
+}
+
+/// Returns what this node has bought from a seller in one of the seller's zones. A supernode also buys for its members.
+fn used_in_zone(managers: &Managers, seller: NodeId, zone: &str) -> Resources {
+    let mut used = Resources::default();
+    for contract in managers.contract.contracts() {
+        let is_bought_there = contract.state.is_live() && contract.role == Side::Consumer && contract.seller == seller;
+        if is_bought_there && managers.discovery.zone_of(&seller, contract.flavour) == Some(zone) {
+            used = used.saturating_add(&contract.partition);
+        }
+    }
+    used
 }

@@ -33,6 +33,7 @@ impl IntentState {
         state.schedules.restore(&progress);
         state.placer.restore_accounts(&progress.accounts);
         state.placer.queue.restore_closure(progress.closed_for);
+        state.placer.queue.restore_busy_wait(progress.busy_wait);
         state.submissions = Submissions::restored(state.intent(), &progress);
         if let Some(batch) = &mut state.batch {
             batch.spending.clone_from(&progress.spending);
@@ -48,6 +49,7 @@ impl IntentState {
             scheduled: self.schedules.stored(),
             accounts: self.placer.stored_accounts(&self.set),
             closed_for: self.placer.queue.stored_closure(),
+            busy_wait: self.placer.queue.stored_busy_wait(),
             implied_restarts: self.submissions.stored(),
             volume_move: self.volume_move.clone(),
             move_failure: self.move_failure.clone(),

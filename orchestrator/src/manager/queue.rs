@@ -1,16 +1,19 @@
 //! Tells waiting intents why they wait.
 //!
 //! Only the first intent of a queue, its *head*, searches for capacity. The other intents learn the reason from the
-//! head's searches, and from [surveys](crate::survey) of the providers.
+//! head's searches, and from [surveys](crate::survey) of the providers. A survey also shows whether an intent only has
+//! to wait for busy providers, in which case it may wait longer than an intent that fits nowhere.
 
-use kernel::IntentId;
+use kernel::{IntentId, Resources, Span};
 use rear_proto::{Refusal, Selector};
 
 use super::Manager;
 use crate::{
-    intent::LocalBuild,
+    intent::{Calendar, JOB_WAIT, LocalBuild, MAX_WAIT},
+    intent_state::IntentState,
     messages::Effect,
-    survey::{Diagnosis, Provider, without_worker},
+    queue::demand::sum,
+    survey::{Diagnosis, Provider, fit_when_idle, without_worker},
 };
 
 impl Manager {
@@ -41,8 +44,8 @@ impl Manager {
         first.map(|id| (id, false))
     }
 
-    /// Returns whether an intent needs something that no known provider can do.
-    pub fn lacks_suitable_provider(&self, id: &IntentId) -> bool {
+    /// Returns whether a survey has explained why a replica of an intent, other than a slot, gets no place.
+    pub fn has_diagnosis(&self, id: &IntentId) -> bool {
         self.intents.get(id).and_then(|state| state.placer.queue.unsuitable()).is_some_and(|found| !found.is_empty())
     }
 
@@ -69,9 +72,51 @@ impl Manager {
     pub(super) fn apply_survey(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, providers: &[Provider]) {
         self.survey_jobs(cx, id, providers);
         self.survey_others(cx, id, providers);
+
+        let queue: Vec<_> = self.line.queue_of(id).collect();
+        for id in queue {
+            let Some(state) = self.intents.get(&id) else { continue };
+            if state.placer.queue.may_await_busy(&state.set) && self.only_lacks_room(state, providers) {
+                let wait = self.wait_for_busy(state);
+                self.with(cx, id, |state, cx| state.placer.queue.await_busy(cx, &state.set, wait));
+            }
+        }
     }
 
-    /// Records which replicas in the queue of intent `id`, other than slots, no provider suits.
+    /// Returns whether an intent would start if the other workloads made room for it.
+    fn only_lacks_room(&self, state: &IntentState, providers: &[Provider]) -> bool {
+        let set = &state.set;
+        let mut replicas = Vec::new();
+        let mut was_refused_room = false;
+        for index in set.replicas.unplaced() {
+            let replica = &set[index];
+            replicas.push((state.intent().selector(replica.component(), replica.workload()), set.local_build(index)));
+            if replica.has_found_no_room() {
+                was_refused_room = true;
+            }
+        }
+
+        let total = sum(set, |replica| !replica.is_slot());
+        let exceeds_own_limit = self.line.shares.exceeded(state.intent().user, &Resources::default(), &total).is_some();
+        was_refused_room && !exceeds_own_limit && fit_when_idle(&replicas, providers)
+    }
+
+    /// Returns how long an intent waits for busy providers, counted from its arrival. That is as long as a job waits,
+    /// except that a run of a schedule gives way to the next run.
+    fn wait_for_busy(&self, state: &IntentState) -> Span {
+        let arrived = state.set.timeline.arrived();
+        if let Some(run) = &state.intent().run
+            && let Some(owner) = self.known_intent(&run.of)
+            && let Some(schedule) = owner.intent().schedules.iter().find(|schedule| schedule.name == run.schedule)
+            && let Ok(calendar) = Calendar::new(&schedule.times, schedule.time_zone.as_deref())
+            && let Some(next) = calendar.next(arrived)
+        {
+            return arrived.until(next).min(MAX_WAIT);
+        }
+        JOB_WAIT
+    }
+
+    /// Records why the replicas in the queue of intent `id`, other than slots, get no place.
     fn survey_others(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, providers: &[Provider]) {
         // The intents of a queue mostly have the same needs, so each need is diagnosed only once.
         let mut diagnosed = Vec::<((Selector, Option<LocalBuild>), Option<Diagnosis>)>::new();
@@ -90,7 +135,7 @@ impl Manager {
                 let position = match earlier {
                     Some(position) => position,
                     None => {
-                        let diagnosis = Diagnosis::of_unsuitable(&selector, build.clone(), providers);
+                        let diagnosis = Diagnosis::of_replica(&selector, build.clone(), providers, cx.now);
                         diagnosed.push(((selector.clone(), build), diagnosis));
                         diagnosed.len() - 1
                     }

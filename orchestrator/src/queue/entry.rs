@@ -12,6 +12,7 @@ use super::demand::{held, is_exempt, is_urgent, need, rank};
 use crate::{
     config::Config,
     context::{Context, TimerKind},
+    intent::JOB_WAIT,
     queue::line::Claim,
     replica::{backoff::backoff, set::ReplicaSet, state::Replica},
     survey::Diagnosis,
@@ -61,6 +62,8 @@ pub(crate) struct QueueEntry {
     extended_wait: Span,
     /// The time from the intent's arrival until the closed lender reopens.
     closed_for: Span,
+    /// The length to which the default wait is extended, once a survey has shown that the providers are only busy.
+    busy_wait: Option<Span>,
 
     /// The number of searches that found no capacity.
     refusals: u32,
@@ -70,8 +73,8 @@ pub(crate) struct QueueEntry {
     requeued: Option<Time>,
     /// The result of the latest survey for a job's slots. It is `Some(None)` if a provider had capacity.
     survey: Option<Option<Diagnosis>>,
-    /// The needs of replicas, other than slots, that no provider in the latest survey can meet with any amount of
-    /// capacity. `None` until a survey has reached the intent.
+    /// The needs of replicas, other than slots, that no provider in the latest survey suits, or that this domain's
+    /// limit at a provider holds up. `None` until a survey has reached the intent.
     unsuitable: Option<Vec<(Selector, Diagnosis)>>,
     /// Whether a survey has changed the job to run without a worker.
     has_dropped_worker: bool,
@@ -233,7 +236,7 @@ impl QueueEntry {
 
     /// Returns how long the intent waits for capacity, including any extensions.
     pub(crate) fn wait_limit(&self, set: &ReplicaSet) -> Span {
-        let limit = set.intent().wait_limit().max(self.extended_wait);
+        let limit = set.intent().wait_limit().max(self.extended_wait).max(self.busy_wait.unwrap_or_default());
         if self.is_requeued() { limit.max(REQUEUED_WAIT) } else { limit }
     }
 
@@ -259,6 +262,29 @@ impl QueueEntry {
             self.closed_for = closed_for;
             self.extend_wait(cx, set);
         }
+    }
+
+    /// Returns whether the intent's wait would become longer if its providers turned out to be only busy.
+    pub(crate) fn may_await_busy(&self, set: &ReplicaSet) -> bool {
+        let intent = set.intent();
+        let has_short_default = intent.wait.is_none() && intent.wait_limit() < JOB_WAIT;
+        // Those who buy bare capacity, such as a cluster for its virtual nodes, have their own rules for trying again.
+        has_short_default && self.busy_wait.is_none() && !set.timeline.has_run() && !set.buys_capacity()
+    }
+
+    /// Extends the default wait to the length `wait`, because the intent would fit if the providers weren't busy.
+    pub(crate) fn await_busy(&mut self, cx: &mut Context<'_>, set: &ReplicaSet, wait: Span) {
+        self.busy_wait = Some(wait);
+        self.set_wait_timer(cx, set);
+        cx.mark_changed();
+    }
+
+    pub(crate) fn stored_busy_wait(&self) -> Option<Span> {
+        self.busy_wait
+    }
+
+    pub(crate) fn restore_busy_wait(&mut self, stored: Option<Span>) {
+        self.busy_wait = stored;
     }
 
     /// Returns the time from the intent's arrival until a closed lender reopens, for the intent's row.

@@ -59,6 +59,9 @@ pub(crate) struct Progress {
     /// The time from the intent's arrival until the lender for which it waits reopens.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) closed_for: Option<Span>,
+    /// How long the intent waits for providers that suit it, but are busy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) busy_wait: Option<Span>,
     #[serde(skip_serializing_if = "Spending::is_empty")]
     pub(crate) spending: Spending,
     /// Stored in binary form, after the JSON.

@@ -86,11 +86,12 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
         managers.orchestrator.positions().remove(&id).filter(|_| !managers.orchestrator.stands_by(&id))
     };
     let position = state.0.agent.read(position).await?;
-    let is_unsuited = state.0.agent.read(move |managers, _| managers.orchestrator.lacks_suitable_provider(&id)).await?;
-    let lacks_offer = (view.tasks.is_some() || is_unsuited) && view.refusal() == Some(Code::Unavailable);
+    let has_diagnosis = state.0.agent.read(move |managers, _| managers.orchestrator.has_diagnosis(&id)).await?;
+    let lacks_offer = (view.tasks.is_some() || has_diagnosis) && view.refusal() == Some(Code::Unavailable);
     Ok(axum::Json(Explanation {
         id,
         phase: view.phase.into(),
+        stopped: view.tasks.as_ref().is_some_and(|tasks| tasks.is_stopped),
         refusal: view.refusal().map(|code| code.name().into()),
         name: view.name,
         reason: view.standing.problem.filter(|_| lacks_offer).or(view.reason),
@@ -165,6 +166,7 @@ async fn workload(
         place: neighbours.place(&flavour),
         is_lent: neighbours.own.is_some_and(|(_, domain)| domain != flavour.domain.key),
         terms: orchestrator::survey::Offer {
+            used: kernel::Resources::default(),
             round_trip_ms: neighbours.latencies.get(&flavour.provider.node).copied(),
             limit: limits.get(&flavour.id).copied(),
             flavour,

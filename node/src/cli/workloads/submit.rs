@@ -12,12 +12,14 @@ use std::{
     fs,
     io::{self, IsTerminal as _},
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use anyhow::{Context as _, bail};
 use clap::{Args, ValueHint};
 use daemon::{
     api::schema::{ApiError, ApplicationBody, Applied, Created, SubmitBody},
+    clock::Stopwatch,
     data_dir::home,
     documents::{self, Described, Origin, Source},
     text,
@@ -31,7 +33,7 @@ use serde_json::Value;
 use self::{
     compose::ComposeArgs,
     image::{Document, ImageArgs},
-    progress::{Patience, wait_until_running},
+    progress::{Patience, Queued, wait_until_running},
 };
 use super::{intents, job, services, volume::backup};
 use crate::cli::{
@@ -58,7 +60,8 @@ pub(crate) struct SubmitArgs {
     /// How long to wait for the workloads to start. With --image, the default is 10m. Otherwise, the default is 65s
     /// plus the longest shutdown grace period that a workload requests. If an intent file sets `wait`, the 65s are
     /// replaced by that time plus 5s (at least 1m). The default timeout doesn't count time spent copying volumes, or
-    /// waiting for a provider that is making room or will resume lending at a known time
+    /// waiting for a provider that is making room or will resume lending at a known time. If the providers are busy,
+    /// the default is to keep waiting in a terminal, and to return after a minute in a script
     #[arg(long, value_name = "SPAN")]
     timeout: Option<Span>,
     /// The workload's name. Submitting a compose file or manifests under an existing name updates that workload.
@@ -128,22 +131,32 @@ impl SubmitArgs {
         self.wait || (self.image.image.is_some() && !self.image.detach)
     }
 
-    /// Returns how long the command waits for an intent.
-    fn patience(&self, intent: &Intent) -> Patience {
+    /// Returns how long the command waits for an intent, after it has already `waited` for the others.
+    fn patience(&self, intent: &Intent, waited: Duration) -> Patience {
         // Its earlier version may have to stop first.
         let grace = |component: &Component| {
             if let Image::Pod(pod) = &component.workload.image { pod.grace_seconds } else { None }
         };
         let grace = Span::secs(intent.workloads.iter().filter_map(grace).max().unwrap_or(0).into());
+        // A person can press Ctrl-C, but a script must not hang for a day because a machine is busy.
+        let queued = if io::stdin().is_terminal() && io::stderr().is_terminal() {
+            Queued::KeepsWaiting
+        } else if intent.wait.is_none() && intent.wait_limit() == DEFAULT_WAIT {
+            // By then, an intent that fits nowhere has failed.
+            Queued::ReturnsAfter(DEFAULT_WAIT.plus(FAILURE_MARGIN).to_std().saturating_sub(waited))
+        } else {
+            Queued::UntilTimeout
+        };
         match self.timeout {
             Some(timeout) => Patience::exactly(timeout),
             None if self.image.image.is_some() => {
-                Patience { timeout: IMAGE_TIMEOUT, restarting: Some(IMAGE_RESTARTING), awaits_capacity: true }
+                Patience { timeout: IMAGE_TIMEOUT, restarting: Some(IMAGE_RESTARTING), awaits_capacity: true, queued }
             }
             None => Patience {
                 timeout: intent.wait.unwrap_or(DEFAULT_WAIT).plus(STATUS_TIMEOUT).max(TIMEOUT).plus(grace),
                 restarting: None,
                 awaits_capacity: true,
+                queued,
             },
         }
     }
@@ -153,6 +166,8 @@ impl SubmitArgs {
 const TIMEOUT: Span = Span::secs(60);
 /// Margin by which the default timeout exceeds the intent's own wait for capacity, so that the command sees the result.
 const STATUS_TIMEOUT: Span = Span::secs(5);
+/// The time for the node to fail an intent whose wait for capacity is over.
+const FAILURE_MARGIN: Span = Span::secs(1);
 
 /// The default timeout with `--image`, which allows for the pull of a large image.
 const IMAGE_TIMEOUT: Span = Span::secs(600);
@@ -278,9 +293,11 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     }
     let mut client = PatientClient::find(global)?;
     let mut failed = false;
+    let watch = Stopwatch::start();
     for (id, Described { intent, .. }) in ids.iter().zip(&intents) {
         volume_copies::follow(&mut client, *id, args.timeout).await?;
-        failed |= !wait_until_running(global, client.now(), *id, args.patience(intent)).await?;
+        let patience = args.patience(intent, watch.elapsed());
+        failed |= !wait_until_running(global, client.now(), *id, patience).await?;
     }
     if failed { Err(AlreadyReported.into()) } else { Ok(()) }
 }

@@ -69,7 +69,8 @@ pub(super) fn offering(runtimes: &str, total: u64, free: u64, limit: Option<u64>
         location: None,
         expires_in: DAY,
     };
-    let offer = Offer { flavour, round_trip_ms: None, limit: Some(limit.map_or(Quota::whole().limit, cores)) };
+    let limit = Some(limit.map_or(Quota::whole().limit, cores));
+    let offer = Offer { flavour, round_trip_ms: None, limit, used: Resources::default() };
     Provider { offers: vec![offer], ..absent(Access::Open) }
 }
 
@@ -274,4 +275,71 @@ fn reason_before_the_first_survey_has_no_byte_counts_or_cut_text() {
         assert!(problem.contains("2048.1Mi of"), "{problem}");
         assert!(!problem.contains('…'), "{problem}");
     }
+}
+
+/// Returns an intent with a server whose replicas each need two cores.
+fn two_core_server(replicas: u16) -> Intent {
+    let mut server = intent(&[("web", replicas)]);
+    server.workloads[0].workload.ports = vec![Port::tcp("http", 80)];
+    server.workloads[0].workload.resources.cpu = Quantity::units(2);
+    server
+}
+
+#[test]
+fn server_only_waits_for_a_day_if_it_would_fit_on_a_busy_machine() {
+    let minute = Span::secs(60);
+    for (intent, provider, wait) in [
+        (two_core_server(1), offering("wasm", 4, 0, None), DAY),
+        (two_core_server(2), offering("wasm", 4, 3, None), DAY),
+        (two_core_server(3), offering("wasm", 4, 4, None), minute),
+        (two_core_server(2), offering("wasm", 4, 0, Some(3)), minute),
+        (two_core_server(1), offering("wasm", 1, 1, None), minute),
+        (two_core_server(1), offering("oci", 4, 0, None), minute),
+        (two_core_server(1), absent(Access::Offline), minute),
+        (Intent { wait: Some(Span::secs(5)), ..two_core_server(1) }, offering("wasm", 4, 0, None), Span::secs(5)),
+    ] {
+        let mut harness = queued(intent);
+        survey(&mut harness, std::slice::from_ref(&provider));
+        assert_eq!(harness.view().standing.deadline, Some(harness.now + wait), "{provider:?}");
+    }
+}
+
+#[test]
+fn server_that_finds_every_offer_too_expensive_gives_up_after_a_minute() {
+    let mut harness = Harness::new();
+    let request = harness.submit_intent(two_core_server(1))[0];
+    harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
+    let refusal = rear_proto::Refusal::new(rear_proto::Code::PriceTooLow, "it costs more");
+    harness.handle(Input::Manager(ToOrchestrator::Failed { request, refusal }));
+    survey(&mut harness, &[offering("wasm", 4, 4, None)]);
+    assert_eq!(harness.view().standing.deadline, Some(harness.now + Span::secs(60)));
+}
+
+#[test]
+fn server_behind_a_busy_machine_starts_hours_later_even_after_a_restart() {
+    let mut harness = queued(two_core_server(1));
+    survey(&mut harness, &[offering("wasm", 4, 0, None)]);
+    harness.now = harness.now + Span::secs(7200);
+    let requests = looked_up(&harness.restart());
+    refuse(&mut harness, &requests);
+    assert_eq!(harness.view().phase, Phase::Discovering);
+
+    let request = looked_up(&harness.wake())[0];
+    harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: Some(AllocationId([1; 16])) }));
+    assert_eq!(harness.view().phase, Phase::Deploying);
+}
+
+#[test]
+fn server_names_the_quota_that_is_in_its_way() {
+    let mut harness = queued(two_core_server(1));
+    let mut provider = offering("wasm", 8, 1, Some(3));
+    survey(&mut harness, std::slice::from_ref(&provider));
+    let problem = harness.view().standing.problem.unwrap();
+    assert!(problem.contains("ben is full, or you have reached the loan's limit"), "{problem}");
+
+    provider.offers[0].used.cpu = Quantity::units(2);
+    survey(&mut harness, &[provider]);
+    let expected = "no room for web yet: you have reached the loan's limit at ben (other workloads use too much of its \
+                    quota of 3 cores)";
+    assert_eq!(harness.view().standing.problem.as_deref(), Some(expected));
 }

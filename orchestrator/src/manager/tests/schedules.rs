@@ -264,3 +264,17 @@ fn a_run_waits_until_its_lender_reopens_or_its_own_deadline() {
         assert!(harness.manager.schedules(ID)[0].runs[0].awaits_lender);
     }
 }
+
+#[test]
+fn a_run_waits_for_a_busy_machine_until_the_next_run_is_due() {
+    let mut harness = Harness::new();
+    harness.submit_intent(Intent { workloads: Vec::new(), ..site() });
+    let intent = harness.manager.run(Run { of: ID, schedule: "night".to_owned(), at: harness.now }).unwrap();
+    let id = IntentId([8; 16]);
+    let requests = waiting::looked_up(&harness.handle(Input::Submit { ticket: Ticket(1), id, intent, contract: None }));
+    waiting::refuse(&mut harness, &requests);
+
+    let control = ExecutorReport::Survey([queue::offering("wasm", 4, 0, None)].into()).into();
+    harness.handle(Input::Control { ticket: Ticket(2), id, control });
+    assert_eq!(harness.manager.standing(&id).unwrap().deadline, Some(NIGHT));
+}

@@ -21,6 +21,14 @@ use crate::{
     view::Obstacle,
 };
 
+impl Replica {
+    /// Returns whether the latest search failed for lack of free capacity, rather than for a price or a permission.
+    pub(crate) fn has_found_no_room(&self) -> bool {
+        let Some(Trouble::Refused(refusal)) = &self.course.trouble else { return false };
+        matches!(refusal.code(), Code::Unavailable | Code::QuotaExceeded)
+    }
+}
+
 impl Replicas {
     /// Returns the indexes of the replicas that need a place, except for slots and used services.
     pub(crate) fn unplaced(&self) -> impl Iterator<Item = usize> {

@@ -207,6 +207,7 @@ impl Placer {
 
         match refusal.code() {
             Code::Unavailable => match self.unsuitable(set, replica) {
+                Some(diagnosis) if diagnosis.is_busy() => format!("no room for {name} yet: {diagnosis}"),
                 Some(diagnosis) => format!("no provider can run {name}: {diagnosis}"),
                 None => shortage(set, replica),
             },
@@ -230,7 +231,7 @@ impl Placer {
         }
     }
 
-    /// Returns why no provider can run a replica, if the latest survey has shown that capacity is not the cause.
+    /// Returns why a replica gets no place, if the latest survey has found more than a lack of free capacity.
     pub(in crate::replica) fn unsuitable(&self, set: &ReplicaSet, replica: &Replica) -> Option<&Diagnosis> {
         let found = self.queue.unsuitable().filter(|found| !found.is_empty())?;
         let selector = set.intent.selector(&replica.component, &replica.workload);

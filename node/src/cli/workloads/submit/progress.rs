@@ -26,6 +26,9 @@ const SETTLING: Duration = Duration::from_millis(500);
 /// The same for a server that has just crashed, and may merely be on its way to the next crash.
 const SETTLING_AFTER_CRASH: Duration = Duration::from_secs(5);
 
+/// How long a workload is queued before the command says how to stop waiting. Many are only queued for a moment.
+const HINT_DELAY: Duration = Duration::from_secs(3);
+
 /// The limits at which the command waits no longer. The intent itself goes on.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Patience {
@@ -34,11 +37,23 @@ pub(crate) struct Patience {
     pub(crate) restarting: Option<Span>,
     /// Whether the timeout only begins when the capacity that the intent expects has arrived.
     pub(crate) awaits_capacity: bool,
+    pub(crate) queued: Queued,
+}
+
+/// What the command does while the intent waits in the queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Queued {
+    /// It waits until its timeout.
+    UntilTimeout,
+    /// It returns once it has waited this long in all, or at its timeout if that comes first.
+    ReturnsAfter(Duration),
+    /// It waits for as long as the intent does, and its timeout only begins afterwards.
+    KeepsWaiting,
 }
 
 impl Patience {
     pub(crate) const fn exactly(timeout: Span) -> Self {
-        Self { timeout, restarting: None, awaits_capacity: false }
+        Self { timeout, restarting: None, awaits_capacity: false, queued: Queued::UntilTimeout }
     }
 }
 
@@ -52,6 +67,7 @@ struct Printed {
     trouble: (Option<String>, u32),
     /// The last sentence about it; several reasons have the same one.
     problem: String,
+    has_queue_hint: bool,
 }
 
 /// Waits until an intent runs or has ended. Returns whether it runs or has succeeded.
@@ -68,20 +84,35 @@ pub(crate) async fn wait_until_running(
     let mut running: Option<Duration> = None;
     let mut first_failure: Option<Duration> = None;
     let mut deadline = patience.timeout.to_std();
-    let mut expected_capacity = false;
+    let mut was_excused = false;
+    // A shorter limit than `deadline`, which only applies while the intent is queued.
+    let mut queue_limit: Option<Duration> = None;
     loop {
-        let remaining = deadline.saturating_sub(watch.elapsed());
+        let limit = queue_limit.map_or(deadline, |limit| limit.min(deadline));
+        let remaining = limit.saturating_sub(watch.elapsed());
         let settling = if first_failure.is_some() { SETTLING_AFTER_CRASH } else { SETTLING };
         let wait = running.map_or(remaining, |since| (since + settling).saturating_sub(watch.elapsed()));
         let response = wait_for_change(client, id, version, wait).await?;
         let intent: Intent = read(&response)?;
         version = intent.version.unwrap_or(0);
         printed.add(global, &intent)?;
-        let is_extended = patience.awaits_capacity && (expected_capacity || intent.expects_capacity);
-        expected_capacity = intent.expects_capacity;
+
+        let is_queued = intent.position.is_some() && intent.queue_deadline.is_some();
+        let is_excused = (patience.awaits_capacity && intent.expects_capacity)
+            || (patience.queued == Queued::KeepsWaiting && is_queued);
+        let is_extended = was_excused || is_excused;
+        was_excused = is_excused;
         if is_extended {
             deadline = watch.elapsed() + patience.timeout.to_std();
         }
+        queue_limit = match patience.queued {
+            Queued::ReturnsAfter(limit) if is_queued && !is_extended => Some(limit),
+            Queued::ReturnsAfter(_) | Queued::UntilTimeout | Queued::KeepsWaiting => None,
+        };
+        if patience.queued == Queued::KeepsWaiting && is_queued && watch.elapsed() >= HINT_DELAY {
+            printed.add_queue_hint(&intent);
+        }
+
         let phase = &intent.phase;
         if *phase != Phase::Running {
             running = None;
@@ -104,7 +135,9 @@ pub(crate) async fn wait_until_running(
             Phase::Failed => format!("{BAD}failed{BAD:#}"),
             Phase::Deleted => "was deleted".to_owned(),
             _ if keeps_restarting => format!("{BAD}keeps failing{BAD:#}"),
-            _ if remaining.is_zero() && !is_extended => {
+            _ if !remaining.is_zero() || is_extended => continue,
+            _ if is_queued => "is queued".to_owned(),
+            _ if watch.elapsed() >= deadline => {
                 format!("is still {} after {}", cells::state(&intent.state, phase.name()), patience.timeout)
             }
             _ => continue,
@@ -115,6 +148,15 @@ pub(crate) async fn wait_until_running(
 }
 
 impl Printed {
+    /// Tells the user once that she needn't wait for a queued intent.
+    fn add_queue_hint(&mut self, intent: &Intent) {
+        if !self.has_queue_hint {
+            self.has_queue_hint = true;
+            let name = intent.name.cell();
+            terminal::eprint_line(&format!("{DIM}{name} is queued, and stays queued if you press Ctrl-C{DIM:#}"));
+        }
+    }
+
     /// Prints the news of an intent.
     fn add(&mut self, global: &Global, intent: &Intent) -> anyhow::Result<()> {
         // Until the node has agreed with a provider, places may change and steps may be renumbered.
