@@ -422,6 +422,9 @@ fn read_gpu_filters(at: &ValueReader<'_>) -> Result<GpuFilters, ParseError> {
 
 /// Reads the highest price of a replica, and that for each GPU.
 fn read_ceilings(at: &ValueReader<'_>) -> Result<(Option<Rate>, Option<Rate>), ParseError> {
+    if at.scalar().is_ok() {
+        return Ok((Some(read_price(at)?), None));
+    }
     let fields = at.map(&["max", "perGpu", "currency", "period"])?;
     if fields.optional("perGpu").is_none() {
         fields.required("max")?;
@@ -431,6 +434,9 @@ fn read_ceilings(at: &ValueReader<'_>) -> Result<(Option<Rate>, Option<Rate>), P
 }
 
 fn read_price(at: &ValueReader<'_>) -> Result<Rate, ParseError> {
+    if let Ok(text) = at.scalar() {
+        return text.parse::<Rate>().map_err(|error| at.fail(error.to_string()));
+    }
     let fields = at.map(&["max", "currency", "period"])?;
     fields.required("max")?;
     fields.rate("max")

@@ -7,6 +7,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// Millionths of a currency's unit in one unit.
 const MICROS: u64 = 1_000_000;
+/// The signs that people write instead of a currency's code.
+pub(crate) const CURRENCY_SIGNS: [(&str, &str); 3] = [("$", "USD"), ("€", "EUR"), ("£", "GBP")];
 
 /// An amount of money in millionths of its currency's unit; prints as a decimal (`0.1`, `2.5`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -241,16 +243,26 @@ impl FromStr for Money {
 
     fn from_str(text: &str) -> Result<Self, ParsePriceError> {
         let wrong = || ParsePriceError::new(text, "an amount of money, such as 0.10, with at most six decimal places");
-        let (units, fraction) = text.split_once('.').unwrap_or((text, ""));
+        if has_thousands_comma(text) {
+            return Err(ParsePriceError::new(text, "a clear amount: write 1000 for a thousand, or 1.000 for one"));
+        }
+        let (units, fraction) = text.split_once(['.', ',']).unwrap_or((text, ""));
         let digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
         let fraction = fraction.trim_end_matches('0');
-        if text.is_empty() || text == "." || !digits(units) || !digits(fraction) || fraction.len() > 6 {
+        if matches!(text, "" | "." | ",") || !digits(units) || !digits(fraction) || fraction.len() > 6 {
             return Err(wrong());
         }
         let units: u64 = if units.is_empty() { 0 } else { units.parse().map_err(|_| wrong())? };
         let micros: u64 = format!("{fraction:0<6}").parse().map_err(|_| wrong())?;
         units.checked_mul(MICROS).and_then(|amount| amount.checked_add(micros)).map(Self).ok_or_else(wrong)
     }
+}
+
+/// Returns whether a comma could separate thousands, as in `1,000`. Otherwise it is a decimal comma, as in `0,125`.
+fn has_thousands_comma(amount: &str) -> bool {
+    let Some((before, after)) = amount.split_once(',') else { return false };
+    let is_below_one = before.bytes().all(|digit| digit == b'0');
+    !is_below_one && after.len() == 3
 }
 
 impl Serialize for Money {
@@ -354,14 +366,24 @@ impl fmt::Display for Rate {
 impl FromStr for Rate {
     type Err = ParsePriceError;
 
-    /// Parses `0.10EUR/h`.
+    /// Parses `0.10EUR/h`, `0,10 €/h` or `$0.10/h`.
     fn from_str(text: &str) -> Result<Self, ParsePriceError> {
-        let wrong = || ParsePriceError::new(text, "a price, such as 0.10EUR/h");
-        let (money, period) = text.split_once('/').ok_or_else(wrong)?;
-        let letters = money.find(|c: char| !c.is_ascii_digit() && c != '.').ok_or_else(wrong)?;
-        let (amount, currency) = money.split_at(letters);
-        Ok(Self { amount: amount.parse()?, currency: currency.trim_start().parse()?, period: period.parse()? })
+        // A shell replaces the `$0` of an unquoted price with its own name, so the error mentions quotes.
+        let wrong = ParsePriceError::new(text, "a price, such as 0.10EUR/h or '$0.10/h' (in single quotes)");
+        let Some((money, period)) = text.rsplit_once('/') else { return Err(wrong) };
+        let Some((amount, currency)) = split_money(money) else { return Err(wrong) };
+        Ok(Self { amount: amount.parse()?, currency, period: period.parse()? })
     }
+}
+
+/// Splits text into an amount and the currency that stands before or after it.
+fn split_money(text: &str) -> Option<(&str, Currency)> {
+    let amount = text.trim_matches(|letter: char| !letter.is_ascii_digit() && letter != '.' && letter != ',');
+    let mut currency = text.strip_prefix(amount).or(text.strip_suffix(amount))?.trim();
+    if let Some((_, code)) = CURRENCY_SIGNS.iter().find(|(sign, _)| *sign == currency) {
+        currency = code;
+    }
+    Some((amount, currency.parse().ok()?))
 }
 
 #[cfg(test)]
@@ -424,8 +446,38 @@ mod tests {
         for text in ["0", "0.1", "2.5", "0.000001", "18446744073709.551615"] {
             assert_eq!(text.parse::<Money>().unwrap().to_string(), text);
         }
-        for text in ["", ".", "-1", "1e3", "0.0000001", "1,5", "99999999999999999999"] {
+        for text in ["", ".", "-1", "1e3", "0.0000001", ",", "99999999999999999999"] {
             assert!(text.parse::<Money>().is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn prices_have_everyday_spellings() {
+        for (text, meant) in [
+            ("$0.50/h", "0.5USD/h"),
+            ("0,50EUR/h", "0.5EUR/h"),
+            ("0,125 €/hour", "0.125EUR/h"),
+            ("£2/day", "2GBP/d"),
+            ("CHF 12,5/d", "12.5CHF/d"),
+            ("1.000EUR/h", "1EUR/h"),
+        ] {
+            assert_eq!(text.parse::<Rate>().unwrap().to_string(), meant);
+        }
+    }
+
+    #[test]
+    fn unclear_prices_are_refused() {
+        let amounts = ["1,000EUR/h", "$12,500/h", "$1,000.50/h", "1.000,50EUR/h", "1,000,000EUR/h", "1 000EUR/h"];
+        let currencies = ["$1EUR/h", "-$1/h", "$-1/h", "$/h", "1/h", "C$1/h"];
+        let after_a_shell = ["zsh.50/h", "/bin/bash.50/h", ".50/h"];
+        for text in [&amounts[..], &currencies, &after_a_shell].concat() {
+            assert!(text.parse::<Rate>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn selectors_tell_a_decimal_comma_from_the_end_of_a_filter() {
+        let selector: crate::Selector = "price<=0,50€/h,cpu>=2,price in $0.1/h..$1/h".parse().unwrap();
+        assert_eq!(selector, "price<=0.5EUR/h, cpu>=2, price in 0.1USD/h..1USD/h".parse().unwrap());
     }
 }

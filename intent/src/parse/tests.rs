@@ -93,6 +93,8 @@ fn missing_fields_have_defaults() {
     assert_eq!((intent.workloads[0].replicas, intent.wait), (1, None));
     let priced = resolved(&format!("{LEAST}  price: {{ max: 2 }}\n  where:\n"));
     assert_eq!(priced.ceiling.unwrap().to_string(), "2EUR/h");
+    let in_dollars = resolved(&format!("{LEAST}  price: $0.50/h\n"));
+    assert_eq!(in_dollars.ceiling.unwrap().to_string(), "0.5USD/h");
 }
 
 #[test]

@@ -19,6 +19,7 @@ use super::{Bounds, Field, Filter, MAX_FILTERS, MAX_TEXT, Selector, WordTest, pr
 use crate::{
     gpu::{self, GpuFilter, ParseGpuError, Share, Vendor},
     limits::MAX_WORD,
+    price::CURRENCY_SIGNS,
 };
 
 /// The most characters of the text that an error quotes.
@@ -127,6 +128,21 @@ impl<'a> Reader<'a> {
         let taken = &rest[..rest.find(|c| !belongs(c)).unwrap_or(rest.len())];
         self.at += taken.len();
         taken
+    }
+
+    /// Takes an amount or a range, which may have currency signs and decimal commas.
+    fn take_amount(&mut self) -> &'a str {
+        let start = self.at;
+        loop {
+            self.take_while(is_bare);
+            // No filter begins with a digit, so a comma before a digit belongs to the amount.
+            let after_comma = self.rest().strip_prefix(',').unwrap_or_default();
+            if after_comma.starts_with(|next: char| next.is_ascii_digit()) {
+                self.take(",");
+            } else if !CURRENCY_SIGNS.iter().any(|(sign, _)| self.take(sign)) {
+                return &self.text[start..self.at];
+            }
+        }
     }
 
     /// Creates an error about the current filter.
@@ -249,7 +265,7 @@ impl<'a> Reader<'a> {
             return Err(self.wrong("use >=, <= or =, or a range such as 'in 1..4'"));
         };
         self.skip_space();
-        let text = self.take_while(is_bare);
+        let text = self.take_amount();
         let value = |text: &str| parse(text).map_err(|error| self.wrong(error.to_string()));
         match operator {
             Some(Operator::AtLeast) => Ok(Bounds::AtLeast(value(text)?)),

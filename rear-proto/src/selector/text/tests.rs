@@ -79,7 +79,10 @@ fn invalid_selectors_are_refused_with_position_and_reason() {
             "at character 1, 'cpu>=two': 'two' is not a quantity: write a number with an optional suffix, like 500m, 2, \
              1.5, 64Mi, 10G or 1e3",
         ),
-        ("price<=0.10", "at character 1, 'price<=0.10': '0.10' is not a price, such as 0.10EUR/h"),
+        (
+            "price<=0.10",
+            "at character 1, 'price<=0.10': '0.10' is not a price, such as 0.10EUR/h or '$0.10/h' (in single quotes)",
+        ),
         ("latency<=fast", "at character 1, 'latency<=fast': write a latency in milliseconds, such as 50 or 50ms"),
         ("arch>=amd64", "at character 1, 'arch>=amd64': use =, !=, 'in (a, b)' or 'not in (a, b)'"),
         ("domain in beta", "at character 1, 'domain in beta': put the words of a list in parentheses: 'in (a, b)'"),
