@@ -85,7 +85,7 @@ use workloads::{
     wait::{self, WaitArgs},
 };
 
-use crate::{cells, demo::DemoArgs, names, program};
+use crate::{cells, demo::DemoArgs, names, program, time_zone};
 pub use crate::{exit, terminal};
 
 /// Join machines and clusters into one peer-to-peer pool of compute

@@ -5,6 +5,7 @@
 //! | `cli.rs`, `cli/` | the commands |
 //! | `program.rs`, `log_filter.rs` | runs a command with a log and threads; which lines of the log are shown |
 //! | `terminal.rs`, `cells.rs`, `exit.rs` | output for people; its values; exit codes |
+//! | `time_zone.rs` | the user's time zone |
 //! | `sandbox.rs`, `sandbox/` | daemons as processes in a temporary directory |
 //! | `demo.rs`, `demo/` | `tombolo demo`, which runs in a sandbox |
 
@@ -18,3 +19,4 @@ pub mod program;
 pub mod sandbox;
 mod signals;
 pub mod terminal;
+mod time_zone;

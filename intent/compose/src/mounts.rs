@@ -113,6 +113,10 @@ pub(crate) fn read<'a>(
         if entry.kind == "bind" && TIME_ZONE.iter().any(|path| Path::new(entry.source).starts_with(path)) {
             if let Some(zone) = field.cx.machine.time_zone() {
                 environment.entry("TZ".to_owned()).or_insert_with(|| zone.as_str().into());
+            } else if !environment.contains_key("TZ") {
+                field.note(
+                    "left out, because your time zone is unknown: set the variable TZ to a name like Europe/Rome",
+                );
             }
             continue;
         }

@@ -8,7 +8,7 @@ use daemon::{
     api::schema::{Flavour, LendingStatus, LendingTermsBody, PauseBody, Status},
     clock,
 };
-use jiff::{SignedDuration, Zoned, civil, tz::TimeZone};
+use jiff::{SignedDuration, Zoned, civil};
 use kernel::Span;
 use rear::{DEFAULT_NOTICE, Hours, MAX_NOTICE};
 
@@ -18,7 +18,7 @@ use crate::cli::{
     exit::{NoDaemon, WrongUsage},
     lending::setup::ReadyNode,
     output::guests,
-    system_node, terminal,
+    system_node, terminal, time_zone,
 };
 
 /// Time between two checks for remaining guests, which people don't notice.
@@ -184,15 +184,19 @@ fn hours(text: &str) -> anyhow::Result<String> {
     if text.contains('(') {
         return Ok(text.to_owned());
     }
-    let zone = TimeZone::try_system().unwrap_or(TimeZone::UTC);
+    let zone = time_zone::local()?;
     let unnamed = "cannot find the name of the local time zone: add the time zone to the hours, as in 'Sat-Sun \
         (Europe/Rome)'";
     Ok(format!("{text} ({})", zone.iana_name().context(unnamed)?))
 }
 
-fn pause_length(text: &str) -> Result<Span, &'static str> {
-    let length = duration(text).or_else(|| until(text, &cells::local(clock::wall())));
-    length.filter(|length| *length > Span::ZERO).ok_or("use a duration like 3h, or a time of day like 18:00")
+fn pause_length(text: &str) -> anyhow::Result<Span> {
+    let mut length = duration(text);
+    if text.contains(':') {
+        let now = cells::local(clock::wall()).with_time_zone(time_zone::local()?);
+        length = until(text, &now);
+    }
+    length.filter(|length| *length > Span::ZERO).context("use a duration like 3h, or a time of day like 18:00")
 }
 
 /// Returns how long it is until the clocks next show a time of day.

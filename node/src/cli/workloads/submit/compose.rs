@@ -145,7 +145,7 @@ impl Machine for Local {
     }
 
     fn time_zone(&self) -> Option<String> {
-        jiff::tz::TimeZone::try_system().ok()?.iana_name().map(str::to_owned)
+        crate::time_zone::local().ok()?.iana_name().map(str::to_owned)
     }
 
     fn find(&self, path: &Path) -> Result<Option<Found>, String> {
