@@ -54,6 +54,8 @@ pub struct DataOptions {
     /// Whether set-user-ID programs should work in new containers. This is for workloads that only name an image, and so can't
     /// use [`request_sudo`](crate::pod::Container::request_sudo).
     pub wants_sudo: bool,
+    /// Whether it is a server that would wait for this provider instead of moving. Of a notice, it only needs its grace period.
+    pub cannot_move: bool,
     /// Set if it depends on other workloads, or they depend on it.
     pub stop_order: Option<StopOrder>,
     /// Set by the provider if the owner's domain has a storage limit. It is never sent to other nodes.
@@ -179,8 +181,8 @@ impl DataOptions {
     /// Reads the options from the extensions of a Deploy.
     pub fn read(extensions: &Extensions) -> Self {
         let flags = DATA_FLAGS.read(extensions).unwrap_or_default();
-        let [is_docker, resumes, expects_data, renews_images, wants_sudo] =
-            [1, 2, 4, 8, 16].map(|flag| flags & flag != 0);
+        let [is_docker, resumes, expects_data, renews_images, wants_sudo, cannot_move] =
+            [1, 2, 4, 8, 16, 32].map(|flag| flags & flag != 0);
         let lifetimes = if is_docker { Lifetimes::Docker } else { Lifetimes::Kubernetes };
         let allowance = ALLOWANCE.read(extensions).unwrap_or_default();
         let stop_order = STOP_ORDER.read(extensions);
@@ -195,6 +197,7 @@ impl DataOptions {
             expects_data,
             renews_images,
             wants_sudo,
+            cannot_move,
             stop_order,
             application,
         }
@@ -212,6 +215,7 @@ impl DataOptions {
             expects_data,
             renews_images,
             wants_sudo,
+            cannot_move,
             stop_order,
             application,
         } = self;
@@ -221,6 +225,7 @@ impl DataOptions {
             (4, expects_data),
             (8, renews_images),
             (16, wants_sudo),
+            (32, cannot_move),
         ];
         let flags: u8 = flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag)).sum();
         if flags > 0 {
@@ -270,6 +275,7 @@ mod tests {
             (DataOptions { expects_data: true, ..none }, Some((29, vec![4]))),
             (DataOptions { renews_images: true, resumes: true, ..none }, Some((29, vec![10]))),
             (DataOptions { wants_sudo: true, ..none }, Some((29, vec![16]))),
+            (DataOptions { cannot_move: true, ..none }, Some((29, vec![32]))),
             (DataOptions { allowance: 7, ..none }, Some((30, vec![0, 0, 0, 0, 0, 0, 0, 7]))),
             (
                 DataOptions { stop_order: Some(StopOrder::new(Key([2; 16]), 2)), ..none },

@@ -44,6 +44,15 @@ pub enum NoticeCause {
 impl NoticeCause {
     const ALL: [Self; 5] = [Self::Owner, Self::Pause, Self::Hours, Self::OutsideUse, Self::Turn];
 
+    /// Returns whether somebody is waiting for the guests to leave. The lending hours end at a fixed time, so nobody
+    /// gains if a guest leaves earlier.
+    pub const fn is_urgent(self) -> bool {
+        match self {
+            Self::Owner | Self::Pause | Self::OutsideUse | Self::Turn => true,
+            Self::Hours => false,
+        }
+    }
+
     /// Returns its name in JSON and in the properties of offers.
     pub const fn name(self) -> &'static str {
         match self {

@@ -24,7 +24,10 @@ fn of_rank(rank: u8) -> Instance {
 }
 
 fn deploy(rank: u8, on: Placement) -> Input {
-    let mut options = DataOptions::default();
+    deploy_with(rank, on, DataOptions::default())
+}
+
+fn deploy_with(rank: u8, on: Placement, mut options: DataOptions) -> Input {
     options.lifetimes = Lifetimes::Docker;
     options.stop_order = Some(StopOrder::new(Key([1; 16]), rank));
     let workload =
@@ -42,6 +45,17 @@ fn shop() -> ManagerTest {
     for rank in 0..3 {
         test.effects_of(deploy(rank, Placement::Local(of_rank(rank).allocation)));
         test.effects_of(Input::Runtime(RuntimeEvent::Status { instance: of_rank(rank), status: Status::Running }));
+    }
+    test
+}
+
+/// Returns the shop, with workloads of these ranks that can't move.
+fn tied_shop(ranks: &[u8]) -> ManagerTest {
+    let mut test = shop();
+    let mut options = DataOptions::default();
+    options.cannot_move = true;
+    for rank in ranks {
+        test.effects_of(deploy_with(*rank, Placement::Local(of_rank(*rank).allocation), options));
     }
     test
 }
@@ -84,6 +98,30 @@ fn notice_leaves_time_for_each_rank_in_turn() {
         assert_eq!(wait(test, 1), "stop web in 10s");
         assert_dependencies_follow(test);
     }
+}
+
+#[test]
+fn servers_that_cannot_move_stop_at_once_and_in_order() {
+    let test = &mut tied_shop(&[0, 1, 2]);
+    assert_eq!(tell(test, &[2, 1, 0], notice(test.now, 120)), "stop web in 10s");
+    assert_dependencies_follow(test);
+}
+
+#[test]
+fn dependencies_that_cannot_move_serve_a_dependent_that_can() {
+    let test = &mut tied_shop(&[1, 2]);
+    assert_eq!(tell(test, &[2, 1, 0], notice(test.now, 120)), "");
+    assert_eq!(wait(test, 89), "");
+    assert_eq!(wait(test, 1), "stop web in 10s");
+    assert_dependencies_follow(test);
+}
+
+#[test]
+fn servers_that_cannot_move_run_until_the_lending_hours_end() {
+    let test = &mut tied_shop(&[0, 1, 2]);
+    let notice = Some(Notice { given: test.now, deadline: test.now + Span::secs(120), cause: NoticeCause::Hours });
+    assert_eq!(tell(test, &[2, 1, 0], |allocation| Input::Vacate { allocation, notice }), "");
+    assert_eq!(wait(test, 89), "");
 }
 
 #[test]

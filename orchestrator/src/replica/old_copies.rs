@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use kernel::{Key, RequestId, Resources};
 use manager_messages::ToVfabric;
-use rear_proto::{local::Placement, workload::Status};
+use rear_proto::{lending::NoticeCause, local::Placement, workload::Status};
 
 use super::{
     list::Replicas,
@@ -31,8 +31,8 @@ pub(crate) struct OldCopy {
     /// Index of the replacement; `usize::MAX` if it has none.
     pub(crate) by: usize,
     pub(crate) is_slot: bool,
-    /// Whether the provider is taking the capacity back, so that stopping the copy makes no room.
-    pub(crate) has_notice: bool,
+    /// Set if the provider is taking the capacity back, so that stopping the copy makes no room.
+    pub(crate) notice: Option<NoticeCause>,
     pub(crate) resources: Resources,
     /// The open request that asks whether a larger replacement would fit in the copy's place.
     pub(crate) probe: Option<RequestId>,
@@ -66,7 +66,7 @@ impl OldCopy {
             by: index,
             is_slot: replica.is_slot(),
             resources: replica.workload.resources,
-            has_notice: false,
+            notice: None,
             probe: None,
             architectures: Vec::new(),
             targets: BTreeMap::new(),
@@ -101,9 +101,9 @@ impl OldCopies {
     }
 
     /// Notes that the provider of the newest copy has given notice.
-    pub(super) fn note_notice(&mut self) {
+    pub(super) fn note_notice(&mut self, cause: NoticeCause) {
         if let Some(copy) = self.0.last_mut() {
-            copy.has_notice = true;
+            copy.notice = Some(cause);
         }
     }
 

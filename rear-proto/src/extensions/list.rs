@@ -291,7 +291,8 @@ extensions! {
         /// container keep its files as long as its image and settings are unchanged. Flag 2 restarts a workload that
         /// the provider has stopped, even with `restart: never`. Flag 4 prevents the workload from starting if the
         /// volumes of its earlier run are missing. Flag 8 makes the provider check for newer images, even if it could
-        /// reuse stopped containers. Flag 16 allows `sudo` in new containers.
+        /// reuse stopped containers. Flag 16 allows `sudo` in new containers. Flag 32 marks a server that can't move,
+        /// which the provider may stop at the beginning of a notice.
         DATA_FLAGS: u8 = 29, encoded();
         /// In a Deploy message, says how many bytes the workload may write beyond its reserved storage (8 bytes,
         /// big-endian).

@@ -9,6 +9,7 @@
 //!  worker    ├─ task may finish ─┼──────── task saves ────────┼─ results travel ─┤
 //!  others    ├─ keep running ───────────────────────────────────┼─ grace period ─┤
 //! ```
+//! A server that can't move begins its grace period at once, if somebody is waiting for the machine.
 //! A workload that would lose all its work keeps running for at least half of the notice, even if that shortens its
 //! grace period. Workloads with a stop order begin to stop together, early enough to have their grace periods one after
 //! the other.
@@ -143,6 +144,9 @@ impl Provider {
             return if hosted.needs_contract_to_stop() { Some(now) } else { None };
         };
         let alone = hosted.stop_time(notice, &self.config)?;
+        if hosted.data.options.cannot_move && notice.cause.is_urgent() {
+            return Some(now);
+        }
         match self.joint_stop_time(hosted) {
             Some(joint) => Some(joint.min(alone)),
             None => Some(alone),

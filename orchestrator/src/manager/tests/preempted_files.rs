@@ -103,3 +103,13 @@ fn a_container_in_a_cluster_has_no_files_to_wait_for() {
     status(&mut harness, 1, Status::Running);
     assert_eq!(give_notice(&mut harness), ["look up 2"]);
 }
+
+#[test]
+fn the_provider_learns_whether_a_server_can_move() {
+    let mut harness = Harness::new();
+    harness.submit_intent(service());
+    assert!(options(&place(&mut harness, 1, 5)).cannot_move);
+    status(&mut harness, 1, Status::Running);
+    let scaled = control(&mut harness, UserCommand::Scale([("db".to_owned(), 2)].into()));
+    assert!(!options(&scaled).cannot_move);
+}

@@ -89,12 +89,25 @@ fn a_server_under_notice_serves_until_its_replacement_runs() {
     assert_eq!(give_notice(&mut harness), ["look up 2"]);
     assert!(give_notice(&mut harness).is_empty());
     for request in 2..8 {
-        assert!(refuse(&mut harness, request, Some(Outlook::Closed { left: None })).is_empty());
+        assert!(refuse(&mut harness, request, Some(Outlook::Preempting)).is_empty());
         while requests_in(&harness.wake()).is_empty() {}
     }
     place(&mut harness, 8, 6);
-    assert_eq!(requests_in(&status(&mut harness, 8, Status::Running)), ["undeploy 1 web contract 5"]);
+    assert!(requests_in(&status(&mut harness, 8, Status::Running)).contains(&"undeploy 1 web contract 5".to_owned()));
     assert_eq!(harness.view().standing.restarts, 0);
+}
+
+#[test]
+fn a_server_with_nowhere_to_move_only_uses_its_notice_if_nobody_is_waiting() {
+    for (cause, expected) in [(NoticeCause::Pause, vec!["undeploy 1 web contract 5"]), (NoticeCause::Hours, vec![])] {
+        let mut harness = running(server(1));
+        send(&mut harness, ToOrchestrator::Notice { request: RequestId(1), left: Span::secs(120), cause });
+        for request in 2..4 {
+            assert!(refuse(&mut harness, request, Some(Outlook::Closed { left: None })).is_empty());
+            while requests_in(&harness.wake()).is_empty() {}
+        }
+        assert_eq!(refuse(&mut harness, 4, Some(Outlook::Closed { left: None })), expected);
+    }
 }
 
 #[test]

@@ -148,6 +148,7 @@ impl Replica {
         options.allowance = options.allowance.saturating_add(self.course.unmounted_bytes);
         options.stop_order = self.course.stop_order;
         options.burstable = self.course.burstable;
+        options.cannot_move = self.course.cannot_move;
         options.application = intent.name.parse().ok();
         options.renews_images = self.renews_images;
         options.wants_sudo =

@@ -1,8 +1,8 @@
 //! Replicas whose provider has given notice that it will take its machine back.
 //!
-//! A server without data serves until its replacement runs. Any other replica uses the time that is left: its provider
-//! stops it before the deadline, even if this node is offline. A single container that keeps its files then waits for
-//! them, as it would for a volume.
+//! A server without data serves until its replacement runs, or until it is clear that there is no room for one. The
+//! provider stops any other replica, even if this node is offline: a server that can't move at once, and a job before
+//! the deadline. A single container that keeps its files then waits for them, as it would for a volume.
 
 use kernel::{NodeId, Span};
 use manager_messages::Outlook;
@@ -106,6 +106,18 @@ impl Replica {
             // The loan has ended, so stop waiting for the files.
             data.is_preempted = false;
         }
+    }
+
+    /// Works out whether the replica is a server that its data ties to its provider, and returns whether that has
+    /// changed.
+    pub(in crate::replica) fn update_cannot_move(&mut self, intent: &Intent) -> bool {
+        // A virtual node's cluster decides by itself how its pods use a notice.
+        let is_own_server = self.policy.kind == Kind::Server && intent.within.is_none();
+        let keeps_files = self.policy.stays_with_files(self.has_siblings) && !self.loses_files();
+        let has_data = keeps_files || self.workload.keeps_data();
+        // A server that must not run again has only the rest of the notice to finish its work.
+        let cannot_move = is_own_server && has_data && self.policy.may_repeat();
+        std::mem::replace(&mut self.course.cannot_move, cannot_move) != cannot_move
     }
 
     /// Returns whether a second copy could take over without missing anything.
@@ -242,7 +254,7 @@ impl Placer {
         if set[index].is_replaceable() && may_buy_another {
             set.leave_data(cx, index);
             set.replace_by(cx, index, index);
-            set.old_copies.note_notice();
+            set.old_copies.note_notice(cause);
             set[index].losses = 0;
             set.timeline.note_interruption(cx.now);
             set.reasons.explain(set.about(index, &format!("it {text}")));

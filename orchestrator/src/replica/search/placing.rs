@@ -184,6 +184,7 @@ impl ReplicaSet {
         }
         replica.course.stop_order = stop_order(self.id, &self.intent, &replica.component);
         replica.update_burstable(&self.intent);
+        replica.update_cannot_move(&self.intent);
         let workload = Box::new(replica.workload.clone());
         cx.emit(Effect::Vfabric(ToVfabric::Deploy {
             request,

@@ -142,6 +142,9 @@ impl Placer {
         } else {
             self.refused(cx, set, index, refusal);
         }
+        if !is_temporary {
+            set.give_up_notice(cx, index);
+        }
 
         // A provider drops a standby order that isn't repeated, so cut the back-off short. Before the first placement,
         // all replicas search together.

@@ -153,8 +153,8 @@ impl Placer {
         } else if let Some(old) =
             set.old_copies.iter().find(|copy| copy.origin == replica.origin && copy.left.is_none())
         {
-            let meanwhile = if old.has_notice {
-                "it keeps running until the provider's notice period ends"
+            let meanwhile = if old.notice.is_some() {
+                "it is still running at the provider that has given notice"
             } else {
                 "its previous version is still running"
             };

@@ -91,9 +91,10 @@ impl ReplicaSet {
             replica.course.stop_order = order;
             replica.policy = policy;
             let has_new_limits = replica.update_burstable(&self.intent);
+            let has_new_ties = replica.update_cannot_move(&self.intent);
 
             // Deploying the same workload again only updates its options at the provider.
-            if (has_new_rules || has_new_order || has_new_limits)
+            if (has_new_rules || has_new_order || has_new_limits || has_new_ties)
                 && let State::Deployed { request, place, .. } = &replica.state
             {
                 let workload = Box::new(replica.workload.clone());

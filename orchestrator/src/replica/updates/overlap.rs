@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use kernel::{RequestId, Span};
 use manager_messages::{ToRear, ToVfabric};
-use rear_proto::{local::Placement, workload::Status};
+use rear_proto::{lending::NoticeCause, local::Placement, workload::Status};
 
 use crate::{
     context::{Context, TimerKind},
@@ -19,7 +19,8 @@ use crate::{
 /// whose requests are still on their way, so these need a round trip to arrive.
 const DRAIN_GRACE: Span = Span::secs(2);
 
-/// Number of refusals for lack of capacity after which an old copy makes room for its replacement.
+/// Number of refusals for lack of capacity after which an old copy makes room for its replacement, or for the
+/// owner of its machine.
 const REFUSALS: u32 = 3;
 
 impl ReplicaSet {
@@ -71,7 +72,7 @@ impl ReplicaSet {
             origin: replica.origin,
             by,
             is_slot: false,
-            has_notice: false,
+            notice: None,
             resources: replica.workload.resources,
             probe: None,
             architectures: self.intent.architectures(&replica.component).to_vec(),
@@ -132,6 +133,14 @@ impl ReplicaSet {
         }
     }
 
+    /// Stops a replica's old copy under a notice, once the replica has found no other place several times. The copy
+    /// would only keep the machine's owner waiting.
+    pub(in crate::replica) fn give_up_notice(&mut self, cx: &mut Context<'_>, index: usize) {
+        if self.replicas[index].losses >= REFUSALS {
+            self.stop_old_copies(cx, |copy| copy.by == index && copy.notice.is_some_and(NoticeCause::is_urgent));
+        }
+    }
+
     /// Asks REAR whether a replica would fit in a place, once the present workload has left it. Returns the request.
     pub(crate) fn probe(&self, cx: &mut Context<'_>, index: usize, on: Placement) -> RequestId {
         let request = cx.open(usize::MAX, 0);
@@ -186,7 +195,7 @@ fn is_in_the_way(copy: &OldCopy, index: usize, architectures: &[String]) -> bool
     let may_suit = architectures.is_empty()
         || copy.architectures.is_empty()
         || copy.architectures.iter().any(|architecture| architectures.contains(architecture));
-    copy.by == index && copy.left.is_none() && !copy.has_notice && may_suit
+    copy.by == index && copy.left.is_none() && copy.notice.is_none() && may_suit
 }
 
 impl Placer {
