@@ -152,6 +152,8 @@ pub enum OperatorCommand {
         limit: Vec<(Resource, Quantity)>,
         /// The lifetime of the invitation.
         ttl: Span,
+        /// Whether the borrower's unused invitations stay valid, with the new limit. Otherwise the new one replaces them.
+        keeps_invitations: bool,
     },
     /// End a loan, even if the borrower uses the zone. The result lists the borrower's contracts in the zone.
     EndLoan {

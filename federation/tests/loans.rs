@@ -18,7 +18,7 @@ pub(crate) fn lend(net: &mut Net, to: Option<&str>, cpu: Option<u64>) -> Result<
     let OperatorCommand::CreateZone(zone) = zone(1) else { unreachable!() };
     let to = to.map(str::to_owned);
     let limit = Vec::from_iter(cpu.map(|cpu| (Resource::Cpu, quota(cpu, 0).limit.cpu)));
-    net.lend(BETA, OperatorCommand::Lend { zone, to, limit, ttl: DAY })
+    net.lend(BETA, OperatorCommand::Lend { zone, to, limit, ttl: DAY, keeps_invitations: cpu.is_some() })
 }
 
 pub(crate) fn join(net: &mut Net, n: u8, token: &PartnerToken) -> Result<(), Refusal> {
@@ -56,6 +56,20 @@ fn an_invitation_carries_its_limit_over_a_restart_and_replaces_a_lost_one() {
     assert!(lend(&mut net, None, Some(2)).unwrap().is_none(), "the borrower needs no invitation");
     join(&mut net, ALPHA, &token).unwrap();
     assert_eq!(granted(&net, ALPHA), Some(2), "the used invitation does not restore its limit");
+}
+
+#[test]
+fn an_invitation_outlasts_a_new_limit_and_the_loan_still_admits_only_one_borrower() {
+    let mut net = Net::two();
+    net.found_as(21, "gamma", membership::Role::Supernode, Config::default());
+    let sent = lend(&mut net, None, Some(1)).unwrap().unwrap();
+    let unsent = lend(&mut net, None, Some(4)).unwrap().unwrap();
+    assert_eq!(borrowers(&net), [("guest".to_owned(), false)]);
+    net.restart(BETA);
+    join(&mut net, ALPHA, &sent).unwrap();
+    assert_eq!(granted(&net, ALPHA), Some(4));
+    assert_eq!(join(&mut net, 21, &unsent).unwrap_err().code(), Code::NotAMember);
+    assert_eq!(borrowers(&net), [("alpha".to_owned(), true)]);
 }
 
 #[test]
@@ -134,7 +148,13 @@ fn the_loan_of_a_second_machine_does_not_replace_the_invitation_to_the_first() {
     let mut net = Net::two();
     let token = lend(&mut net, Some("mira"), Some(4)).unwrap().unwrap();
     let OperatorCommand::CreateZone(zone) = zone(2) else { unreachable!() };
-    let second = OperatorCommand::Lend { zone, to: Some("mira".to_owned()), limit: Vec::new(), ttl: DAY };
+    let second = OperatorCommand::Lend {
+        zone,
+        to: Some("mira".to_owned()),
+        limit: Vec::new(),
+        ttl: DAY,
+        keeps_invitations: false,
+    };
     assert_eq!(net.refused(BETA, second.clone()).code(), Code::Closed);
     join(&mut net, ALPHA, &token).unwrap();
     assert_eq!((granted(&net, ALPHA), net.lend(BETA, second).unwrap().is_none()), (Some(4), true));

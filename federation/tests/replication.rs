@@ -61,7 +61,11 @@ fn every_supernode_knows_who_borrows_a_machine() {
     (zone.info.id, zone.nodes) = (federation::loan_zone(&id(12)).parse().unwrap(), Nodes::Listed([id(12)].into()));
     let machine = zone.info.id.clone();
     let to = Some("alpha".to_owned());
-    net.lend(BETA, OperatorCommand::Lend { zone, to: to.clone(), limit: Vec::new(), ttl: DAY }).unwrap();
+    net.lend(
+        BETA,
+        OperatorCommand::Lend { zone, to: to.clone(), limit: Vec::new(), ttl: DAY, keeps_invitations: false },
+    )
+    .unwrap();
     assert_eq!(phases(&mut net), [Some(LoanPhase::Active); 2]);
     net.operate(BETA, OperatorCommand::EndLoan { zone: machine, to }).unwrap();
     assert_eq!(phases(&mut net), [Some(LoanPhase::Ended); 2]);

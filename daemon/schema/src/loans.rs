@@ -19,7 +19,8 @@ pub struct LoanBody {
     /// machine offers.
     pub limit: Option<AmountsBody>,
     /// New limits for individual resources; the limits for other resources stay unchanged. The largest quantity,
-    /// `9223372036854775807`, means unlimited.
+    /// `9223372036854775807`, means unlimited. A request with `limit` or `change`, even an empty one, keeps the
+    /// borrower's unused invitations valid. Any other request replaces them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change: Option<AmountsBody>,
     /// How long the invitation is valid; an hour by default.
@@ -81,6 +82,10 @@ pub struct Lent {
     /// Whether the borrower already had an unused invitation, which no longer works.
     #[serde(default)]
     pub was_invited: bool,
+    /// Whether the borrower already had an unused invitation, which still works and has the new limit. Only one of the
+    /// invitations can be used.
+    #[serde(default)]
+    pub kept_invitation: bool,
     /// Why the borrower might be unable to reach this node.
     pub warning: Option<String>,
     /// The zone that contains the lent machine.

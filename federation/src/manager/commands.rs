@@ -12,7 +12,7 @@ use rear_proto::{
     user::UserName,
 };
 
-use super::Manager;
+use super::{Manager, loans::LoanOrder};
 use crate::{
     commands::{CommandContext, CommandResult, OperatorCommand, UsedContract},
     interconnect::{HttpPartner, PartnerContact, local_name},
@@ -178,9 +178,10 @@ impl Manager {
             OperatorCommand::DeregisterZone { zone, partner } => {
                 self.zones.deregister_zone(cx, &mut self.env, view!(self), zone, partner, ours)
             }
-            OperatorCommand::Lend { zone, to, limit, ttl } => {
+            OperatorCommand::Lend { zone, to, limit, ttl, keeps_invitations } => {
                 let id = self.zones.provide_loan_zone(cx, &mut self.env, view!(self), &zone)?;
-                let token = self.lend(cx, &id, to, limit, ttl, &context.offers)?;
+                let order = LoanOrder { to, limit_changes: limit, ttl, keeps_invitations };
+                let token = self.lend(cx, &id, order, &context.offers)?;
                 Ok(done_with_invitation(token))
             }
             OperatorCommand::EndLoan { zone, to } => {

@@ -119,6 +119,8 @@ impl Manager {
         match &invitation.grant {
             Grant::Nothing | Grant::Reply(_) => {}
             Grant::Loan(terms) => {
+                // A loan may have several invitations, but only one borrower.
+                self.invitations.withdraw(cx, &mut self.env, &invitation.name, &invitation.grant);
                 self.pass_loans_to_heir(cx, domain, &invitation.name, name);
                 // No offers are passed: they only serve to check a guarantee, and a loan only sets a limit.
                 // The operator may have deleted the zone. The borrower then sees no offers, and the lender no loan.

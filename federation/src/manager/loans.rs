@@ -50,6 +50,14 @@ pub struct Loan {
     pub pool: Option<String>,
 }
 
+/// What the operator asks for a loan. `OperatorCommand::Lend` describes the fields.
+pub(super) struct LoanOrder {
+    pub(super) to: Option<String>,
+    pub(super) limit_changes: Vec<(Resource, Quantity)>,
+    pub(super) ttl: Span,
+    pub(super) keeps_invitations: bool,
+}
+
 impl Manager {
     /// Returns the loans of a zone, one for each borrower.
     pub fn loans(&self, zone: &ZoneId) -> Vec<Loan> {
@@ -72,7 +80,7 @@ impl Manager {
             let invited_until = Some(invitation.expires);
             match loans.iter_mut().find(|loan| loan.borrower == borrower) {
                 // A partner that hasn't joined the loan yet has both the share and an invitation.
-                Some(loan) => loan.invited_until = invited_until,
+                Some(loan) => loan.invited_until = loan.invited_until.max(invited_until),
                 None => loans.push(Loan {
                     borrower,
                     limit: terms.limit,
@@ -160,9 +168,7 @@ impl Manager {
         &mut self,
         cx: &mut Context<'_>,
         zone: &ZoneId,
-        to: Option<String>,
-        limit_changes: Vec<(Resource, Quantity)>,
-        ttl: Span,
+        LoanOrder { to, limit_changes, ttl, keeps_invitations }: LoanOrder,
         offers: &[Arc<Flavour>],
     ) -> Result<Option<PartnerToken>, Refusal> {
         let existing = self.find_loan(zone, to.as_deref())?;
@@ -199,7 +205,11 @@ impl Manager {
         }
 
         self.partners.check_name(&self.own_domain, self.zones.interconnect(), &name, partner.as_ref())?;
-        let token = self.invitations.issue(cx, &mut self.env, &self.own_domain, name, ttl, Grant::Loan(terms))?;
+        let token = if keeps_invitations && self.invitations.lent_zone(&name) == Some(zone) {
+            self.invitations.issue_another(cx, &mut self.env, &self.own_domain, &name, ttl, &terms)?
+        } else {
+            self.invitations.issue(cx, &mut self.env, &self.own_domain, name, ttl, Grant::Loan(terms))?
+        };
         Ok(Some(token))
     }
 

@@ -175,7 +175,38 @@ impl Invitations {
         self.store(cx, env, own_domain, secret, InvitationRecord { name, expires, used: None, grant })
     }
 
-    /// Stores an invitation with the given secret, and returns its token.
+    /// Creates an invitation for a loan, and gives the same terms to the borrower's unused invitations, which may have
+    /// been sent already. Their tokens can't be returned again, because their secrets aren't stored.
+    pub(crate) fn issue_another(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        own_domain: &OwnDomain,
+        name: &str,
+        ttl: Span,
+        terms: &LoanTerms,
+    ) -> Result<PartnerToken, Refusal> {
+        own_domain.acting_domain()?;
+        own_domain.check_invitation("a partner", ttl)?;
+
+        let grant = Grant::Loan(terms.clone());
+        let earlier = self.replaced_by(name, &grant);
+        let secret = env.rng.bytes();
+        let invitation = InvitationRecord { name: name.to_owned(), expires: cx.now + ttl, used: None, grant };
+        let token = self.add(cx, env, own_domain, secret, invitation)?;
+
+        for digest in earlier {
+            if let Some(invitation) = self.secrets.get_mut(&digest)
+                && let Grant::Loan(earlier_terms) = &mut invitation.grant
+            {
+                *earlier_terms = terms.clone();
+                cx.emit(Effect::Keep(record::invitation(&digest, Some(invitation))));
+            }
+        }
+        Ok(token)
+    }
+
+    /// Stores an invitation with the given secret in place of earlier ones, and returns its token.
     pub(crate) fn store(
         &mut self,
         cx: &mut Context<'_>,
@@ -186,6 +217,17 @@ impl Invitations {
     ) -> Result<PartnerToken, Refusal> {
         // The operator may be inviting again because the earlier token was lost, so that one is withdrawn.
         self.withdraw(cx, env, &invitation.name, &invitation.grant);
+        self.add(cx, env, own_domain, secret, invitation)
+    }
+
+    fn add(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        own_domain: &OwnDomain,
+        secret: [u8; 16],
+        invitation: InvitationRecord,
+    ) -> Result<PartnerToken, Refusal> {
         if self.secrets.count() >= self.config.invitations {
             let text = format!(
                 "there are {} unexpired invitations, including used ones, and the limit is {}: wait until some \

@@ -124,9 +124,23 @@ async fn lend_says_when_it_replaces_an_invitation() {
     let sandbox = support::sandbox();
     let ben = Machine::new(&sandbox, "ben");
     let (_, first) = ben.first(&["lend", "--cpu", "1"]).await;
-    let second = ben.0.command(&["lend", "--cpu", "700m"]).await.unwrap().stderr;
+    let second = ben.0.command(&["lend"]).await.unwrap().stderr;
     assert!(!first.contains("no longer works"), "{first} {second}");
     assert!(second.contains("no longer works"), "{first} {second}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_terms_keep_the_invitation_that_was_sent() {
+    let sandbox = support::sandbox();
+    let [ben, mira] = ["ben", "mira"].map(|name| Machine::new(&sandbox, name));
+    let (sent, _) = ben.first(&["lend", "--to", "mira", "--cpu", "1"]).await;
+    for [option, value] in [["--cpu", "700m"], ["--notice", "5m"], ["--price", "$0,50/h"]] {
+        let notes = ben.0.command(&["lend", "--to", "mira", option, value]).await.unwrap().stderr;
+        assert!(notes.contains("the earlier invitation still works"), "{notes}");
+    }
+    let (joined, _) = mira.first(&["join", &sent]).await;
+    assert!(joined.contains("0.5 USD/hour"), "{joined}");
+    assert_eq!(ben.0.json(&["lend"]).await.unwrap()["limit"]["cpu"], "700m");
 }
 
 #[tokio::test(flavor = "multi_thread")]

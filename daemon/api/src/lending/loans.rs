@@ -62,9 +62,11 @@ pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Len
     }
     let borrower = pool.as_ref().map_or(Borrower::Named(body.to.as_deref()), |pool| Borrower::Pool(&pool.name));
     let (before, _) = find(&state, &id, borrower).await?;
+    let was_invited = before.is_some_and(|loan| loan.invited_until.is_some());
+    let keeps_invitations = (body.limit.is_some() || body.change.is_some()) && !body.replace;
     let command = match &pool {
         Some(pool) => OperatorCommand::LendToPool { zone, pool: pool.id, limit },
-        None => OperatorCommand::Lend { zone, to: body.to.clone(), limit, ttl: body.ttl() },
+        None => OperatorCommand::Lend { zone, to: body.to.clone(), limit, ttl: body.ttl(), keeps_invitations },
     };
     let is_first_loan = node == me
         && !state.0.agent.read(move |managers, now| daemon_views::lending::status(managers, now, me).lent).await?;
@@ -88,6 +90,7 @@ pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Len
     }
     let addresses =
         token.as_ref().or(reconnection.as_ref().map(|(token, _)| token)).map(|token| &token.inviter.addresses);
+    let kept_invitation = was_invited && keeps_invitations && token.is_some();
     Ok(axum::Json(Lent {
         loan,
         other_zones,
@@ -95,7 +98,8 @@ pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Len
         token: token.map(|token| token.to_string()),
         reconnection: reconnection.map(|(token, connected)| Reconnection { token: token.to_string(), connected }),
         inherits,
-        was_invited: before.is_some_and(|loan| loan.invited_until.is_some()),
+        was_invited: was_invited && !kept_invitation,
+        kept_invitation,
         zone: id.to_string(),
         offers,
         others,

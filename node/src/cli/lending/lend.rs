@@ -138,8 +138,14 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     if global.json() {
         return terminal::print_json(&response);
     }
-    let Lent { loan, token, reconnection, was_invited, warning, .. } =
+    let Lent { loan, token, reconnection, was_invited, kept_invitation, warning, .. } =
         describe(global, &node, &args, &response).await?;
+    if kept_invitation {
+        terminal::eprint_line(
+            "note: the earlier invitation still works, with these terms. The borrower can use either that one or the \
+             new one",
+        );
+    }
     invitation::Line { to: loan.to, token, reconnection, was_invited, warning }
         .print(args.ttl, args.machine.has_address())
 }
@@ -302,11 +308,13 @@ async fn print_availability(node: &ReadyNode<'_>) -> anyhow::Result<()> {
 
 impl LendArgs {
     fn body(&self) -> Result<LoanBody, WrongUsage> {
+        // Even an empty change tells the daemon that this command isn't meant to replace a lost invitation.
+        let has_change = !self.amounts.is_empty() || self.availability.has_terms() || self.machine.has_terms();
         Ok(LoanBody {
             node: self.node.clone(),
             to: self.to.clone(),
             limit: self.limit.as_deref().map(amounts::list).transpose()?,
-            change: (!self.amounts.is_empty()).then(|| self.amounts.body()),
+            change: if has_change { Some(self.amounts.body()) } else { None },
             ttl: Some(self.ttl),
             pool: self.pool.clone(),
             replace: self.replace,

@@ -20,7 +20,7 @@ pub(super) async fn is_ambiguous(client: &Client) -> bool {
 /// Names the limits that a request would lift by leaving them out, and asks on a terminal.
 pub(super) async fn check(client: &Client, body: &LoanBody, is_confirmed: bool) -> anyhow::Result<()> {
     ensure!(
-        body.change.is_none() || !client.predates_0_4().await?,
+        body.change.unwrap_or_default().given().next().is_none() || !client.predates_0_4().await?,
         "the running daemon is too old to support --cpu, --memory, --gpu and --storage: restart it"
     );
     let Some(new) = body.limit else { return Ok(()) };
