@@ -147,7 +147,9 @@ impl Managers {
             // The table `Starts` also has rows of other kinds, which are told apart by their keys. Those that belong to
             // no manager are the host's or the executors'.
             Table::Starts if contract::is_own_start_row(key) => self.contract.restore(table, key, value),
-            Table::Starts if key == rear::LENDING_KEY || key.starts_with(rear::EVICTION_PREFIX) => {
+            Table::Starts
+                if key == rear::LENDING_KEY || key == rear::DRAIN_KEY || key.starts_with(rear::EVICTION_PREFIX) =>
+            {
                 self.rear.restore(table, key, value)
             }
             Table::Starts => Ok(()),

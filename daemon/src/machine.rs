@@ -84,7 +84,6 @@ pub(crate) async fn open(
         containers::open(config, data, &signer, &run.clock, events, environment).await?;
     config.rear.gpus = Some(gpus.as_ref().map(|gpus| gpus.borrow().clone()).unwrap_or_default());
     config.rear.engine = engine.as_ref().map(EngineReports::state);
-    config.rear.drained = std::fs::remove_file(data.drained()).is_ok();
     config.rear.restore = data.last_restore();
     containers::announce_abilities(config, cluster.as_deref());
     if config.name.is_empty() {

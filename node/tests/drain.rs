@@ -35,5 +35,7 @@ async fn a_drained_node_gives_its_workloads_to_others_and_offers_nothing() {
     pair.provider.expect(&["node", "drain"]).await.unwrap();
     pair.provider.stop().await.unwrap();
     pair.provider.start().await.unwrap();
+    assert!(pair.provider.json(&["flavours"]).await.unwrap().as_array().unwrap().is_empty());
+    pair.provider.expect(&["node", "drain", "--end"]).await.unwrap();
     flavour(&pair.provider).await;
 }

@@ -143,6 +143,7 @@ async fn a_running_plain_node_without_offers_becomes_a_lender_and_remembers_its_
     let config = ben.0.dir().join("config.toml");
     let starts = async || ben.0.json(&["status"]).await.unwrap()[0]["starts"].clone();
     let before = (fs::read_to_string(&config).unwrap(), starts().await);
+    ben.run(&["lend"]).await;
     let again = ben.0.command(&["lend", "--price", "2EUR/d", "--reach", "a.test"]).await.unwrap();
     assert!(["cpu 1,", "2 EUR/day", "a.test"].iter().all(|part| again.stderr.contains(part)), "{again:?}");
     assert_eq!((fs::read_to_string(&config).unwrap(), starts().await), before, "a repetition changes nothing");
@@ -310,8 +311,21 @@ async fn notice_and_hours_change_without_a_restart_or_a_new_invitation() {
     assert_eq!(ben.0.json(&["lend", "--hours", "always"]).await.unwrap()["hours"], Value::Null);
 }
 
+#[test]
+fn local_times_need_a_time_zone_that_can_be_read() {
+    let sandbox = support::sandbox();
+    for option in ["--hours=Sat-Sun", "--pause=18:00"] {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_tombolo"));
+        command.env("TOMBOLO_DATA_DIR", sandbox.path().join("ben")).env("TZ", "Europe/Room");
+        // --replace lacks --to, so that no node is created even if the time is accepted.
+        let output = command.args(["lend", option, "--replace"]).output().unwrap();
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert!(error.contains("cannot read the time zone TZ=\"Europe/Room\""), "{error}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drain_only_outlasts_the_restarts_that_lend_causes() {
+async fn a_drain_lasts_until_its_owner_ends_it() {
     let sandbox = support::sandbox();
     let ben = Machine::new(&sandbox, "ben");
     let offers = async || rows(&ben.0.json(&["flavours"]).await.unwrap()).len();
@@ -321,6 +335,11 @@ async fn a_drain_only_outlasts_the_restarts_that_lend_causes() {
     let terms = ben.0.command(&["lend", "--reach", "a.test"]).await.unwrap().stderr;
     assert!(terms.contains("tombolo node drain --end"), "{terms}");
     assert_eq!(offers().await, 0);
+    ben.run(&["node", "stop"]).await;
+    let started = ben.0.command(&["node", "start"]).await.unwrap().stderr;
+    assert!(started.contains("tombolo node drain --end"), "{started}");
+    assert_eq!(offers().await, 0);
+    ben.run(&["node", "drain", "--end"]).await;
     ben.run(&["node", "stop"]).await;
     ben.run(&["node", "start"]).await;
     assert_eq!(offers().await, before);

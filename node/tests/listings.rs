@@ -60,7 +60,7 @@ async fn a_listing_shows_its_callers_last_change() {
         assert!(rows(&allocations).iter().any(|row| row["contract"] == bought["contract"]), "{allocations:#}");
         assert_eq!(available(&pair.provider).await.pods.to_units(), 32 - sold);
     }
-    // Draining writes no row to the ledger.
+    // Draining changes no flavour's row in the ledger.
     for (on, offers) in [(true, 0), (false, 1)] {
         provider.post("/v1/drain", &json!({ "on": on })).await.unwrap();
         assert_eq!(rows(&provider.get("/v1/flavours").await.unwrap()).len(), offers);
@@ -105,6 +105,7 @@ async fn changes_that_nobody_has_listed_are_stored_for_a_stop_and_for_a_crash() 
     assert_eq!(stored(&node, &["flavours"]).await, json!([]));
 
     node.start().await.unwrap();
+    node.expect(&["node", "drain", "--end"]).await.unwrap();
     running(&node, &submit(&node, &page(&sandbox, "page")).await).await;
     // Without the address, commands read the files, although the daemon has locked them.
     let address = DataDir::new(node.dir()).api_address();

@@ -84,9 +84,6 @@ kernel::settings! {
         /// The terms for guests, until the owner changes them.
         #[serde(skip)]
         pub lending: Lending,
-        /// Whether the node starts drained.
-        #[serde(skip)]
-        pub drained: bool,
     }
 
     /// How much each criterion counts when offers are ranked. Only the ratios between the weights matter.
@@ -125,7 +122,6 @@ impl Default for Config {
             overdue: None,
             restore: None,
             lending: Lending::default(),
-            drained: false,
         }
     }
 }

@@ -156,11 +156,6 @@ impl DataDir {
         self.path().join("autostart.chosen")
     }
 
-    /// Returns the path of the marker that keeps the node drained at its next start.
-    pub fn drained(&self) -> PathBuf {
-        self.path().join("drained")
-    }
-
     /// Returns the path of the log of a daemon that runs in the background.
     pub fn log(&self) -> PathBuf {
         self.0.join("daemon.log")

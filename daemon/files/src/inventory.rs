@@ -97,7 +97,6 @@ pub const ENTRIES: &[Entry] = {
         entry("autostart.chosen", Unread, Transient),
         entry(REPAIRS, Own, Transient),
         entry(RESTORED, File, Transient),
-        entry("drained", Unread, Transient),
         entry("api.address", File, Transient),
         entry("api.port", File, Felt("the local API's port may change")),
         entry("listened", File, Felt("the node may listen on other ports")),

@@ -32,7 +32,7 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
     };
     let drain = || {
         let text =
-            "this node is being drained: it won't offer any capacity until you end the drain or restart the node";
+            "this node is being drained: it won't offer any capacity until you end the drain, even after a restart";
         Warning::new(WarningKind::Draining, text, "run `tombolo node drain --end` to stop draining")
     };
     let full = || {

@@ -120,6 +120,8 @@ pub(crate) enum NodeCommand {
     /// you log in. This command doesn't start or stop the daemon.
     Autostart(AutostartArgs),
     /// Stop offering capacity, and move or stop everything that runs on this node
+    ///
+    /// The node stays drained, even after a restart, until you run this command with --end.
     Drain(DrainArgs),
     /// Permanently remove this node, with its containers, volumes, images, service and files
     ///

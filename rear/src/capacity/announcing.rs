@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use kernel::FlavourId;
 use manager_messages::ToDiscovery;
-use rear_proto::{Code, Epoch, Flavour, Refusal, flavour::Domain, gpu::Device};
+use rear_proto::{Code, Epoch, Flavour, Refusal, Row, Table, flavour::Domain, gpu::Device};
 
 use super::{Capacity, engine::Engine, offers::OwnFlavour};
 use crate::{
     allocation::{Allocation, Status},
+    drain::{DRAIN_KEY, Drain},
     messages::{Context, Effect},
     offer::Offer,
 };
@@ -46,8 +47,13 @@ impl Capacity {
     /// Stops offering anything if `on` is set, and otherwise offers all flavours again.
     pub(crate) fn drain(&mut self, cx: &mut Context<'_>, on: bool) {
         if self.offers.set_draining(on) {
+            cx.emit(Effect::Keep(Row::put(Table::Starts, DRAIN_KEY, &Drain { is_on: on })));
             self.announce_all(cx);
         }
+    }
+
+    pub(crate) fn restore_drain(&mut self, drain: Drain) {
+        self.offers.set_draining(drain.is_on);
     }
 
     /// Updates this node's domain and addresses.

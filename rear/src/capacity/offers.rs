@@ -57,7 +57,7 @@ impl Offers {
             addresses: Vec::new(),
             own: BTreeMap::new(),
             devices: config.gpus.clone(),
-            draining: config.drained,
+            draining: false,
             epoch: Epoch::default(),
         }
     }

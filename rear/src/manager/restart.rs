@@ -10,6 +10,7 @@ use rear_proto::{Code, RecordError, Refusal, Table, message::EndReason, record};
 use super::Manager;
 use crate::{
     allocation::{Allocation, Role, Status},
+    drain::DRAIN_KEY,
     messages::{Context, Effect},
     selling::{EVICTION_PREFIX, is_forwarding},
 };
@@ -21,10 +22,11 @@ impl Manager {
     /// When the row can't be read.
     pub fn restore(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
         match table {
-            // The evictions share this table with the lending terms.
+            // The evictions and the drain share this table with the lending terms.
             Table::Starts if key.starts_with(EVICTION_PREFIX) => {
                 self.seller.evictions_mut().restore(record::decode(table, value)?);
             }
+            Table::Starts if key == DRAIN_KEY => self.capacity.restore_drain(record::decode(table, value)?),
             Table::Starts => self.capacity.restore_lending(record::decode(table, value)?),
             Table::Flavours => {
                 let id = FlavourId(sized_key(table, key)?);
@@ -96,6 +98,7 @@ impl Manager {
 
         self.resume_notices(cx);
         self.seller.enforce_evictions(cx, &self.capacity);
+        self.seller.continue_drain(cx, &self.capacity);
     }
 
     /// After a start: gives back allocations that no contract has confirmed or no intent has claimed.

@@ -18,20 +18,26 @@ use crate::{
 };
 
 impl Seller {
-    /// Begins or stops draining this node, and responds with the number of allocations that still have capacity here. A
-    /// restart also stops the draining.
+    /// Begins or stops draining this node, and responds with the number of allocations that still have capacity here.
     pub(crate) fn drain(&mut self, cx: &mut Context<'_>, capacity: &mut Capacity, ticket: Ticket, on: bool) {
         capacity.drain(cx, on);
+        self.continue_drain(cx, capacity);
 
-        let mut left = 0;
+        let left = capacity.allocations().living().filter(|allocation| is_here(allocation)).count();
+        cx.emit(Effect::Respond { ticket, result: Ok(CommandResponse::Draining { on, left }) });
+    }
+
+    /// Vacates the allocations that still have capacity here, if this node is being drained.
+    pub(crate) fn continue_drain(&mut self, cx: &mut Context<'_>, capacity: &Capacity) {
+        if !capacity.offers().is_draining() {
+            return;
+        }
         for allocation in capacity.allocations().living().filter(|allocation| is_here(allocation)) {
-            left += 1;
             let is_ending = allocation.status == Status::Released || self.ending.contains_key(&allocation.id);
-            if on && !is_ending {
+            if !is_ending {
                 self.vacate(cx, capacity, allocation.id);
             }
         }
-        cx.emit(Effect::Respond { ticket, result: Ok(CommandResponse::Draining { on, left }) });
     }
 
     /// Ends an allocation in an orderly way. Its workers stop first, because they send their results under its

@@ -238,6 +238,23 @@ fn freed_allocations_are_shown_for_a_while() {
 }
 
 #[test]
+fn drain_continues_after_a_restart_until_it_is_ended() {
+    let mut n = Node::offering();
+    n.handle(reserve(1, resources("1", "1Gi"), "0.2EUR/h"));
+    n.handle(bind(1));
+    n.handle(look_up(2, "cpu>=1, memory>=1Gi"));
+    n.handle(Input::Drain { ticket: Ticket(1), on: true });
+    let effects = describe(&n.restart());
+    assert!(effects.contains("Evict"), "{effects}");
+    assert!(effects.contains("Vacate"), "{effects}");
+    assert_eq!(n.manager.flavours().count(), 0);
+
+    n.handle(Input::Drain { ticket: Ticket(1), on: false });
+    n.restart();
+    assert_eq!(n.manager.flavours().count(), 1);
+}
+
+#[test]
 fn drained_node_offers_nothing_and_ends_what_runs_here() {
     let mut n = Node::offering();
     n.handle(reserve(1, resources("1", "1Gi"), "0.2EUR/h"));

@@ -180,7 +180,10 @@ async fn workload(
     let capacity: usize = own_capacity.chain(capacity).sum();
     let disconnected = nodes.iter().filter(|node| neighbours.lost.contains(node)).copied().collect();
     let lost = neighbours.lost.iter().take(MAX_LOST).map(|node| neighbours.member(node));
-    let lost: Vec<_> = lost.map(|name| format!("start this domain's node {name}: it is not connected")).collect();
+    let mut lost: Vec<_> = lost.map(|name| format!("start this domain's node {name}: it is not connected")).collect();
+    if state.0.agent.read(|managers, _| managers.rear.is_draining()).await? {
+        lost.push("end the drain of this node: run `tombolo node drain --end`".to_owned());
+    }
     let refused = intent.refusal().and_then(remedies::refused);
     let id = intent.id;
     let is_over_limit = state.0.agent.read(move |managers, _| managers.orchestrator.is_over_limit(&id)).await?;

@@ -1,6 +1,6 @@
 //! Provides the node that `lend` and `join` need: creates it, starts it, and changes its configuration.
 
-use std::{fs, net::IpAddr, time::Duration};
+use std::{net::IpAddr, time::Duration};
 
 use anyhow::Context as _;
 use clap::Args;
@@ -182,13 +182,7 @@ impl<'a> ReadyNode<'a> {
                 let file = settings.write(data)?;
                 print_fact("changed", &format!("{} in {}", settings.changes.join(", "), file.display()));
             }
-            if self.status.is_drained() {
-                data.replace(&data.drained(), b"")?;
-            }
-            let started = background::restart(self.global, data, self.status.starts).await;
-            // After a failure, the marker must not affect some later start.
-            let _ = fs::remove_file(data.drained());
-            self.started = started?;
+            self.started = background::restart(self.global, data, self.status.starts).await?;
             self.status = status(self.global).await?;
         }
         let accepted = self.offer_autostart().await.unwrap_or_else(|error| {

@@ -43,7 +43,10 @@ pub(crate) async fn drain(global: &Global, DrainArgs { end, delete_data, timeout
         }
     };
     let Ok(response) = tokio::time::timeout(timeout.to_std(), ended).await else {
-        bail!("workloads are still running on this node after {timeout}: run `tombolo ps` to list them");
+        bail!(
+            "workloads are still running on this node after {timeout}: run `tombolo ps` to list them. The drain \
+             continues until you run `tombolo node drain --end`"
+        );
     };
     if global.json() {
         return terminal::print_json(&response?);
@@ -52,6 +55,6 @@ pub(crate) async fn drain(global: &Global, DrainArgs { end, delete_data, timeout
     Ok(terminal::print_line(if end {
         "this node is offering its capacity again"
     } else {
-        "this node is drained, and won't accept workloads until you restart it or run `tombolo node drain --end`"
+        "this node is drained, and won't accept workloads until you run `tombolo node drain --end`, even after a restart"
     })?)
 }

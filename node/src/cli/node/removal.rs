@@ -96,9 +96,10 @@ pub(crate) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<
         terminal::eprint_line("stopping the node's workloads");
         match async { departure::depart(&Client::find(global)?, !args.skip_containers).await }.await {
             Err(error) if needs_daemon => {
-                return Err(
-                    error.context("cannot clean up the cluster (repeat this command, or add --skip-containers)")
-                );
+                return Err(error.context(
+                    "cannot clean up the cluster (repeat this command, or add --skip-containers; to keep the node \
+                     instead, run `tombolo node drain --end`)",
+                ));
             }
             Err(error) => {
                 terminal::eprint_line(&format!("note: other nodes may not learn that this one has left: {error:#}"))

@@ -103,7 +103,19 @@ pub(crate) async fn start_command(global: &Global) -> anyhow::Result<()> {
     let data = own_node(global, "start")?;
     let started = ensure_running(global, &data).await?;
     let state = started.map_or_else(|| "is already running".to_owned(), |started| started.describe(global));
-    Ok(terminal::print_line(&format!("the daemon {state}"))?)
+    terminal::print_line(&format!("the daemon {state}"))?;
+    if is_drained(global).await {
+        let end = global.command("tombolo node drain --end");
+        terminal::eprint_line(&format!("note: this node is drained, and won't accept workloads until you run `{end}`"));
+    }
+    Ok(())
+}
+
+/// Returns whether the daemon reports that its node is drained.
+async fn is_drained(global: &Global) -> bool {
+    let Ok(client) = Client::find(global) else { return false };
+    let Ok(Ok(status)) = timeout(STATUS_TIMEOUT, client.read::<Vec<Status>>("/v1/status")).await else { return false };
+    status.iter().any(Status::is_drained)
 }
 
 /// Runs `tombolo node stop`.
