@@ -150,7 +150,7 @@ fn a_margin_prints_and_parses_round_trip() {
         assert_eq!(Margin(millionths).to_string(), text);
     }
     assert_eq!(" 2.5 % ".parse::<Margin>().unwrap(), Margin(25_000));
-    for text in ["", "%", "2.5", "2.5 per cent", "-1%", "0.00001%", "429496.7296%", "2,5%", "1%%", "nan%", "1e3%"] {
+    for text in ["", "%", "2.5", "2.5 per cent", "-1%", "0.00001%", "429496.7296%", "2,500%", "1%%", "nan%", "1e3%"] {
         let error = text.parse::<Margin>().unwrap_err().to_string();
         assert!(error.contains("2.5%"), "{text}: {error}");
     }

@@ -51,7 +51,8 @@ fn open_service() -> Intent {
 #[test]
 fn first_replica_keeps_its_containers_and_another_one_serves_while_it_restarts() {
     let mut harness = running(open_service());
-    assert_eq!(requests_in(&scale(&mut harness, 2)), ["look up 2", "respond 2"]);
+    // The repeated Deploy only tells the provider that the first replica can now move.
+    assert_eq!(requests_in(&scale(&mut harness, 2)), ["deploy 1 db contract 5", "look up 2", "respond 2"]);
     place(&mut harness, 2, 6);
     assert_eq!(keeps(&status(&mut harness, 2, Status::Running)), [Keep::Wanted]);
     assert_eq!(requests_in(&confirm(&mut harness, 1)), ["deploy 1 db contract 5"]);
