@@ -110,6 +110,7 @@ impl Backend for Kubernetes {
         let images = self.images.clone();
         let search = parking_lot::Mutex::default();
         let task = PodTask {
+            outputs: Default::default(),
             workload: workload_of_task,
             network,
             library,

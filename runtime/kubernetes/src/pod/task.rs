@@ -25,6 +25,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Error, ResourceExt as _};
 use parking_lot::Mutex;
+use tokio_util::task::AbortOnDropHandle;
 
 use self::room::Search;
 use self::volumes::PodVolumes;
@@ -66,6 +67,8 @@ pub(crate) struct PodTask {
     pub(crate) image_volumes: Mutex<BTreeMap<String, Vec<String>>>,
     /// Those of its latest pod.
     pub(crate) volumes: Mutex<Arc<PodVolumes>>,
+    /// The tasks that copy the output of its latest pod. They go on while the pod shuts down.
+    pub(crate) outputs: Mutex<Vec<AbortOnDropHandle<()>>>,
 }
 
 impl PodTask {
@@ -104,6 +107,7 @@ impl PodTask {
         self.remove_objects().await;
         Neighbours::forget(cluster, key);
         cluster.pods.forget(key);
+        self.finish_output().await;
         lifecycle.report(Status::Stopped).await;
     }
 

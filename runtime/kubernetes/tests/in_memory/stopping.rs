@@ -173,6 +173,19 @@ async fn halt_returns_the_log_with_the_lines_of_the_earlier_run() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn halt_returns_the_lines_of_the_shutdown() {
+    let (provider, pod) = Provider::running(web()).await;
+    provider.kubelet.ends_pods(false);
+    let halting = provider.driver.halt(WEB, Duration::from_secs(7), ContainerFiles::Keep);
+    let (halted, ()) = join!(soon(halting), async {
+        until_grace(&provider, &pod, 7).await;
+        provider.api.print(&pod, "main", "goodbye");
+        provider.remove(&pod);
+    });
+    assert_eq!(halted.unwrap().log[0].text, "goodbye");
+}
+
+#[tokio::test(start_paused = true)]
 async fn pod_without_restarts_runs_again_after_a_deletion_if_it_resumes() {
     let (provider, pod) = Provider::running(job()).await;
     let mut options = DataOptions::default();

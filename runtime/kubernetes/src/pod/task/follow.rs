@@ -39,7 +39,7 @@ impl PodTask {
             let copying = output::copy(pods, name, container.name.clone(), pod, Arc::clone(logs));
             AbortOnDropHandle::new(driver::tasks::spawn(copying))
         });
-        let outputs: Vec<_> = outputs.collect();
+        *self.outputs.lock() = outputs.collect();
         let mut last = lifecycle.status();
         let mut has_way = false;
         let mut is_preempted = false;
@@ -148,7 +148,7 @@ impl PodTask {
                 }
             }
         };
-        let _ = tokio::time::timeout(LAST_LINES_TIMEOUT, join_all(outputs)).await;
+        self.finish_output().await;
         match ended {
             Err(Ended::Failure(reason)) if is_preempted => {
                 logs.note(reason.text());
@@ -161,6 +161,12 @@ impl PodTask {
             }
             ended => ended,
         }
+    }
+
+    /// Waits a moment for the last lines of a pod that has ended, and stops copying its output.
+    pub(super) async fn finish_output(&self) {
+        let outputs = std::mem::take(&mut *self.outputs.lock());
+        let _ = tokio::time::timeout(LAST_LINES_TIMEOUT, join_all(outputs)).await;
     }
 
     /// Waits until the containers of a pod that the cluster is removing have exited, for at most their grace period.
