@@ -260,11 +260,9 @@ impl WorkloadExecutor {
         self.enqueue(instance.clone(), async move {
             let Some(halted) = data::stop(&backends, &agent, &instance, grace, keep).await else { return };
             drop(hold);
-            if keep == Keep::All {
-                let instance = instance.clone();
-                let lines = halted.log.into_iter().map(line_of).collect();
-                let _ = agent.send_event(Event::Runtime(RuntimeEvent::LastLines { instance, lines })).await;
-            }
+            let lines = halted.log.into_iter().map(line_of).collect();
+            let last_lines = RuntimeEvent::LastLines { instance: instance.clone(), lines };
+            let _ = agent.send_event(Event::Runtime(last_lines)).await;
             let _ = agent.send_event(Event::Runtime(RuntimeEvent::Gone { instance, data: halted.data })).await;
         });
     }

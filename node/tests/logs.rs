@@ -91,3 +91,22 @@ async fn a_followed_log_waits_for_the_place_of_its_replica() {
     visit(&running(&pair.consumer, &id).await, "").await;
     line_with(&mut BufReader::new(following.stdout.take().unwrap()).lines(), "served /").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_outlives_stop_and_start() {
+    let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
+    let node = &pair.consumer;
+    let id = submit(node, &page(&pair.sandbox, "page")).await;
+    visit(&running(node, &id).await, "one").await;
+    node.expect(&["stop", "page"]).await.unwrap();
+    assert_eq!(node.expect(&["logs", "page", "-f"]).await.unwrap(), "served /one\n");
+
+    node.expect(&["start", "page", "--wait"]).await.unwrap();
+    visit(&running(node, &id).await, "two").await;
+    node.until(&format!("/v1/intents/{id}/logs?from=1"), |log| log["next"] == 2).await.unwrap();
+    assert_eq!(node.expect(&["logs", "page"]).await.unwrap(), "served /one\nserved /two\n");
+    assert_eq!(node.expect(&["logs", "page", "--tail", "1"]).await.unwrap(), "served /two\n");
+
+    node.expect(&["delete", "page", "--wait"]).await.unwrap();
+    assert_eq!(node.command(&["logs", &id]).await.unwrap().code, Some(1));
+}

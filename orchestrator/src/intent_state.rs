@@ -74,8 +74,10 @@ impl IntentState {
         self.placer.withdraw_standbys(cx, &self.set);
         self.placer.tend_data(cx, &mut self.set);
         self.order_copies(cx);
+        self.set.follow_runs();
         if self.phase() == Phase::Deleted {
             self.set.reasons.clear();
+            self.set.log_histories.clear();
         }
 
         if !self.is_over()

@@ -233,12 +233,12 @@ impl Manager {
 
     /// Shortens the logs of the oldest intents, and then drops them, while all logs together exceed [`MAX_LOG_BYTES`].
     fn bound_logs(&mut self, cx: &mut kernel::Context<'_, Effect>) {
-        let mut total: usize = self.intents.values().map(|state| state.set.replicas.log_bytes()).sum();
+        let mut total: usize = self.intents.keys().map(|id| self.log_bytes(id)).sum();
         if total <= MAX_LOG_BYTES {
             return;
         }
 
-        let with_logs = self.intents.iter().filter(|(_, state)| state.set.replicas.log_bytes() > 0);
+        let with_logs = self.intents.iter().filter(|(id, _)| self.log_bytes(id) > 0);
         let oldest_first: BTreeSet<_> = with_logs.map(|(id, state)| (state.set.timeline.arrived(), *id)).collect();
         for lines in [SHORT_LOG, 0] {
             for (_, id) in &oldest_first {
@@ -246,14 +246,17 @@ impl Manager {
                     return;
                 }
                 total -= self.log_bytes(id);
-                self.with(cx, *id, |state, cx| state.set.replicas.shorten_logs(cx, lines));
+                self.with(cx, *id, |state, cx| {
+                    state.set.replicas.shorten_logs(cx, lines);
+                    state.set.log_histories.shorten(lines);
+                });
                 total += self.log_bytes(id);
             }
         }
     }
 
     fn log_bytes(&self, id: &IntentId) -> usize {
-        self.intents.get(id).map_or(0, |state| state.set.replicas.log_bytes())
+        self.intents.get(id).map_or(0, |state| state.set.replicas.log_bytes() + state.set.log_histories.bytes())
     }
 
     /// Handles a message from another manager of this node.
@@ -378,6 +381,8 @@ impl Manager {
                 });
             }
             ToOrchestrator::LastLines { request, lines } => {
+                let Some(owner) = self.requests.owner(request) else { return };
+                self.with(cx, owner.intent, |state, _| state.set.log_histories.add_last_lines(request, &lines));
                 self.with_replica(cx, request, |state, cx, index| state.last_lines(cx, index, lines));
                 self.bound_logs(cx);
             }

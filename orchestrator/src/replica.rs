@@ -6,7 +6,7 @@
 //! | layer | files |
 //! |---|---|
 //! | one `Replica` | `state.rs` |
-//! | parts that own their state | `list.rs`, `old_copies.rs`, `releases.rs`, `custody.rs`, `inventory.rs`, `reasons.rs`, `timeline.rs`, `events.rs` |
+//! | parts that own their state | `list.rs`, `old_copies.rs`, `releases.rs`, `custody.rs`, `inventory.rs`, `reasons.rs`, `timeline.rs`, `events.rs`, `log_history.rs` |
 //! | `ReplicaSet`, which connects the parts, and deploys and stops replicas | `set.rs` |
 //! | `Placer`, which searches for capacity, and its `Visits` to volumes | `placer.rs`, `visits.rs` |
 //!
@@ -39,6 +39,7 @@ pub(crate) mod inventory;
 pub(crate) mod kinds;
 pub(crate) mod lifecycle;
 pub(crate) mod list;
+mod log_history;
 mod losses;
 mod old_copies;
 pub(crate) mod placer;

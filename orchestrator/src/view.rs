@@ -377,7 +377,7 @@ pub struct Running {
     pub resources: Resources,
 }
 
-/// The log of a replica.
+/// The log of a replica's present run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Log<'a> {
     /// Name of the replica.
@@ -393,6 +393,59 @@ pub enum LogPlace<'a> {
     Live(RequestId),
     /// With the intent, because the replica has ended.
     Kept(&'a [LogLine]),
+}
+
+/// The log of a replica over all its runs, whose lines are numbered consecutively.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct WholeLog {
+    /// Name of the replica.
+    pub replica: String,
+    /// Name of its workload in the intent.
+    pub component: String,
+    /// Whether a run of the replica has been stopped, or is being stopped.
+    pub has_earlier_run: bool,
+    /// The requested lines that this node has.
+    pub kept: Vec<LogLine>,
+    /// The number after the last line that this node has got.
+    pub kept_until: u64,
+    pub later: LaterLines,
+}
+
+/// Where a log goes on after the lines that this node has.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum LaterLines {
+    /// Nowhere: the replica has ended or is stopped.
+    #[default]
+    None,
+    /// The replica waits for a place.
+    AfterStart,
+    /// On the node where the replica of this request runs, or shuts down.
+    Live(RequestId, Continuation),
+}
+
+/// How the lines of one run continue the log of their replica.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Continuation {
+    /// The number that the run's first line has in the whole log.
+    pub(crate) first: u64,
+    /// The only service that runs, of several that share the replica. Its provider doesn't name it in each line.
+    pub(crate) service: Option<String>,
+}
+
+impl Continuation {
+    /// Returns the number that a line of the run has in the whole log.
+    pub const fn number(&self, in_run: u64) -> u64 {
+        self.first.saturating_add(in_run)
+    }
+
+    /// Returns a line of the run as it appears in the whole log.
+    pub fn place(&self, line: &LogLine) -> LogLine {
+        let text = match &self.service {
+            Some(service) => format!("{service}{}{}", LogLine::SERVICE_SEPARATOR, line.text),
+            None => line.text.clone(),
+        };
+        LogLine { seq: self.number(line.seq), stderr: line.stderr, text }
+    }
 }
 
 /// The address of a workload's port, for all its replicas.

@@ -207,7 +207,10 @@ impl Parts {
             Request::Deploy { workload, options, version } => {
                 provider.serve_deploy(cx, ticket, contract, workload, options, version)?;
             }
-            Request::Undeploy { workload, keep, version } => {
+            Request::Undeploy { workload, keep, wants_log, version } => {
+                if wants_log {
+                    provider.expect_stopped_log(contract, &workload)?;
+                }
                 provider.serve_undeploy(cx, ticket, contract, &workload, keep, version)?;
             }
             Request::Logs { workload, from, wait } => {
@@ -262,7 +265,13 @@ impl Parts {
                 }
             }
             RuntimeEvent::Held { instance } => provider.worker_held(cx, replicas, &instance),
-            RuntimeEvent::LastLines { instance, lines } => provider.keep_unread_log(&instance, lines),
+            RuntimeEvent::LastLines { instance, lines } => {
+                for request in consumer.stopping_with_name(Placement::Local(instance.allocation), &instance.workload) {
+                    consumer.report_stopped_log(cx, request, &lines);
+                }
+                provider.keep_stopped_log(&instance, &lines);
+                provider.keep_unread_log(&instance, lines);
+            }
             RuntimeEvent::Data { instance, report } => provider.data_reported(cx, replicas, &instance, report),
             RuntimeEvent::VolumesOpened { instance, may_write } => provider.volumes_opened(cx, &instance, may_write),
             RuntimeEvent::VolumesClosed { instance } => provider.volumes_closed(cx, &instance),

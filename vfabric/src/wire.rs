@@ -47,6 +47,7 @@ pub(crate) enum Request {
     Undeploy {
         workload: String,
         keep: Keep,
+        wants_log: bool,
         version: Option<Epoch>,
     },
     Logs {
@@ -75,9 +76,11 @@ pub(crate) enum Response {
     Deployed(Report),
     /// The provider lacks this component or bundle.
     Missing(Digest),
+    /// Also the response to an Undeploy that wants the log. `used` is then as in `Done`.
     Logs {
         lines: Vec<LogLine>,
         next: u64,
+        used: BTreeMap<String, u64>,
     },
     /// After an Undeploy, `used` has the bytes that are left in each volume.
     Done {
@@ -137,7 +140,8 @@ impl Request {
                     (Some(()), None) => Keep::Data,
                     (None, _) => Keep::Nothing(Deletion::Owner),
                 };
-                Self::Undeploy { workload, keep, version }
+                let wants_log = request::WANTS_LOG.read(extensions).is_some();
+                Self::Undeploy { workload, keep, wants_log, version }
             }
             FabricRequest::Logs { workload, from, wait } => Self::Logs { workload, from, wait },
             FabricRequest::Status { workload, status } => Self::Status {
@@ -161,10 +165,11 @@ impl Request {
                 options.write(to);
                 FabricRequest::Deploy((*workload).into())
             }
-            Self::Undeploy { workload, keep, version } => {
+            Self::Undeploy { workload, keep, wants_log, version } => {
                 write(to, request::VERSION, version);
                 mark(to, request::KEEP_DATA, keep >= Keep::Data);
                 mark(to, request::WANTED, keep >= Keep::Wanted);
+                mark(to, request::WANTS_LOG, wants_log);
                 FabricRequest::Undeploy { workload }
             }
             Self::Logs { workload, from, wait } => FabricRequest::Logs { workload, from, wait },
@@ -198,7 +203,7 @@ impl Response {
             })),
             FabricResponse::Deployed(status) => Self::Deployed(read_report(status, deployed::VOLUMES, extensions)),
             FabricResponse::Missing(digest) => Self::Missing(digest),
-            FabricResponse::Logs { lines, next } => Self::Logs { lines, next },
+            FabricResponse::Logs { lines, next } => Self::Logs { lines, next, used: read_volume_use(extensions) },
             FabricResponse::Done => Self::Done { used: read_volume_use(extensions) },
             FabricResponse::Refused(refusal) => Self::Refused(refusal),
         }
@@ -218,7 +223,10 @@ impl Response {
             }
             Self::Deployed(report) => FabricResponse::Deployed(write_report(to, deployed::VOLUMES, report)),
             Self::Missing(digest) => FabricResponse::Missing(digest),
-            Self::Logs { lines, next } => FabricResponse::Logs { lines, next },
+            Self::Logs { lines, next, used } => {
+                write(to, deployed::VOLUME_USE, fitting(used));
+                FabricResponse::Logs { lines, next }
+            }
             Self::Done { used } => {
                 write(to, deployed::VOLUME_USE, fitting(used));
                 FabricResponse::Done

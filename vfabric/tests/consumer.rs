@@ -468,3 +468,13 @@ fn the_end_of_a_refused_replica_leaves_the_running_one_of_the_same_name() {
         .quiet_for(Span::secs(3600))
         .on(undeploy(THERE), &["unexpose 7", "send Undeploy web"]);
 }
+
+#[test]
+fn stopping_replica_has_a_log_whose_end_comes_with_the_confirmation() {
+    let mut test = running();
+    test.effects_of(undeploy(THERE));
+    let logs = Input::Logs { ticket: kernel::Ticket(9), request: kernel::RequestId(7), from: 3, wait: Span::ZERO };
+    test.on(logs, &["send Logs web from 3"]);
+    let confirmation = FabricResponse::Logs { lines: vec![line(3), line(4)], next: 5 };
+    test.responds("Undeploy", confirmation, &["last lines 7 2", "undeployed 7"]);
+}

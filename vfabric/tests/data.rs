@@ -397,3 +397,20 @@ fn program_keeps_its_name_and_age_across_a_restart_but_not_across_a_stop() {
     test.restart().effects_of(deploy());
     assert_eq!(listed(&test), Some((options.application, ProgramState::Starting, Some(test.now))));
 }
+
+#[test]
+fn each_undeploy_that_wants_the_log_gets_its_end_until_the_next_start() {
+    let undeploy = FabricRequest::Undeploy { workload: "web".to_owned() };
+    let wants_log = rear_proto::Extensions::from([(43, Vec::new())]);
+    let lines = Input::Runtime(RuntimeEvent::LastLines { instance: instance("web"), lines: vec![line(4)] });
+    let mut test = ManagerTest::hosting();
+    test.receives_with(undeploy.clone(), wants_log.clone(), &["stop web in 10s"])
+        .on(lines.clone(), &[])
+        .on(gone("web"), &["reply 3 1 lines, next 5"])
+        .receives_with(undeploy.clone(), wants_log, &["reply 4 1 lines, next 5"]);
+
+    // A consumer of an earlier version doesn't ask for the log.
+    test.effects_of_request(FabricRequest::Deploy(workload("web")));
+    test.effects_of(status("web", Status::Running));
+    test.receives(undeploy, &["stop web in 10s"]).on(lines, &[]).on(gone("web"), &["reply 6 done"]);
+}

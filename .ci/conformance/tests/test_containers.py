@@ -19,6 +19,22 @@ def test_the_entrypoint_of_the_image_gets_the_command(mira):
     assert eventually(lambda: re.findall("hello .*", mira("logs", "app"))) == ["hello compose"]
 
 
+def test_a_log_outlives_restart_stop_and_start(mira):
+    script = "trap 'echo down; exit' TERM; echo up; sleep 999 & wait"
+    mira.submit(f'services: {{main: {{image: @tools, command: [sh, -c, "{script}"]}}}}')
+
+    def runs() -> list[str]:
+        return re.findall("(?m)^(?:up|down)$", mira("logs", "app"))
+
+    eventually(lambda: runs() == ["up"])
+    mira("restart", "app")
+    eventually(lambda: runs() == ["up", "down", "up"])
+    mira("stop", "app")
+    assert runs() == ["up", "down", "up", "down"]
+    mira("start", "app")
+    eventually(lambda: runs() == ["up", "down", "up", "down", "up"])
+
+
 def test_the_image_names_the_user(mira):
     mira.submit("services: {main: {image: @dev}}")
     assert mira.sh("main", "stat -c %U:%G /proc/1; pwd") == "dev:dev\n/home/dev"

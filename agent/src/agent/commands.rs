@@ -2,7 +2,7 @@
 
 use federation::commands::{CommandContext, OperatorCommand, UsedContract};
 use kernel::{IntentId, Ticket};
-use orchestrator::view::LogPlace;
+use orchestrator::view::{LaterLines, LogPlace};
 use rear_proto::{Code, Refusal, local::Side, workload::LogLine};
 
 use super::Agent;
@@ -49,7 +49,8 @@ impl Agent {
             Command::Restore(id) => to_orchestrator(orchestrator::Input::Restore { ticket, id }),
             Command::Control(id, control) => to_orchestrator(orchestrator::Input::Control { ticket, id, control }),
             Command::Logs { intent, workload, from, wait } => {
-                let Some(request) = self.managers.orchestrator.request_of(&intent, workload.as_deref()) else {
+                let log = self.managers.orchestrator.whole_log(&intent, workload.as_deref(), u64::MAX);
+                let Some(LaterLines::Live(request, _)) = log.map(|log| log.later) else {
                     return Err(Refusal::new(Code::NotFound, self.explain_missing_log(intent, workload.as_deref())));
                 };
                 ManagerInput::Vfabric(vfabric::Input::Logs { ticket, request, from, wait })

@@ -12,13 +12,13 @@ pub struct Logs {
     pub lines: Vec<LogLine>,
     /// The number of the next line. Pass it as `from` to continue reading.
     pub next: u64,
-    /// Whether the log is complete.
+    /// Whether the log is complete, because the replica has ended or is stopped.
     #[serde(default)]
     pub ended: bool,
     /// The replica that has printed the lines.
     pub workload: Option<String>,
-    /// An id that changes whenever the replica is placed again, which starts a new log; left out once the replica has
-    /// ended.
+    /// An id that changes whenever the replica is placed again, which may start a new log; left out while the replica is
+    /// stopped, and once it has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<String>,
     /// The number of lines before `next` that were skipped because other services printed them. Only included if the

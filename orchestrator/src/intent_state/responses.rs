@@ -124,6 +124,9 @@ impl IntentState {
     /// Handles the stop of a workload, or the end of its contract. A workload that was stopped for a restart is
     /// deployed again.
     pub(crate) fn stopped(&mut self, cx: &mut Context<'_>, request: RequestId, is_confirmed: bool) {
+        // Lines arrive before the confirmation of a stop, or never.
+        self.set.log_histories.add_last_lines(request, &[]);
+
         let restarting = self.set.replicas.iter().position(|replica| {
             matches!(replica.state(), State::Restarting { .. }) && replica.request() == Some(request)
         });

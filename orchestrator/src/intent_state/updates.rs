@@ -103,6 +103,7 @@ impl IntentState {
             self.set.custody.leave_container_files(&revision.settled);
         }
 
+        let old_intent = self.set.full_intent().clone();
         rollout.stop_old(cx, &mut self.set);
         if !rollout.keeps_job() {
             if let Some(batch) = &mut self.batch {
@@ -112,6 +113,7 @@ impl IntentState {
         }
 
         let claims = rollout.switch(cx, &mut self.set);
+        self.set.log_histories.follow_update(&old_intent, &revision.intent);
         if let Some(batch) = &mut self.batch {
             batch.renumber_slots(&self.set);
         }

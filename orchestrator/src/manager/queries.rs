@@ -15,7 +15,7 @@ use crate::{
     intent_state::IntentState,
     rollout::submissions::logins,
     services::{Backend, PortView, Services, SharedName, SpreadPort},
-    view::{IntentView, Log, LogPlace, Phase, Position, TasksView, Times, WorkloadView},
+    view::{IntentView, Log, LogPlace, Phase, Position, TasksView, Times, WholeLog, WorkloadView},
 };
 
 impl Manager {
@@ -206,6 +206,18 @@ impl Manager {
     /// Returns the first log of an intent, or the first one of the named workload or replica.
     pub fn log_of(&self, intent: &IntentId, workload: Option<&str>) -> Option<Log<'_>> {
         self.intents.get(intent)?.log_of(workload)
+    }
+
+    /// Like [`log_of`](Self::log_of), but includes earlier runs and stopped replicas. Copies the lines from number
+    /// `from` on.
+    pub fn whole_log(&self, intent: &IntentId, workload: Option<&str>, from: u64) -> Option<WholeLog> {
+        let state = self.intents.get(intent)?;
+        state.set.whole_log(state.log_of(workload), workload, from)
+    }
+
+    /// Returns the definition that an intent's logs belong to, even while the intent is being deleted.
+    pub fn definition_for_logs(&self, intent: &IntentId) -> Option<&Intent> {
+        Some(self.intents.get(intent)?.set.full_intent())
     }
 
     /// Explains that a workload has no container or log because it is waiting for a provider, if that is so.

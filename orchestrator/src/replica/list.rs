@@ -14,15 +14,15 @@ use super::{
 };
 use crate::{context::Context, messages::Effect};
 
-/// Maximum number of bytes for the logs of all ended replicas together. Beyond that, the logs of the oldest intents are
-/// shortened to their last lines, and then dropped.
+/// Maximum number of bytes for the logs of all ended and stopped runs together. Beyond that, the logs of the oldest
+/// intents are shortened to their last lines, and then dropped.
 pub(crate) const MAX_LOG_BYTES: usize = 16 << 20;
 
 /// Number of lines in a shortened log.
 pub(crate) const SHORT_LOG: usize = 100;
 
 /// Maximum number of bytes in a shortened log. A thousand such logs fit in `MAX_LOG_BYTES`.
-const SHORT_LOG_BYTES: usize = 16 << 10;
+pub(super) const SHORT_LOG_BYTES: usize = 16 << 10;
 
 /// The memory that a line uses besides its text. This matters because many workloads print short lines.
 const LINE_BYTES: usize = 64;
@@ -106,7 +106,7 @@ impl Replicas {
     /// Returns the memory that the logs of the ended replicas use.
     pub(crate) fn log_bytes(&self) -> usize {
         let exits = self.list.iter().filter_map(|replica| replica.exit.as_ref());
-        exits.flat_map(|exit| &exit.lines).map(|line| line.text.len() + LINE_BYTES).sum()
+        exits.map(|exit| memory_of(&exit.lines)).sum()
     }
 
     /// Keeps only the last `lines` of each ended replica's log, to make space for other intents.
@@ -191,6 +191,11 @@ pub(crate) fn replica_of(key: &[u8]) -> Result<(IntentId, usize), RecordError> {
 
     let why = format!("a database key of {} bytes is not valid for a replica", key.len());
     Err(RecordError { table: Table::Ended.name(), why })
+}
+
+/// Returns the bytes of memory that the lines use.
+pub(super) fn memory_of(lines: &[LogLine]) -> usize {
+    lines.iter().map(|line| line.text.len() + LINE_BYTES).sum()
 }
 
 /// Returns the number of lines and the length of the first line, which together show whether a log was shortened.

@@ -15,6 +15,7 @@ use super::{
     events::Events,
     inventory::Inventory,
     list::Replicas,
+    log_history::LogHistories,
     old_copies::OldCopies,
     reasons::Reasons,
     releases::Releases,
@@ -78,6 +79,7 @@ pub(crate) struct ReplicaSet {
     pub(crate) timeline: Timeline,
     pub(crate) steps: Steps,
     pub(crate) events: Events,
+    pub(crate) log_histories: LogHistories,
     /// Whether the owner has deleted the data, too.
     pub(super) deletes_data: bool,
 }
@@ -145,6 +147,7 @@ impl ReplicaSet {
             timeline: Timeline::new(arrived),
             steps: Steps::default(),
             events: Events::default(),
+            log_histories: LogHistories::default(),
             deletes_data: false,
         }
     }

@@ -210,6 +210,8 @@ impl Rollout {
         for index in 0..set.replicas.len() {
             let continues = self.fates.get(&index).is_some_and(|fate| *fate != Fate::Replaced);
             if !continues {
+                set.keep_ended_log(index);
+                set.await_last_lines(index);
                 let stop = if set[index].is_slot() { Stop::Release } else { Stop::Removal };
                 set.stop_for_good(cx, index, stop);
             }

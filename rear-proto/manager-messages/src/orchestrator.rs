@@ -179,7 +179,8 @@ pub enum ToOrchestrator {
         /// The longest grace period; `None` from a provider before version 0.4, which also ignores the options of Deploy.
         longest_grace: Option<Span>,
     },
-    /// The last log lines of a replica that has ended; sent once, after its final status.
+    /// The last log lines of a replica that has ended; sent once, after its final status. For a replica that is being
+    /// stopped, they come before `Undeployed`, if there are any.
     LastLines {
         /// The replica's request.
         request: RequestId,

@@ -326,6 +326,9 @@ extensions! {
         /// In a Deploy message, marks the containers that may use more CPU than they have reserved. The value is a
         /// `u16` whose lowest bit stands for the pod's first container. Init containers come first.
         BURSTABLE: ContainerSet = 42, encoded();
+        /// Present, without a value, in an Undeploy message if the consumer wants the end of the workload's log. If the
+        /// provider has any lines, it confirms the stop with `Logs` instead of `Done`, with the same extensions.
+        WANTS_LOG: () = 43, FLAG;
     }
     deployed: FabricResponseMessage, "`Deployed`" {
         /// The message's version, in the same format as extension 1 of a request in a channel.

@@ -20,7 +20,7 @@ use crate::{
 const TRIES: u32 = 3;
 
 impl Consumer {
-    /// Handles the operator's request for lines.
+    /// Handles the operator's request for lines of a replica that runs or is shutting down.
     pub(crate) fn logs(
         &mut self,
         cx: &mut Context<'_>,
@@ -30,15 +30,17 @@ impl Consumer {
         from: u64,
         wait: Span,
     ) {
-        let Some(replica) = self.replicas.get(&request) else {
-            let refusal = Refusal::new(Code::NotFound, "the replica is not deployed");
-            cx.emit(Effect::Respond { ticket, result: Err(refusal) });
-            return;
+        let (on, workload) = match (self.replicas.get(&request), self.stopping_replicas.get(&request)) {
+            (Some(replica), _) => (replica.on, replica.workload.name.clone()),
+            (None, Some(replica)) => (replica.on, replica.workload.clone()),
+            (None, None) => {
+                let refusal = Refusal::new(Code::NotFound, "the replica is not deployed");
+                return cx.emit(Effect::Respond { ticket, result: Err(refusal) });
+            }
         };
 
-        let workload = replica.workload.name.clone();
         let wait = wait.min(self.config.longest_wait);
-        match replica.on {
+        match on {
             Placement::Local(allocation) => {
                 provider.read_own_log(cx, ticket, Instance { allocation, workload }, from, wait);
             }
@@ -61,7 +63,7 @@ impl Consumer {
     ) {
         cx.timers.cancel(&Timer::Logs(id));
         let result = match result {
-            RequestResult::Answer(Response::Logs { lines, next }) => Ok((lines, next)),
+            RequestResult::Answer(Response::Logs { lines, next, .. }) => Ok((lines, next)),
             other => Err(other.into_refusal()),
         };
         cx.emit(Effect::Respond { ticket, result });
@@ -95,7 +97,7 @@ impl Consumer {
         let LogTail::Reading(reader) = &mut replica.log else { return };
 
         let retry_pause = match result {
-            RequestResult::Answer(Response::Logs { lines, next }) => {
+            RequestResult::Answer(Response::Logs { lines, next, .. }) => {
                 let has_more = reader.take(lines, next);
                 if has_more {
                     return self.request_last_lines(cx, request);

@@ -7,11 +7,12 @@
 
 use kernel::{ContractId, RequestId, Span, Time};
 use manager_messages::{Keep, ToOrchestrator};
-use rear_proto::{Code, Epoch, Trace, data::StopOrder, local::Placement};
+use rear_proto::{Code, Epoch, Trace, data::StopOrder, local::Placement, workload::LogLine};
 
 use super::{Consumer, peering::Phase};
 use crate::{
     context::Context,
+    last_lines::LogTail,
     messages::{Effect, Instance},
     pending_requests::{Purpose, RequestResult, is_temporary, lost_at},
     provider::Provider,
@@ -27,10 +28,12 @@ const BEYOND_GRACE: Span = Span::secs(5);
 /// A replica that is being stopped.
 #[derive(Debug)]
 pub(crate) struct StoppingReplica {
-    on: Placement,
-    workload: String,
+    pub(super) on: Placement,
+    pub(super) workload: String,
     /// The parts of the replica that stay.
     keep: Keep,
+    /// Whether the replica may have printed lines that the orchestrator hasn't got.
+    wants_log: bool,
     /// The version of the decision to stop the replica.
     undeploy_version: Epoch,
     /// When the replica counts as unreachable.
@@ -85,6 +88,10 @@ impl Consumer {
         let order = self.replicas.get(&request).and_then(|replica| replica.options.stop_order);
         let may_have_dependents = order.is_some_and(|order| order.rank > 0);
         let queued = if may_have_dependents { Some(timeout) } else { None };
+        let wants_log = self
+            .replicas
+            .get(&request)
+            .is_some_and(|replica| replica.status.is_some() && !matches!(replica.log, LogTail::Read(_)));
 
         self.drop_replica(cx, request);
         self.forget_stopping(cx, request);
@@ -94,6 +101,7 @@ impl Consumer {
             on,
             workload,
             keep,
+            wants_log,
             undeploy_version,
             until,
             reported: false,
@@ -206,7 +214,8 @@ impl Consumer {
         }
 
         let version = Some(replica.undeploy_version);
-        let undeploy = Request::Undeploy { workload: replica.workload.clone(), keep: replica.keep, version };
+        let workload = replica.workload.clone();
+        let undeploy = Request::Undeploy { workload, keep: replica.keep, wants_log: replica.wants_log, version };
         let deadline = self.config.answer_within;
         let id = cx.send(contract, Purpose::Undeploying(request), undeploy, deadline, Trace::None);
         replica.attempt.pending = Some(id);
@@ -221,8 +230,11 @@ impl Consumer {
     ) {
         let is_done = match result {
             RequestResult::Answer(response) => {
-                if let Response::Done { used } = response {
+                if let Response::Done { used } | Response::Logs { used, .. } = response {
                     report_last_use(cx, request, used.clone());
+                }
+                if let Response::Logs { lines, .. } = response {
+                    self.report_stopped_log(cx, request, lines);
                 }
                 true
             }
@@ -242,6 +254,14 @@ impl Consumer {
         } else {
             let wait = replica.attempt.failed(&self.config, cx.rng);
             self.schedule_undeploy(cx, request, cx.now + wait);
+        }
+    }
+
+    /// Passes the end of a stopping replica's log to the orchestrator, if that still waits for the stop.
+    pub(crate) fn report_stopped_log(&self, cx: &mut Context<'_>, request: RequestId, lines: &[LogLine]) {
+        let Some(replica) = self.stopping_replicas.get(&request) else { return };
+        if replica.wants_log && !replica.reported && !lines.is_empty() {
+            cx.emit(Effect::Orchestrator(ToOrchestrator::LastLines { request, lines: lines.to_vec() }));
         }
     }
 

@@ -11,7 +11,7 @@ use rear_proto::{
     Epoch, Trace,
     burst::SpareCpu,
     data::{Lifetimes, StorageBudget},
-    workload::{Restart, Status},
+    workload::{LogLine, Restart, Status},
 };
 
 use super::hosted_data::{HostedData, declares_data};
@@ -51,6 +51,9 @@ pub(crate) struct HostedAllocation {
     pub(crate) occupied: Option<DiskUse>,
     /// The versions of the customer's Undeploys, by name. A Deploy with an earlier version comes too late.
     undeploy_versions: BTreeMap<String, Epoch>,
+    /// The ends of the logs that the customer's Undeploys have asked for, by name, the oldest first. They stay until the
+    /// workload starts again, because a response may be lost.
+    pub(super) stopped_logs: Vec<(String, Vec<LogLine>)>,
 }
 
 kernel::rebase!(HostedAllocation: clearing, workloads);
@@ -156,6 +159,7 @@ impl HostedAllocation {
             spare_cpu: None,
             occupied: None,
             undeploy_versions: BTreeMap::new(),
+            stopped_logs: Vec::new(),
         }
     }
 

@@ -55,7 +55,8 @@ impl Provider {
         }
 
         let allocation = instance.allocation;
-        let Some(hosted_allocation) = self.hosted_allocations.get(&allocation) else { return };
+        let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return };
+        hosted_allocation.stopped_logs.retain(|(name, _)| *name != instance.workload);
         let room = hosted_allocation.room;
         let budget = hosted_allocation.budget;
         let notice_period = hosted_allocation.notice_period();

@@ -269,7 +269,7 @@ impl Provider {
             report_last_use(cx, *request, used.clone());
         }
         for ticket in undeploys {
-            cx.respond(ticket, Response::Done { used: used.clone() });
+            cx.respond(ticket, self.undeploy_response(instance, used.clone()));
         }
 
         self.remove_hosted(cx, instance, |hosted| Dormant::stopped(hosted, data));

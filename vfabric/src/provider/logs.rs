@@ -3,6 +3,8 @@
 //! A request may wait for the next line. That blocks nothing else, because a waiting request is only an entry in a
 //! table, under the number of its inquiry to the runtime.
 
+use std::collections::BTreeMap;
+
 use kernel::{ContractId, Span, Ticket};
 use rear_proto::{Code, Refusal, workload::LogLine};
 
@@ -80,7 +82,7 @@ impl Provider {
         // the stored row. If the row has none for this request, remember where the log ends.
         let end_of_stored_log = match self.lines_from_disk(&instance, from) {
             Some((lines, next)) if !lines.is_empty() || wait == Span::ZERO => {
-                cx.respond(ticket, Response::Logs { lines, next });
+                cx.respond(ticket, Response::Logs { lines, next, used: BTreeMap::new() });
                 return Ok(());
             }
             Some((_, next)) => Some(next),
@@ -120,11 +122,49 @@ impl Provider {
             Some(Reader::Own(ticket)) => cx.emit(Effect::Respond { ticket, result: Ok((lines, next)) }),
             Some(Reader::Customer(ticket, _)) => {
                 let (lines, next) = cut(lines, next);
-                cx.respond(ticket, Response::Logs { lines, next });
+                cx.respond(ticket, Response::Logs { lines, next, used: BTreeMap::new() });
             }
             Some(Reader::LastLines(instance)) => self.last_lines_read(cx, replicas, &instance, lines, next),
             None => {}
         }
+    }
+
+    /// Prepares to answer a customer's Undeploy with the end of the workload's log.
+    pub(crate) fn expect_stopped_log(&mut self, contract: ContractId, workload: &str) -> Result<(), Refusal> {
+        let allocation = self.open_allocation(contract)?;
+        let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return Ok(()) };
+        let logs = &mut hosted_allocation.stopped_logs;
+        if hosted_allocation.workloads.contains_key(workload) && !logs.iter().any(|(name, _)| name == workload) {
+            logs.push((workload.to_owned(), Vec::new()));
+            if logs.len() > self.config.workloads_per_contract as usize {
+                logs.remove(0);
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps the end of a stopped instance's log, if its customer has asked for it.
+    pub(crate) fn keep_stopped_log(&mut self, instance: &Instance, lines: &[LogLine]) {
+        let Some(hosted_allocation) = self.hosted_allocations.get_mut(&instance.allocation) else { return };
+        let log = hosted_allocation.stopped_logs.iter_mut().find(|(name, _)| *name == instance.workload);
+        // The runtime has no lines if it is told to stop an instance a second time.
+        if let Some((_, kept)) = log
+            && !lines.is_empty()
+        {
+            *kept = lines.to_vec();
+        }
+    }
+
+    /// Returns the confirmation of an Undeploy. `used` has the bytes that are left in each volume.
+    pub(super) fn undeploy_response(&self, instance: &Instance, used: BTreeMap<String, u64>) -> Response {
+        if let Some(hosted_allocation) = self.hosted_allocations.get(&instance.allocation)
+            && let Some((_, lines)) = hosted_allocation.stopped_logs.iter().find(|(name, _)| *name == instance.workload)
+            && let Some(last) = lines.last()
+        {
+            let (lines, next) = cut(lines.clone(), last.seq.saturating_add(1));
+            return Response::Logs { lines, next, used };
+        }
+        Response::Done { used }
     }
 
     /// Refuses a customer's pending log requests when its contract has ended.

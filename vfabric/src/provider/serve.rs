@@ -318,7 +318,7 @@ impl Provider {
             Some(dormant) => dormant.record.usage.iter().map(|(key, volume)| (key.clone(), volume.bytes)).collect(),
             None => BTreeMap::new(),
         };
-        cx.respond(ticket, Response::Done { used });
+        cx.respond(ticket, self.undeploy_response(instance, used));
     }
 
     /// Handles a customer's Close by stopping its workloads. The contract itself only ends with a RELEASE message.

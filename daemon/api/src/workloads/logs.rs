@@ -1,11 +1,17 @@
-//! Reads the log of a replica: from its provider, or from the intent once the replica has ended.
+//! Reads the log of a replica: its present run from its provider, and the runs that are over from the intent.
 
 use agent::{Command, CommandResponse, Managers};
-use daemon_http::body::{Path, UrlQuery};
+use daemon_http::{
+    body::{Path, UrlQuery},
+    problem::Problem,
+};
 use daemon_views::tables as view;
 use kernel::{IntentId, Span};
-use orchestrator::{Phase, view::LogPlace};
-use rear_proto::{local::Placement, workload::LogLine};
+use orchestrator::{
+    Phase,
+    view::{Continuation, LaterLines, WholeLog},
+};
+use rear_proto::{Code, local::Placement, workload::LogLine};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -44,21 +50,24 @@ pub(crate) async fn show(state: State, Path(id): Path<String>, UrlQuery(query): 
 }
 
 /// The replica whose log is read.
+#[derive(Default)]
 struct Which {
-    replica: String,
+    log: WholeLog,
     placement: Option<String>,
     /// The services that write to its log.
     services: Vec<String>,
-    /// The stored lines, if the replica has ended.
-    kept: Option<Vec<LogLine>>,
 }
 
 /// Returns lines of a service or a replica, starting with number `from`. Waits a while if there are none yet.
 async fn read(state: &State, intent: IntentId, name: Option<String>, from: u64, wait: Span) -> Answer<Logs> {
     let find = move |managers: &Managers, _| {
         let Some(name) = name else { return Ok(None) };
-        let place = services::find(managers, &intent, &name)?;
-        let has_log = managers.orchestrator.log_of(&intent, Some(&place.workload)).is_some();
+        let definition = managers.orchestrator.definition_for_logs(&intent);
+        let place = match definition.and_then(|definition| definition.find_service(&name)) {
+            Some(place) => place,
+            None => services::find(managers, &intent, &name)?,
+        };
+        let has_log = managers.orchestrator.whole_log(&intent, Some(&place.workload), u64::MAX).is_some();
         let is_waiting = || managers.orchestrator.waiting_hint(&intent, Some(&place.workload)).is_some();
         if !has_log && !is_waiting() && services::is_compose(managers, &intent) {
             Err(services::stopped(&name))
@@ -89,46 +98,60 @@ async fn read_chunk(
     from: u64,
     wait: Span,
 ) -> Answer<Logs> {
-    let name = workload.clone();
-    let find = move |managers: &Managers, _| which(managers, &intent, name.as_deref()).is_some();
-    let was_there = wait > Span::ZERO && state.0.agent.read(find).await?;
-    let command = Command::Logs { intent, workload: workload.clone(), from, wait };
-    let response = state.0.agent.command(command).await;
-    // Looked up after the response: the replica may have ended during the request.
-    let find = move |managers: &Managers, _| {
-        let is_deleted = managers.orchestrator.phase(&intent).is_none_or(|phase| phase == Phase::Deleted);
-        (which(managers, &intent, workload.as_deref()), is_deleted)
-    };
-    let (which, is_deleted) = state.0.agent.read(find).await?;
-    let kept = which.as_ref().and_then(|which| which.kept.as_deref());
-    let (lines, next) = match (response, kept) {
-        (Ok(CommandResponse::Logs(lines, next)), kept) if kept.is_none() || !lines.is_empty() => (lines, next),
-        (Ok(CommandResponse::Logs(..)) | Err(_), Some(kept)) => LogLine::read_from(kept, from),
-        (Ok(other), _) => return Err(unexpected(&other)),
-        // The intent was deleted during the request, which is the end of its log.
-        (Err(_), None) if was_there && is_deleted => {
-            return Ok(axum::Json(Logs {
-                lines: Vec::new(),
-                next: from,
-                ended: true,
-                workload: None,
-                placement: None,
-                skipped: None,
-            }));
+    let (before, _) = look_up(state, intent, workload.clone(), from).await?;
+    let run = match before {
+        Some(Which { log: WholeLog { ref kept, later: LaterLines::Live(_, ref run), .. }, .. }) if kept.is_empty() => {
+            run.clone()
         }
-        (Err(refusal), None) => suspension::explain(state, intent, Err(refusal)).await?,
+        Some(which) => return Ok(axum::Json(which.kept_chunk(service, from))),
+        // The agent's refusal says why there is no log.
+        None => Continuation::default(),
     };
-    let ended = kept.is_some_and(|kept| LogLine::read_from(kept, next).0.is_empty());
-    let names = which.as_ref().map_or(&[][..], |which| &which.services);
-    if let Some(service) = service.filter(|service| !names.iter().any(|name| name == service)) {
-        return Err(services::stopped(service).into());
+    let first = run.number(0);
+    let command = Command::Logs { intent, workload: workload.clone(), from: from.saturating_sub(first), wait };
+    let response = state.0.agent.command(command).await;
+
+    // The run may have ended during the request. The response could then be about the next run.
+    let (after, is_deleted) = look_up(state, intent, workload, from).await?;
+    let was_there = before.is_some();
+    let chunk = match (response, after) {
+        (_, Some(which)) if which.log.kept_until != first => which.kept_chunk(service, from),
+        (Ok(CommandResponse::Logs(lines, next)), after) => {
+            let lines: Vec<_> = lines.iter().map(|line| run.place(line)).collect();
+            after.or(before).unwrap_or_default().chunk(&lines, run.number(next), service)
+        }
+        (Ok(other), _) => return Err(unexpected(&other)),
+        (Err(_), Some(which)) if which.log.later == LaterLines::None => which.kept_chunk(service, from),
+        // One run has just stopped, or the next one has yet to start.
+        (Err(refusal), Some(which)) if refusal.code() == Code::NotFound && which.log.has_earlier_run => {
+            which.chunk(&[], from, service)
+        }
+        // The intent was deleted during the request, which is the end of its log.
+        (Err(_), None) if was_there && is_deleted && wait > Span::ZERO => {
+            Logs { lines: Vec::new(), next: from, ended: true, workload: None, placement: None, skipped: None }
+        }
+        (Err(refusal), _) => suspension::explain(state, intent, Err(refusal)).await?,
+    };
+    Ok(axum::Json(chunk))
+}
+
+impl Which {
+    /// Returns the lines that this node has itself.
+    fn kept_chunk(&self, service: Option<&str>, from: u64) -> Logs {
+        // A log without any line repeats the number of the request.
+        let next = if self.log.kept_until == 0 { from } else { self.log.kept_until };
+        Logs { ended: self.log.later == LaterLines::None, ..self.chunk(&self.log.kept, next, service) }
     }
-    let lines = lines.iter().map(|line| attributed(line, names));
-    let (lines, others): (Vec<_>, Vec<_>) =
-        lines.partition(|line| service.zip(line.service.as_deref()).is_none_or(|(wanted, own)| wanted == own));
-    let skipped = (service.is_some() && names.len() > 1).then_some(others.len() as u64);
-    let placement = which.as_ref().and_then(|which| which.placement.clone());
-    Ok(axum::Json(Logs { lines, next, ended, placement, skipped, workload: which.map(|which| which.replica) }))
+
+    /// Returns the lines, without those of other services than the requested one.
+    fn chunk(&self, lines: &[LogLine], next: u64, service: Option<&str>) -> Logs {
+        let lines = lines.iter().map(|line| attributed(line, &self.services));
+        let (lines, others): (Vec<_>, Vec<_>) =
+            lines.partition(|line| service.zip(line.service.as_deref()).is_none_or(|(wanted, own)| wanted == own));
+        let skipped = (service.is_some() && self.services.len() > 1).then_some(others.len() as u64);
+        let workload = Some(self.log.replica.clone());
+        Logs { lines, next, ended: false, placement: self.placement.clone(), skipped, workload }
+    }
 }
 
 /// Moves the name with which the provider starts a line of a shared log into its own field.
@@ -141,29 +164,33 @@ fn attributed(line: &LogLine, services: &[String]) -> schema::LogLine {
     }
 }
 
-/// Returns the services of a replica, without the stopped ones.
-fn services_of(managers: &Managers, id: &IntentId, replica: &str, on: Option<Placement>) -> Option<Vec<String>> {
-    let view = managers.orchestrator.workloads(id).into_iter().find(|view| view.name == replica)?;
-    let mut names = managers.orchestrator.definition(id)?.component(&view.component)?.service_names();
-    if names.len() > 1
-        && let Some(deployment) = on.and_then(|on| managers.vfabric.consumer().deployment_at(on, replica))
-        && let Some(pod) = deployment.pod()
-    {
-        names.retain(|name| pod.all_containers().any(|container| container.name == *name));
-    }
-    Some(names.into_iter().map(str::to_owned).collect())
+/// Returns the log from line number `from` on, and whether the intent is deleted.
+async fn look_up(
+    state: &State,
+    intent: IntentId,
+    workload: Option<String>,
+    from: u64,
+) -> Result<(Option<Which>, bool), Problem> {
+    let find = move |managers: &Managers, _| {
+        let is_deleted = managers.orchestrator.phase(&intent).is_none_or(|phase| phase == Phase::Deleted);
+        (which(managers, &intent, workload.as_deref(), from), is_deleted)
+    };
+    Ok(state.0.agent.read(find).await?)
 }
 
-fn which(managers: &Managers, intent: &IntentId, workload: Option<&str>) -> Option<Which> {
-    let log = managers.orchestrator.log_of(intent, workload)?;
-    let (placement, kept) = match log.place {
-        LogPlace::Live(request) => (managers.vfabric.consumer().placement_of(request), None),
-        LogPlace::Kept(lines) => (None, Some(lines.to_vec())),
+fn which(managers: &Managers, intent: &IntentId, workload: Option<&str>, from: u64) -> Option<Which> {
+    let log = managers.orchestrator.whole_log(intent, workload, from)?;
+    let placement = match log.later {
+        LaterLines::Live(request, _) => managers.vfabric.consumer().placement_of(request),
+        LaterLines::AfterStart | LaterLines::None => None,
     };
-    let services = services_of(managers, intent, log.replica, placement).unwrap_or_default();
     let placement = placement.map(|placement| match placement {
         Placement::Local(allocation) => allocation.to_string(),
         Placement::Remote(contract) => contract.to_string(),
     });
-    Some(Which { replica: log.replica.to_owned(), placement, services, kept })
+    let mut services = Vec::new();
+    if let Some(component) = managers.orchestrator.definition_for_logs(intent)?.component(&log.component) {
+        services.extend(component.service_names().into_iter().map(str::to_owned));
+    }
+    Some(Which { log, placement, services })
 }

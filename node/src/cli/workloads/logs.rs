@@ -1,10 +1,10 @@
 //! `tombolo logs`: prints the log of a replica, and follows it over restarts and moves.
 //!
-//! Lines have numbers from 0. A new placement has a new log. A provider also rebuilds a log when its daemon restarts, which shows
-//! only in that the last printed line is missing or different.
+//! Lines have numbers from 0. A new placement may have a new log. A provider also rebuilds a log when its daemon restarts, which
+//! shows only in that the last printed line is missing or different.
 
 use std::{
-    collections::VecDeque,
+    collections::{BTreeSet, VecDeque},
     io::{self, IsTerminal as _},
     pin::pin,
     time::Duration,
@@ -41,7 +41,7 @@ pub(crate) struct LogsArgs {
     /// An alternative to the SERVICE argument
     #[arg(long, visible_alias = "service", add = complete::services())]
     workload: Option<String>,
-    /// Keep printing new lines until the workload ends
+    /// Keep printing new lines until the workload ends or is stopped
     #[arg(short, long)]
     follow: bool,
     /// Start this many lines from the end of the log
@@ -65,12 +65,14 @@ pub(crate) async fn logs(global: &Global, args: &LogsArgs) -> anyhow::Result<()>
     if args.name().is_none() && intent.tasks.as_ref().is_some_and(is_job) {
         return job::logs(global, job::Selection::all(intent.id.to_string()), args.follow).await;
     }
-    let replicas = intent.workloads.len();
-    let mut has_noted = global.json() || replicas < 2;
     let mut warns_of_mixture = !global.json();
     // Scripts get the lines as the programs have printed them.
     let shows_services = io::stdout().is_terminal();
     let services = services::of(&Client::find(global)?, intent.id).await;
+    // Stopped services have logs, but aren't listed among the replicas.
+    let defined: BTreeSet<_> = services.services.iter().map(|service| &service.workload).collect();
+    let replicas = if intent.workloads.is_empty() { defined.len() } else { intent.workloads.len() };
+    let mut has_noted = global.json() || replicas < 2;
     let workload = args.name().map(|name| services::workload_of(&services, name));
     let mut source = Source { client, args, workload, intent, has_answered: false };
     let mut position = Position::default();
@@ -92,8 +94,8 @@ pub(crate) async fn logs(global: &Global, args: &LogsArgs) -> anyhow::Result<()>
         let Some(response) = response else { return Ok(()) };
         let log: Logs = read(&response)?;
         let replica = source.intent.workloads.iter().find(|workload| Some(&workload.name) == log.workload.as_ref());
-        let replica =
-            replica.map(|replica| services::name_of(&services, replica)).filter(|name| workload != Some(*name));
+        let replica = replica.map(|replica| services::name_of(&services, replica)).or(log.workload.as_deref());
+        let replica = replica.filter(|name| workload != Some(*name));
         if let Some(replica) = replica.filter(|_| !std::mem::replace(&mut has_noted, true)) {
             note(&format!(
                 "this is the log of '{replica}', one of {replicas} replicas; use --workload NAME to see another"

@@ -3,11 +3,11 @@
 use manager_messages::Keep;
 use rear_proto::{
     pod::Pod,
-    workload::{Image, Restart},
+    workload::{Image, LogLine, Restart},
 };
 
 use super::{data::*, volume_changes::*, *};
-use crate::view::Condition;
+use crate::view::{Condition, LaterLines};
 
 pub(super) fn stopped(intent: Intent) -> Harness {
     let mut harness = at_engine(intent);
@@ -114,4 +114,60 @@ fn a_start_that_would_run_nothing_is_refused() {
     pod.init_containers.push(pod.containers.remove(0));
     let out = control(&mut stopped(intent), UserCommand::Start(vec!["migrate".into()]));
     assert!(requests_in(&out)[0].contains("start both"));
+}
+
+/// Restarts the replica of request 1, whose run has printed lines with these numbers.
+fn restart_after(harness: &mut Harness, numbers: std::ops::Range<u64>) {
+    control(harness, UserCommand::Restart(None));
+    hand_over(harness, numbers);
+    confirm(harness, 1);
+    status(harness, 1, Status::Running);
+}
+
+fn hand_over(harness: &mut Harness, numbers: std::ops::Range<u64>) {
+    let lines = numbers.map(|seq| LogLine { seq, stderr: false, text: "line".to_owned() }).collect();
+    send(harness, ToOrchestrator::LastLines { request: RequestId(1), lines });
+}
+
+fn kept_numbers(harness: &Harness) -> Vec<u64> {
+    harness.manager.whole_log(&ID, None, 0).unwrap().kept.iter().map(|line| line.seq).collect()
+}
+
+#[test]
+fn a_log_goes_on_over_a_restart_and_a_stop_until_the_deletion() {
+    let mut harness = at_engine(shop());
+    restart_after(&mut harness, 0..2);
+    control(&mut harness, UserCommand::Stop(Vec::new()));
+    assert!(matches!(harness.manager.whole_log(&ID, None, 0).unwrap().later, LaterLines::Live(RequestId(1), _)));
+    hand_over(&mut harness, 0..1);
+    release(&mut harness, 1);
+    assert_eq!(kept_numbers(&harness), [0, 1, 2]);
+    assert_eq!(harness.manager.whole_log(&ID, None, 0).unwrap().later, LaterLines::None);
+
+    harness.handle(Input::Delete { ticket: Ticket(2), id: ID, deletes_data: false });
+    assert_eq!(harness.manager.whole_log(&ID, None, 0), None);
+}
+
+#[test]
+fn only_the_end_of_the_earlier_runs_is_kept() {
+    let mut harness = at_engine(shop());
+    restart_after(&mut harness, 0..3000);
+    restart_after(&mut harness, 0..3000);
+    assert_eq!(kept_numbers(&harness), Vec::from_iter(6000 - 4096..6000));
+    restart_after(&mut harness, 10..11);
+    assert_eq!(kept_numbers(&harness), [6010]);
+}
+
+#[test]
+fn a_changed_workload_begins_a_new_log() {
+    let mut harness = at_engine(shop());
+    restart_after(&mut harness, 0..2);
+    update(&mut harness, shop());
+    assert_eq!(kept_numbers(&harness), [0, 1]);
+
+    let mut changed = shop();
+    changed.workloads[0].workload.restart = Restart::OnFailure;
+    update(&mut harness, changed);
+    hand_over(&mut harness, 0..1);
+    assert!(kept_numbers(&harness).is_empty());
 }

@@ -86,6 +86,7 @@ impl ReplicaSet {
                 data.may_be_absent = true;
             }
         }
+        self.await_last_lines(index);
         self.stop_for_good(cx, index, Stop::Pause);
     }
 

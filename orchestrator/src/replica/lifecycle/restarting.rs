@@ -24,6 +24,7 @@ impl ReplicaSet {
 
     /// Stops the workload of a replica without releasing its place. [`restart`](Self::restart) continues from there.
     pub(in crate::replica) fn stop_in_place(&mut self, cx: &mut Context<'_>, index: usize, stop: Stop) {
+        self.await_last_lines(index);
         let keep = self.keep(index, stop);
         let replica = &mut self.replicas[index];
         let (State::Deployed { request, place, .. } | State::Placed { request, place, .. }) = &replica.state else {
@@ -109,6 +110,7 @@ impl Placer {
             cx.is_dirty = true;
             set.end_postponement(cx, index);
             if set[index].exit.is_some() {
+                set.keep_ended_log(index);
                 self.run_again(cx, set, index);
             } else {
                 set.redeploy(cx, index);

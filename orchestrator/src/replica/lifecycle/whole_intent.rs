@@ -43,6 +43,7 @@ impl ReplicaSet {
     fn stop_everything(&mut self, cx: &mut Context<'_>) {
         self.stop_old_copies(cx, |_| true);
         for index in 0..self.replicas.len() {
+            self.await_last_lines(index);
             self.stop_and_release(cx, index);
         }
     }

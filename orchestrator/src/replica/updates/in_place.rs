@@ -59,6 +59,8 @@ impl ReplicaSet {
 
     /// Gives a replica its new version, and stops the old version.
     pub(super) fn change_in_place(&mut self, cx: &mut Context<'_>, index: usize, workload: Deployment) {
+        // The last lines will come from the services of the old version.
+        self.await_last_lines(index);
         let replica = &mut self.replicas[index];
         replica.workload = workload;
         replica.is_changing = true;

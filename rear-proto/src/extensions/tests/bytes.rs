@@ -124,6 +124,7 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(fabric_request::LIQO, "ab".to_owned(), 6, "6162");
     pin!(fabric_request::ACCOUNTS, vec![1, 2], 16, "0102");
     pin!(fabric_request::WANTED, (), 28, "");
+    pin!(fabric_request::WANTS_LOG, (), 43, "");
     pin!(fabric_request::DATA_FLAGS, 9, 29, "09");
     pin!(fabric_request::ALLOWANCE, 0x0102, 30, "0000000000000102");
     pin!(fabric_request::VOLUMES, VolumeState::Missing, 31, "01");
