@@ -80,8 +80,11 @@ fetch() {
     case $source in
         http://* | https://*)
             if has curl; then
-                curl --fail --silent --show-error --location --speed-limit 1 --speed-time 60 \
-                    --proto-redir "=https,${source%%:*}" --output "$work/$1" "$source"
+                # Ubuntu's snap of curl can't write to hidden folders, even through a redirection, but it can write to a pipe.
+                {
+                    curl --fail --silent --show-error --location --speed-limit 1 --speed-time 60 \
+                        --proto-redir "=https,${source%%:*}" "$source" || touch "$work/failed"
+                } | cat >"$work/$1" && [ ! -e "$work/failed" ]
             elif has wget; then
                 wget -q -O "$work/$1" "$source"
             else
@@ -113,6 +116,14 @@ unpack() {
     [ "${sum%% *}" = "${line%% *}" ] || fail "$archive has the wrong checksum, so nothing was installed: download it again"
     (cd "$work" && tar -xzof "$archive") || fail "cannot unpack $archive in $to: check that you have tar, gzip and free disk space"
     unpacked=$work/${archive%.tar.gz}
+}
+
+# Turns the output of `tombolo --version` into fields for sort. The z puts a release after its candidates, such as 1.0.0-rc.1.
+version_key() { say "$1" | sed -n '1s/^tombolo \([0-9][^ +]*\).*/\1.z/p' | tr - .; }
+
+# is_newer A B: tells whether A is a later version than B.
+is_newer() {
+    ! { version_key "$1" && version_key "$2"; } | LC_ALL=C sort -c -t . -k 1,1n -k 2,2n -k 3,3n -k 4,4 -k 5,5n 2>/dev/null
 }
 
 advise_on_path() {
@@ -149,6 +160,11 @@ main() {
 
     next="To see it at work, run: tombolo demo"
     [ ! -e "$to/tombolo" ] || next="If a node is running, restart it to use this version: tombolo node stop && tombolo node start"
+    installed=$("$to/tombolo" --version 2>/dev/null </dev/null || true)
+    if is_newer "$installed" "$version"; then
+        say "install.sh: warning: replacing the newer $installed with $version" >&2
+        next="This version may not be able to read your node's data. To go back, run the install script of $installed."
+    fi
     for program in tombolo-sim tombolo; do
         [ ! -e "$unpacked/$program" ] || mv -f "$unpacked/$program" "$to/$program" ||
             fail "cannot replace $to/$program: check its owner, or name another folder with --to"

@@ -52,6 +52,12 @@ class Install(unittest.TestCase):
                 archive = Bundle(version, Platform(*name.split("-"), (2, 17)), programs, [], 0).write_archive(self.dist)
                 print(f"{hashlib.sha256(archive.read_bytes()).hexdigest()}  {archive.name}", file=sums)
 
+    def serve(self):
+        server = http.server.HTTPServer(("127.0.0.1", 0), functools.partial(Files, directory=self.dist))
+        threading.Thread(target=self.enterContext(server).serve_forever).start()
+        self.addCleanup(server.shutdown)
+        return f"http://127.0.0.1:{server.server_port}/"
+
     def sh(self, *arguments, text=""):
         options = {"cwd": self.home, "env": self.environment, "input": text}
         return subprocess.run(["sh", *arguments], capture_output=True, text=True, check=False, **options)
@@ -99,6 +105,28 @@ class Install(unittest.TestCase):
             self.assertIn("1.0.0", running.read())
         self.assertIn("2.0.0", (self.bin / "tombolo").read_text())
 
+    def test_a_newer_version_is_named_before_it_is_replaced(self):
+        for older, newer in [("1.9.0", "1.10.0"), ("2.0.0-rc.9", "2.0.0-rc.10"), ("3.0.0-rc.1", "3.0.0")]:
+            self.publish(newer)
+            self.install()
+            self.install()
+            self.publish(older)
+            result = self.sh("dist/install.sh")
+            self.assertEqual(result.returncode, 0)
+            self.assertIn(f"newer tombolo {newer} ", result.stderr)
+            self.assertNotIn("restart", result.stdout)
+            self.assertIn(older, (self.bin / "tombolo").read_text())
+
+    def test_a_broken_program_is_replaced(self):
+        self.install()
+        script(self.bin / "tombolo", "echo damaged; exit 1")
+        self.assertIn("Installed", self.install())
+
+    def test_a_confined_curl_only_has_to_write_to_a_pipe(self):
+        confined = 'case "$*" in *--output*) exit 23 ;; esac; [ -p /dev/stdout ] && exec /usr/bin/curl "$@"'
+        script(self.home / "fakes/curl", confined)
+        self.assertIn("Installed", self.install("--from", self.serve()))
+
     def test_a_bad_release_changes_nothing(self):
         self.install()
         self.publish("2.0.0", code=1)
@@ -116,10 +144,7 @@ class Install(unittest.TestCase):
         self.refuses("is a folder", "--to", ".")
 
     def test_a_piped_script_downloads_the_release_unless_it_is_truncated(self):
-        server = http.server.HTTPServer(("127.0.0.1", 0), functools.partial(Files, directory=self.dist))
-        threading.Thread(target=self.enterContext(server).serve_forever).start()
-        self.addCleanup(server.shutdown)
-        url, text = f"http://127.0.0.1:{server.server_port}/", (DEPLOY / "install.sh").read_text().strip()
+        url, text = self.serve(), (DEPLOY / "install.sh").read_text().strip()
         self.assertIn("with --from", self.sh(text=text).stderr)
         text = text.replace("published=\n", f"published={url}\n")
         for missing in [*range(1, 20), *range(20, len(text), 200)]:
