@@ -75,7 +75,8 @@ impl Intent {
 /// Tells the user what to do about a provider whose architecture is `offered`, if an image needs one of `needed`.
 pub fn rebuild_remedy(needed: &[String], offered: &str) -> String {
     format!(
-        "rebuild the image with `docker build --platform linux/{offered}`, or add a node with {}",
+        "rebuild the image with `docker build --platform linux/{offered}` (for a compose service with `build`, set \
+         `platform: linux/{offered}`), or add a node with {}",
         needed.join(" or ")
     )
 }

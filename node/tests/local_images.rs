@@ -47,6 +47,7 @@ async fn built_image_runs_in_another_domain_and_a_rebuild_keeps_the_volume() {
         assert!(done.code == Some(0), "{}", done.stderr);
         assert!(done.stderr.contains(outcome), "{}", done.stderr);
         assert!(done.stderr.contains(NOTE), "{}", done.stderr);
+        assert!(done.stderr.contains(" for linux/"), "{}", done.stderr);
     }
     assert_eq!(user.expect(&["exec", "tombolo-built", "--", "cat", "/data/seen"]).await.unwrap(), "12");
     user.expect(&["delete", "tombolo-built", "--wait", "--delete-data"]).await.unwrap();

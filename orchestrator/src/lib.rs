@@ -60,6 +60,7 @@
 
 mod accounts;
 mod batch;
+pub mod build_architectures;
 pub mod config;
 mod context;
 mod copies;

@@ -94,7 +94,7 @@ pub fn route(intent: &Intent, image: &str, all: &[Provider], others: &[Provider]
 }
 
 /// Returns the offers that match any of the selectors, regardless of how much capacity they have.
-fn suitable_offers<'a>(providers: &'a [Provider], selectors: &[Selector]) -> Vec<&'a Offer> {
+pub(crate) fn suitable_offers<'a>(providers: &'a [Provider], selectors: &[Selector]) -> Vec<&'a Offer> {
     let offers = providers.iter().flat_map(|provider| &provider.offers);
     offers.filter(|offer| selectors.iter().any(|selector| suits_apart_from_amounts(offer, selector))).collect()
 }
@@ -105,7 +105,7 @@ fn suits_apart_from_amounts(offer: &Offer, selector: &Selector) -> bool {
 }
 
 /// Returns whether the provider of an offer accepts images from the library.
-fn takes_images(offer: &Offer) -> bool {
+pub(crate) fn takes_images(offer: &Offer) -> bool {
     let Kind::K8Slice(slice) = &offer.flavour.kind else { return false };
     slice.runtimes.iter().any(|runtime| runtime == IMAGES)
 }

@@ -97,6 +97,10 @@ pub struct LocalImages {
     /// identifies the image's current build.
     #[serde(default)]
     pub pinned: std::collections::BTreeMap<String, String>,
+    /// The architectures for which the client can build the `buildable` images, such as `amd64`, starting with the best
+    /// choice. The list is empty if no suitable provider is known.
+    #[serde(default)]
+    pub architectures: Vec<String>,
 }
 
 /// The body of `POST /v1/library/check`, which validates names before an upload to the library, the node's file store.

@@ -23,6 +23,8 @@ pub struct Build {
     pub image: String,
     /// Whether providers may look up that name instead.
     pub is_optional: bool,
+    /// Whether the options name a platform. Otherwise the caller chooses one that providers have.
+    pub has_platform: bool,
     /// An absolute path or a URL.
     pub context: String,
     /// Each has the form `--name=value`, so that no value can become an option.
@@ -53,13 +55,14 @@ impl Build {
         build.read_dockerfile(field);
         build.read_values(field);
         let listed = field.texts("platforms");
+        build.has_platform = platform.is_some() || listed.len() == 1;
         match (platform, &listed[..]) {
             (Some(platform), _) => build.add("platform", platform),
             (None, []) => {}
             (None, [only]) => build.add("platform", only),
             (None, _) => field.note(
-                "the image is built for only one platform, the one that your Docker or Podman runs on: to choose \
-                 another, set the service's 'platform'",
+                "the image is built for only one platform, which your providers have: to choose it yourself, set the \
+                 service's 'platform'",
             ),
         }
         for (name, entry) in field.map("additional_contexts") {

@@ -7,7 +7,7 @@ use daemon_http::body::Json;
 use daemon_views::survey::others;
 use kernel::Digest;
 use orchestrator::{
-    Destination,
+    Destination, build_architectures,
     intent::LocalBuild,
     local_images::{Route, route},
 };
@@ -22,7 +22,7 @@ use crate::{
 pub(crate) async fn plan(state: State, Json(body): Json<LocalImagesBody>) -> Answer<LocalImages> {
     let LocalImagesBody { intent, replace, names, present, buildable, missing } = body;
     let intent = posted_intent::parsed(&state, intent).await?;
-    let available: Vec<_> = present.keys().cloned().chain(buildable).collect();
+    let available: Vec<_> = present.keys().cloned().chain(buildable.clone()).collect();
     let all = if available.is_empty() { Vec::new() } else { survey::take(&state).await? };
     let decide = move |managers: &Managers, now| {
         let orchestrator = &managers.orchestrator;
@@ -41,11 +41,14 @@ pub(crate) async fn plan(state: State, Json(body): Json<LocalImagesBody>) -> Ans
         };
         let missing =
             missing.into_iter().filter_map(|image| Some((orchestrator.current_route(&live?, &image)?, image)));
-        available.into_iter().map(chosen).chain(missing).collect::<Vec<_>>()
+        let routes: Vec<_> = available.into_iter().map(chosen).chain(missing).collect();
+        let kept = live.and_then(|id| orchestrator.kept_architectures(&id, &intent, now));
+        (routes, kept.unwrap_or_else(|| build_architectures::offered(&intent, &buildable, &all)))
     };
     let mut import = Vec::new();
     let mut pinned = BTreeMap::new();
-    for (route, image) in state.0.agent.read(decide).await? {
+    let (routes, architectures) = state.0.agent.read(decide).await?;
+    for (route, image) in routes {
         match route {
             Route::Name => {}
             Route::OwnEngine => match own_build(&state, &image, &present).await {
@@ -55,7 +58,7 @@ pub(crate) async fn plan(state: State, Json(body): Json<LocalImagesBody>) -> Ans
             Route::Library => import.push(image),
         }
     }
-    Ok(axum::Json(LocalImages { import, pinned }))
+    Ok(axum::Json(LocalImages { import, pinned, architectures }))
 }
 
 /// Returns the client's build of an image if this node has it, too. The node may use another engine, or a cluster.

@@ -141,8 +141,8 @@ impl Plan {
         if !self.images.is_empty() && client.predates_0_4().await? {
             return self.keep_names(global);
         }
-        let LocalImages { import: needed, pinned } = self.ask(client, intent, replaces).await?;
-        let built = self.build(&needed).await?;
+        let LocalImages { import: needed, pinned, architectures } = self.ask(client, intent, replaces).await?;
+        let built = self.build(&needed, &architectures).await?;
         let mut references = BTreeMap::new();
         let mut imported = BTreeMap::new();
         for (name, local) in self.images {
@@ -220,8 +220,7 @@ impl Plan {
             self.images.iter().filter_map(|(name, image)| Some((name.clone(), id(image)?))).collect();
         let missing = self.images.iter().filter(|(_, local)| replace && matches!(local, Local::Missing));
         let missing: Vec<_> = missing.map(|(name, _)| name.clone()).collect();
-        let buildable: Vec<_> =
-            self.builds.iter().filter(|build| build.is_optional).map(|build| build.image.clone()).collect();
+        let buildable: Vec<_> = self.builds.iter().map(|build| build.image.clone()).collect();
         if present.is_empty() && buildable.is_empty() && missing.is_empty() {
             return Ok(LocalImages::default());
         }
@@ -230,7 +229,11 @@ impl Plan {
         read(&client.post("/v1/local-images", &body).await?)
     }
 
-    async fn build(&self, needed: &[String]) -> anyhow::Result<BTreeMap<String, engine::Image>> {
+    async fn build(
+        &self,
+        needed: &[String],
+        architectures: &[String],
+    ) -> anyhow::Result<BTreeMap<String, engine::Image>> {
         let (wanted, skipped): (Vec<_>, Vec<_>) =
             self.builds.iter().partition(|build| !build.is_optional || needed.contains(&build.image));
         for Build { image, .. } in skipped {
@@ -244,11 +247,18 @@ impl Plan {
             return Ok(built);
         }
         let engine = Engine::running().await?;
+        let platform = platform(architectures, daemon::measure::architecture());
         for build in wanted {
-            built.insert(build.image.clone(), engine.build(build).await?);
+            built.insert(build.image.clone(), engine.build(build, platform.as_deref()).await?);
         }
         Ok(built)
     }
+}
+
+/// Returns the platform to build for. This machine's `own` architecture is preferred, because it needs no emulator.
+fn platform(architectures: &[String], own: &str) -> Option<String> {
+    let chosen = architectures.iter().find(|architecture| *architecture == own).or(architectures.first())?;
+    Some(format!("linux/{chosen}"))
 }
 
 pub(crate) fn older_daemon(global: &Global) -> String {
@@ -280,4 +290,17 @@ fn revision_of(file: &Path) -> String {
     let stem: String = name.chars().take_while(char::is_ascii_alphanumeric).take(64).collect();
     let path = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
     format!("{stem}_{:.8}", Digest::of(path.as_os_str().as_encoded_bytes()).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn builds_only_use_an_emulator_if_no_provider_has_this_architecture() {
+        let offered = ["amd64".to_owned(), "arm64".to_owned()];
+        assert_eq!(platform(&offered, "arm64").as_deref(), Some("linux/arm64"));
+        assert_eq!(platform(&offered[..1], "arm64").as_deref(), Some("linux/amd64"));
+        assert_eq!(platform(&[], "arm64"), None);
+    }
 }

@@ -4,6 +4,7 @@ use rear_proto::workload::{Cause, Reason};
 
 use super::{queue::offering, *};
 use crate::{
+    build_architectures,
     intent::{Image, LocalBuild},
     local_images::{Route, route},
 };
@@ -30,6 +31,43 @@ fn image_is_only_imported_for_providers_that_can_use_it() {
         let all = [own, other].map(|runtimes| offering(runtimes, 4, 0, None));
         assert_eq!(route(&web("app"), "app", &all, &all[1..]), expected, "{own}, {other}");
     }
+}
+
+#[test]
+fn images_are_built_for_the_providers_that_can_run_them() {
+    let machines = [("amd64", "oci library-images"), ("riscv64", "wasm"), ("s390x", "oci")];
+    let machines = machines.into_iter().chain([("arm64", "oci library-images"); 2]);
+    let mut providers = Vec::new();
+    for (architecture, runtimes) in machines {
+        let mut provider = offering(runtimes, 4, 0, None);
+        if let rear_proto::flavour::Kind::K8Slice(slice) = &mut provider.offers[0].flavour.kind {
+            slice.architecture = architecture.to_owned();
+        }
+        providers.push(provider);
+    }
+    let images = ["app".to_owned()];
+    let mut app = web("app");
+    assert_eq!(build_architectures::offered(&app, &images, &providers), ["arm64", "amd64"]);
+    app.place.domains.push("carla".to_owned());
+    assert!(build_architectures::offered(&app, &images, &providers).is_empty());
+    app.place.architecture = Some("amd64".to_owned());
+    assert_eq!(build_architectures::offered(&app, &images, &providers), ["amd64"]);
+}
+
+#[test]
+fn running_application_keeps_its_architecture() {
+    let mut harness = Harness::new();
+    let request = RequestId(1);
+    let mut first = web("app");
+    first.workloads[0].workload.image_needs.architectures = vec!["amd64".to_owned()];
+    harness.submit_intent(first);
+    let mut update = web("app");
+    assert_eq!(harness.manager.kept_architectures(&ID, &update, harness.now), None, "it hasn't run yet");
+    harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: Some(AllocationId([3; 16])) }));
+    harness.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Running }));
+    assert_eq!(harness.manager.kept_architectures(&ID, &update, harness.now).unwrap(), ["amd64"]);
+    update.place.domains.push("ben".to_owned());
+    assert_eq!(harness.manager.kept_architectures(&ID, &update, harness.now), None);
 }
 
 #[test]

@@ -247,7 +247,11 @@ fn relax(
         Filter::Word(Field::Architecture, WordTest::In(needed)) => {
             let needed = needed.join(" or ");
             let offered = flavour.kind.architecture()?;
-            Some((None, format!("rebuild the {needed} image with `docker build --platform linux/{offered}`"), 0))
+            let text = format!(
+                "rebuild the {needed} image with `docker build --platform linux/{offered}` (for a compose service with \
+                 `build`, set `platform: linux/{offered}`)"
+            );
+            Some((None, text, 0))
         }
         Filter::Word(Field::Tags, WordTest::Is(word)) => leave_out("tags", word),
         Filter::Gpu(wanted) => {

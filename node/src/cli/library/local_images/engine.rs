@@ -129,12 +129,17 @@ impl Engine {
         })
     }
 
-    pub(super) async fn build(&self, build: &Build) -> anyhow::Result<Image> {
+    /// Builds an image for the providers' `platform`, unless the user has chosen one.
+    pub(super) async fn build(&self, build: &Build, platform: Option<&str>) -> anyhow::Result<Image> {
         let program = &self.0;
         let image = build.image.cell();
-        terminal::eprint_line(&format!("building {image} with {program}"));
+        let is_chosen = build.has_platform || env::var_os("DOCKER_DEFAULT_PLATFORM").is_some();
+        let platform = platform.filter(|_| !is_chosen);
+        let target = platform.map_or(String::new(), |platform| format!(" for {}", platform.cell()));
+        terminal::eprint_line(&format!("building {image} with {program}{target}"));
         let mut command = Command::new(program);
         command.arg("build").arg(format!("--tag={}", build.image)).args(&build.options);
+        command.args(platform.map(|platform| format!("--platform={platform}")));
         // Other builders keep the result in their cache.
         command.args(env::var_os("BUILDX_BUILDER").map(|_| "--load"));
         // Podman's default format drops HEALTHCHECK and SHELL.
@@ -148,7 +153,7 @@ impl Engine {
         let status = command.status().await.with_context(|| format!("cannot run {program}"))?;
         ensure!(
             status.success(),
-            "the build of {image} failed, so nothing was submitted: see {program}'s output above"
+            "the build of {image}{target} failed, so nothing was submitted: see {program}'s output above"
         );
         self.inspect(&build.image).await
     }
