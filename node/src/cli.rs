@@ -49,7 +49,7 @@ use access::{
 };
 pub use arguments::global::Global;
 pub(crate) use arguments::global::{RoleArg, TableArgs, paths};
-use arguments::{habits, help};
+use arguments::{docker_run, habits, help};
 use client::complete;
 pub use exit::{Exit, WrongUsage};
 use lending::{evict, join, lend};
@@ -441,14 +441,27 @@ fn serve_sockets(folder: &std::path::Path) -> ExitCode {
 
 /// Parses the arguments, with advice for habits from other programs.
 fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
-    let parse = |arguments: &[OsString]| Cli::from_arg_matches(&help::command().try_get_matches_from(arguments)?);
-    parse(arguments).or_else(|error| match habits::without_list(arguments) {
-        Some(shorter) => parse(&shorter),
-        None => {
-            Err(help::all_commands(arguments)
-                .unwrap_or_else(|| habits::advise(error, command_name(arguments).as_deref())))
-        }
-    })
+    let error = match parse_exactly(arguments) {
+        Ok(cli) => return Ok(cli),
+        Err(error) => error,
+    };
+    if let Some(shorter) = habits::without_list(arguments) {
+        return parse_exactly(&shorter);
+    }
+    let command = if runs_job(arguments) { Some("job run".to_owned()) } else { command_name(arguments) };
+    Err(help::all_commands(arguments).unwrap_or_else(|| habits::advise(error, command.as_deref())))
+}
+
+fn parse_exactly(arguments: &[OsString]) -> Result<Cli, clap::Error> {
+    let command = help::command();
+    let line = docker_run::translate(&command, arguments)?;
+    let cli = Cli::from_arg_matches(&command.try_get_matches_from(line.arguments)?)?;
+    if let Some(option) = line.late_option {
+        eprint_line(&format!(
+            "warning: {option} is read as an option of Tombolo: to pass it to the container, put `--` before the command"
+        ));
+    }
+    Ok(cli)
 }
 
 /// Returns whether the arguments are those of `job run`.

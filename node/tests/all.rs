@@ -14,6 +14,7 @@ mod daemon_control;
 mod data;
 mod debug;
 mod deploy;
+mod docker_run;
 mod doctor;
 mod drain;
 mod engine_disk;

@@ -21,6 +21,7 @@ pub(crate) struct Context<'a> {
     pub(crate) sent: RefCell<Sent>,
     /// The project's folder, without links; `None` for a text that comes from no file.
     pub(crate) folder: Option<PathBuf>,
+    pub(crate) is_from_options: bool,
     /// Files and folders elsewhere that may travel, without links.
     allowed: Vec<PathBuf>,
     home: Option<PathBuf>,
@@ -39,6 +40,7 @@ impl<'a> Context<'a> {
             report: Report::default(),
             sent: RefCell::default(),
             folder,
+            is_from_options: false,
             allowed,
             growth: Cell::new(0),
         }

@@ -41,6 +41,9 @@ impl<'a> Field<'a> {
     }
 
     pub(crate) fn refuse(&self, text: impl Into<String>) {
+        if self.cx.is_from_options {
+            return self.cx.report.refuse(self.remark(text.into()), None);
+        }
         let file = &self.item.origin.name;
         let place = self.item.line.map_or_else(|| file.clone(), |line| format!("{file}, line {line}"));
         self.cx.report.refuse(self.remark(text.into()), Some(place));

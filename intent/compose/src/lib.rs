@@ -98,6 +98,8 @@ pub struct Project {
     /// Absolute paths outside of the folder whose files may go to providers.
     pub allowed: Vec<PathBuf>,
     pub building: Building,
+    /// Whether a command has made the text from its options. Then `.env` isn't read, and errors name no file and line.
+    pub is_from_options: bool,
     /// Returns whether the node has the right to listen on a local port.
     pub may_listen: fn(u16) -> bool,
 }
@@ -135,7 +137,17 @@ impl Project {
     /// Creates a project without choices.
     pub fn new(files: Vec<(PathBuf, String)>, folder: Option<PathBuf>) -> Self {
         let (profiles, without, allowed, building) = Default::default();
-        Self { files, folder, name: None, profiles, without, allowed, building, may_listen: |_| true }
+        Self {
+            files,
+            folder,
+            name: None,
+            profiles,
+            without,
+            allowed,
+            building,
+            is_from_options: false,
+            may_listen: |_| true,
+        }
     }
 }
 
@@ -148,7 +160,8 @@ pub fn convert(
     machine: &dyn Machine,
     mut random: impl FnMut() -> [u8; 32],
 ) -> Result<Application, InvalidManifests> {
-    let cx = Context::new(machine, project.folder.as_deref(), &project.allowed);
+    let mut cx = Context::new(machine, project.folder.as_deref(), &project.allowed);
+    cx.is_from_options = project.is_from_options;
     match read(project, &cx, &mut random) {
         Some((intent, bundles)) if !cx.report.has_errors() => {
             Ok(Application { intent, bundles, notes: cx.report.notes(), sent: cx.sent.take() })
@@ -163,7 +176,9 @@ fn read(project: &Project, cx: &Context<'_>, random: &mut dyn FnMut() -> [u8; 32
         return None;
     };
     let mut variables = Variables::default();
-    if let Some(folder) = &cx.folder {
+    if let Some(folder) = &cx.folder
+        && !project.is_from_options
+    {
         // Without its values, most other errors would mislead.
         let read = Variables::default().read(&folder.join(".env"), false, &mut variables, cx);
         read.map_err(|why| cx.refuse(".env", why)).ok()?;

@@ -120,7 +120,7 @@ pub(crate) async fn flavours(global: &Global, args: FlavoursArgs) -> anyhow::Res
 /// Queries other nodes for flavours, and prints those that match.
 pub(crate) async fn discover(global: &Global, args: DiscoverArgs) -> anyhow::Result<()> {
     let DiscoverArgs { selector, limit, explain } = args;
-    let body = DiscoverBody { selector, limit: Some(limit), explain };
+    let body = DiscoverBody { selector: amounts::in_selector(&selector), limit: Some(limit), explain };
     let client = Client::find(global)?;
     let response = client.post("/v1/discover", &body).await?;
     if global.json() {

@@ -1,5 +1,7 @@
 //! Reads amounts of resources for all commands, and refuses those that can't have been meant.
 
+use std::sync::Once;
+
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use daemon::api::schema::AmountsBody;
@@ -90,7 +92,7 @@ fn looks_like_thousandths(text: &str) -> bool {
     text.parse::<u64>().is_ok_and(|cores| cores > MOST_CORES || cores >= 100 && cores.is_multiple_of(50))
 }
 
-/// Reads `2Gi`, `2GiB`, `300M`, `300MB`, or Docker's `2g`.
+/// Reads `2Gi`, `2GiB`, `300M`, `300MB`, or Docker's `512m` and `2g`.
 pub(crate) fn bytes(text: &str) -> anyhow::Result<Quantity> {
     size(text, LEAST_BYTES)
 }
@@ -100,8 +102,14 @@ pub(crate) fn few_bytes(text: &str) -> anyhow::Result<Quantity> {
     size(text, 1000)
 }
 
-/// Reads the GPUs of a workload.
+/// Reads the GPUs of a workload. Docker's `all` means one, as in a compose file: each GPU has to be reserved.
 pub(crate) fn gpus(text: &str) -> anyhow::Result<u16> {
+    if text == "all" {
+        // Wrong arguments are parsed several times, in search of advice.
+        static NOTE: Once = Once::new();
+        NOTE.call_once(|| terminal::eprint_line("note: 'all' asks for one GPU: write a number to get more"));
+        return Ok(1);
+    }
     count(text, "GPUs")?.to_units().try_into().ok().context("no machine has that many GPUs")
 }
 
@@ -144,7 +152,8 @@ fn size(text: &str, least: u64) -> anyhow::Result<Quantity> {
     let upper = unit.to_uppercase();
     let suffix = match upper.split_at_checked(1) {
         Some((prefix, "I" | "IB")) => format!("{prefix}i"),
-        Some((prefix, _)) if matches!(unit, "g" | "t") => format!("{prefix}i"),
+        Some(_) if unit == "m" && is_in_millibytes(text) => unit.to_owned(),
+        Some((prefix, _)) if matches!(unit, "m" | "g" | "t") => format!("{prefix}i"),
         Some(("K", "" | "B")) => "k".to_owned(),
         Some(("B", "")) => String::new(),
         Some((prefix, "B")) => prefix.to_owned(),
@@ -152,13 +161,31 @@ fn size(text: &str, least: u64) -> anyhow::Result<Quantity> {
     };
     let size: Quantity = format!("{number}{suffix}").parse().ok().context("use a size such as 512Mi, 4Gi or 300MB")?;
     match unit {
-        // Kubernetes prints 1.2Gi as 1288490188800m.
         _ if size.is_zero() || size.to_units() >= least => Ok(size),
         "" => bail!("a number without a unit means bytes: write {number}Mi or {number}Gi"),
         "b" | "B" => bail!("{number} bytes is too small: write {number}Mi or {number}Gi"),
-        "m" | "u" | "n" => bail!("{unit} means a fraction of a byte: write {number}Mi"),
+        "u" | "n" => bail!("{unit} means a fraction of a byte: write {number}Mi"),
         _ => Ok(size),
     }
+}
+
+/// Kubernetes prints 1.2Gi as 1288490188800m. As mebibytes, such a number would be more than any machine has.
+fn is_in_millibytes(text: &str) -> bool {
+    text.parse::<Quantity>().is_ok_and(|size| size.to_units() >= LEAST_BYTES)
+}
+
+/// Rewrites the sizes in a selector such as `cpu>=2, memory>=512m` in Kubernetes' format, in which the daemon reads them.
+pub(crate) fn in_selector(selector: &str) -> String {
+    let mut filters = Vec::new();
+    for filter in selector.split(',') {
+        let (test, amount) = filter.split_once('=').unwrap_or((filter, ""));
+        let is_size = matches!(test.trim_matches([' ', '<', '>']), "memory" | "storage");
+        match bytes(amount.trim()) {
+            Ok(size) if is_size => filters.push(format!("{test}={size}")),
+            Ok(_) | Err(_) => filters.push(filter.to_owned()),
+        }
+    }
+    filters.join(",")
 }
 
 /// Returns the number and the unit.
@@ -185,7 +212,6 @@ mod tests {
     fn mistakes_are_refused_with_a_suggestion() {
         for (typed, suggestion) in [
             ("memory=8", "8Gi"),
-            ("memory=512m", "512Mi"),
             ("storage=64000", "64000Mi"),
             ("cpu=4Gi", "write 4 "),
             ("cpu=500M", "500m"),
@@ -196,6 +222,15 @@ mod tests {
         ] {
             assert!(list(typed).unwrap_err().to_string().contains(suggestion), "{typed}");
         }
+    }
+
+    #[test]
+    fn the_units_of_docker_mean_the_same_everywhere() {
+        for (typed, meant) in [("512m", "512Mi"), ("2000000m", "2000000Mi"), ("2g", "2Gi")] {
+            assert_eq!(bytes(typed).unwrap(), meant.parse().unwrap());
+            assert_eq!(few_bytes(typed).unwrap(), meant.parse().unwrap());
+        }
+        assert_eq!(in_selector("cpu>=500m, memory >= 512m,storage<=8"), "cpu>=500m, memory >=512Mi,storage<=8");
     }
 
     #[test]

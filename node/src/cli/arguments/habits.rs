@@ -49,9 +49,46 @@ const HABITS: [(&[&str], &str); 19] = [
 const EXEC_ADVICE: &str =
     "put `--` before the command: `tombolo exec NAME -- sh`, or `tombolo exec NAME SERVICE -- sh`";
 
-/// A command, an option of other programs, and the advice for it. An empty option stands for a word too many.
-const ARGUMENTS: [(&str, &str, &str); 4] = [
+const IMAGE_ADVICE: &str = "name an image with `--image`, as in `tombolo submit --image nginx -p 8080:80`; for a compose \
+    file, put the container's settings in the file";
+const OTHER_OPTION_ADVICE: &str = "if this is an argument of the container's program, put `--` before it; if it is an \
+    option of `docker run`, leave it out";
+
+/// A command, some options of other programs, and the advice for them. No options stand for a word too many.
+const ARGUMENTS: [(&str, &str, &str); 18] = [
     ("submit", "-f", "list the files without `-f`: `tombolo submit FILE`"),
+    (
+        "submit",
+        "--rm",
+        "leave out `--rm`, and run `tombolo delete NAME` when you are done; to run a program once and see its output, \
+         use `tombolo job run --rm --image IMAGE -- COMMAND`",
+    ),
+    ("submit", "-P --publish-all", "list each port with `-p PORT`"),
+    (
+        "submit",
+        "--link --volumes-from --network-alias --ip",
+        "put the containers that need each other in a compose file, and run `tombolo submit FILE`",
+    ),
+    ("submit", "-c --cpu-shares --cpu-quota --cpu-period --cpuset-cpus", "set the number of cores with `--cpus`"),
+    ("submit", "--memory-swap --memory-reservation --memory-swappiness", "set the memory with `--memory` alone"),
+    (
+        "job run",
+        "--volume",
+        "a job has no volumes: send files with `--in PATH`, and fetch results with `--out PATH`. For a container with \
+         a volume, use `tombolo submit --image`",
+    ),
+    ("job run", "-p --publish", "write `--port PORT`"),
+    ("job run", "-i -t --interactive --tty", "a job has no terminal: leave this out, or send input with `--stdin`"),
+    ("job run", "--entrypoint", "write the program as the command: a job skips the image's entrypoint"),
+    ("job run", "-w --workdir", "a task starts in the folder with the files of `--in`: write 'cd DIR && COMMAND'"),
+    ("job run", "--restart", "write `--retries NUMBER`"),
+    ("job run", "--platform", "write a condition such as `--where arch=arm64`"),
+    ("job run", "--network --net --add-host --dns", "name the hosts that the tasks need with `--reach HOST`"),
+    (
+        "job run",
+        "-u --user --hostname --privileged --cap-add --cap-drop --device --tmpfs --shm-size --ulimit --ipc --init",
+        "a job doesn't have this setting: leave it out, or run the container with `tombolo submit --image`",
+    ),
     ("exec", "", EXEC_ADVICE),
     ("scale", "--replicas", "write only the number: `tombolo scale NAME 3`"),
     ("delete", "--all", "name each workload to delete: `tombolo delete NAME NAME`; `tombolo intents` lists them"),
@@ -96,6 +133,10 @@ pub(crate) fn advise(mut error: Error, command: Option<&str>) -> Error {
             Some("`tombolo intents show NAME` shows one workload")
         }
         (ErrorKind::MissingRequiredArgument, Some("exec")) => Some(EXEC_ADVICE),
+        (ErrorKind::MissingRequiredArgument, Some("submit")) if lacks_image(&error) => Some(IMAGE_ADVICE),
+        (ErrorKind::TooManyValues, Some("submit" | "job run")) => {
+            Some("write the option without a value to turn it on, or leave it out")
+        }
         (ErrorKind::InvalidSubcommand, Some("port")) if error.get(ContextKind::SuggestedSubcommand).is_none() => {
             Some("`tombolo port list NAME` lists the ports of a workload")
         }
@@ -106,16 +147,37 @@ pub(crate) fn advise(mut error: Error, command: Option<&str>) -> Error {
         ),
         (ErrorKind::UnknownArgument, Some(command)) => {
             let word = word(ContextKind::InvalidArg);
-            let is_meant = |habit: &str| if habit.is_empty() { !word.starts_with('-') } else { habit == word };
-            ARGUMENTS.iter().find(|(of, habit, _)| *of == command && is_meant(habit)).map(|(.., advice)| *advice)
+            let habit = ARGUMENTS.iter().find(|(of, options, _)| *of == command && is_among(word, options));
+            match habit {
+                Some((.., advice)) => Some(*advice),
+                None if matches!(command, "submit" | "job run") => {
+                    // This may be a typing error, so the suggestion of a similar option stays.
+                    error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![OTHER_OPTION_ADVICE.into()]));
+                    return error;
+                }
+                None => None,
+            }
         }
         _ => None,
     };
     if let Some(advice) = advice {
         error.remove(ContextKind::SuggestedSubcommand);
+        error.remove(ContextKind::SuggestedArg);
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![advice.into()]));
     }
     error
+}
+
+/// Returns whether a word is one of the options in an entry of [`ARGUMENTS`].
+fn is_among(word: &str, options: &str) -> bool {
+    if options.is_empty() { !word.starts_with('-') } else { options.split(' ').any(|option| option == word) }
+}
+
+fn lacks_image(error: &Error) -> bool {
+    match error.get(ContextKind::InvalidArg) {
+        Some(ContextValue::Strings(missing)) => missing.iter().any(|option| option.starts_with("--image")),
+        _ => false,
+    }
 }
 
 #[cfg(test)]
@@ -143,6 +205,12 @@ mod tests {
             ("tombolo scale web --replicas=2", "scale NAME 3"),
             ("tombolo intents nginx", "intents show NAME"),
             ("tombolo submit -f x.yaml", "without `-f`"),
+            ("tombolo submit -d -v data:/data nginx", "submit --image nginx"),
+            ("tombolo submit --rm --image nginx", "tombolo delete NAME"),
+            ("tombolo submit --detach=true --image nginx", "without a value"),
+            ("tombolo submit --link db --image nginx", "compose file"),
+            ("tombolo job run --image a -v data:/data ls", "--in PATH"),
+            ("tombolo job run --image a --entrypoint ls", "as the command"),
         ] {
             let error = error(line);
             assert!(error.contains(advice), "{line}: {error}");

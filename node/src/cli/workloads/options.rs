@@ -42,7 +42,12 @@ impl Variables {
         }
         let variable = |entry: &String| match entry.split_once('=') {
             Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
-            None => Ok((entry.clone(), std::env::var(entry).with_context(|| format!("--env {entry} has no value"))?)),
+            None => Ok((
+                entry.clone(),
+                std::env::var(entry).ok().with_context(|| {
+                    format!("--env {entry} has no value: export it in your shell, or write {entry}=VALUE")
+                })?,
+            )),
         };
         entries.iter().chain(&self.env).map(variable).collect()
     }

@@ -1,6 +1,7 @@
 //! `tombolo submit`: reads intents and Kubernetes manifests, and submits them.
 
 mod compose;
+pub(crate) mod docker_options;
 mod image;
 pub(crate) mod plan;
 pub(crate) mod progress;
@@ -32,7 +33,7 @@ use serde_json::Value;
 
 use self::{
     compose::ComposeArgs,
-    image::{Document, ImageArgs},
+    image::{Container, ImageArgs},
     progress::{Patience, Queued, wait_until_running},
 };
 use super::{intents, job, services, volume::backup};
@@ -84,7 +85,7 @@ pub(crate) struct SubmitArgs {
     #[arg(long, value_name = "NAME", requires = "from_backup")]
     user: Option<UserName>,
     /// Print the workloads and any ignored fields, without running anything. With --image and `-o yaml`, print an
-    /// intent file that you can save
+    /// intent file or a compose file that you can save
     #[arg(long)]
     dry_run: bool,
     /// Run on an existing contract, such as one that `reserve` made
@@ -107,10 +108,10 @@ impl SubmitArgs {
         words.map(|word| home::expand(Path::new(word))).collect()
     }
 
-    /// Returns the intent that the options describe, if they name an image.
-    fn document(&self) -> anyhow::Result<Option<Document>> {
+    /// Returns the container that the options describe, if they name an image.
+    fn container(&self) -> anyhow::Result<Option<Container>> {
         let args = self.words.iter().map(|word| word.to_string_lossy().into_owned());
-        self.image.document(self.name.as_deref(), args.collect())
+        self.image.container(self.name.as_deref(), args.collect(), self.compose.allowed()?)
     }
 
     /// Adds `--delete-data` to a call of the API.
@@ -186,10 +187,9 @@ type Components = BTreeMap<Digest, Vec<u8>>;
 pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result<()> {
     // Read all files before sending anything: a mistake in the last file must not leave the others submitted.
     let files = files(&args.paths())?;
-    let document = args.document()?;
-    let (mut intents, components) = match &document {
-        Some(document) if args.dry_run && global.json() => return document.print(),
-        Some(document) => (vec![document.described()?], Components::new()),
+    let (mut intents, components) = match args.container()? {
+        Some(container) if args.dry_run && global.json() => return container.print(),
+        Some(container) => (vec![container.described], Components::new()),
         None => read_all(args, &files)?,
     };
     intents.iter_mut().try_for_each(|intent| args.image.constrain(&mut intent.intent.place))?;
@@ -203,7 +203,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     }
     crate::cli::process::background::start_for_person(global).await?;
     let client = Client::find(global)?;
-    if document.is_some() && !args.replace && !args.delete_data && args.user.is_none() {
+    if args.image.image.is_some() && !args.replace && !args.delete_data && args.user.is_none() {
         refuse_taken_names(&client, &intents).await?;
     }
     if !args.delete_data

@@ -2,16 +2,9 @@
 
 use anyhow::Context as _;
 use jiff::SpanRelativeTo;
-use kernel::{Quantity, Span};
+use kernel::Span;
 
-pub(super) use crate::cli::arguments::amounts::{cores, gpus};
-
-/// Reads a size. For jobs, `512m` means mebibytes, as it does for Docker and Slurm.
-pub(super) fn bytes(text: &str) -> anyhow::Result<Quantity> {
-    crate::cli::arguments::amounts::bytes(
-        &text.strip_suffix('m').map_or_else(|| text.to_owned(), |number| format!("{number}Mi")),
-    )
-}
+pub(super) use crate::cli::arguments::amounts::{bytes, cores, gpus};
 
 /// Reads `1h30m`, `90min`, `1.5h`, or Slurm's `01:30:00` and `2-12:00:00`.
 pub(super) fn span(text: &str) -> anyhow::Result<Span> {

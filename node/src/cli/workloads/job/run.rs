@@ -41,13 +41,13 @@ pub(crate) struct RunArgs {
     #[arg(long)]
     use_entrypoint: bool,
     /// CPU cores for each task
-    #[arg(long, default_value_t = TASK_CPU, value_name = "CORES", value_parser = amounts::cores)]
+    #[arg(long, alias = "cpus", default_value_t = TASK_CPU, value_name = "CORES", value_parser = amounts::cores)]
     cpu: Quantity,
     /// Memory for each task
-    #[arg(long, default_value_t = TASK_MEMORY, value_name = "BYTES", value_parser = amounts::bytes)]
+    #[arg(short, long, default_value_t = TASK_MEMORY, value_name = "BYTES", value_parser = amounts::bytes)]
     memory: Quantity,
     /// Number of GPUs for each task
-    #[arg(long, default_value = "0", value_name = "NUMBER", value_parser = amounts::gpus)]
+    #[arg(long, alias = "gpus", default_value = "0", value_name = "NUMBER", value_parser = amounts::gpus)]
     gpu: u16,
     /// The disk space for the working folder and for results that haven't been collected yet [default: the size of --in
     /// plus 2Gi]
@@ -203,7 +203,9 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
 }
 
 fn mount(text: &str) -> anyhow::Result<(String, String)> {
-    let (folder, reference) = text.split_once('=').context("write DIR=REFERENCE")?;
+    let usage = "write DIR=REFERENCE for an item of the library, or use --in and --out for the files of this machine";
+    // Docker's form is a list, such as type=bind,source=.,target=/app.
+    let (folder, reference) = text.split_once('=').filter(|(_, rest)| !rest.contains(',')).context(usage)?;
     reference.parse::<Reference>().map_err(|refusal| anyhow::anyhow!("{}", refusal.text()))?;
     Ok((folder.to_owned(), reference.to_owned()))
 }

@@ -30,8 +30,9 @@ pub(super) struct ComposeArgs {
     /// Leave out a service
     #[arg(long, value_name = "SERVICE", value_delimiter = ',', conflicts_with = "image")]
     without: Vec<String>,
-    /// Send the files at this path to providers, even if they are outside the compose file's folder
-    #[arg(long, value_name = "PATH", value_parser = paths(), conflicts_with = "image")]
+    /// Send the files at this path to providers, even if they are outside the compose file's folder. With --image, this
+    /// applies to the paths of --volume outside the current folder
+    #[arg(long, value_name = "PATH", value_parser = paths())]
     allow: Vec<PathBuf>,
     /// Build every service that has `build`, even if its `image` names a registry
     #[arg(long, conflicts_with_all = ["image", "no_local_images"])]
@@ -39,9 +40,14 @@ pub(super) struct ComposeArgs {
 }
 
 /// The machine on which the command runs.
-struct Local;
+pub(super) struct Local;
 
 impl ComposeArgs {
+    /// Returns the absolute paths of `--allow`.
+    pub(super) fn allowed(&self) -> io::Result<Vec<PathBuf>> {
+        self.allow.iter().map(std::path::absolute).collect()
+    }
+
     /// Converts the sources if they are compose files. `named` has the files and folders as the user has named them.
     pub(super) fn read(
         &self,
@@ -71,7 +77,7 @@ impl ComposeArgs {
             name: name.map(str::to_owned),
             profiles: self.profile.clone(),
             without: self.without.clone(),
-            allowed: self.allow.iter().map(std::path::absolute).collect::<io::Result<_>>()?,
+            allowed: self.allowed()?,
             building: match (self.build, local.can_build()) {
                 (true, _) => Building::Always,
                 (false, false) => Building::Never,

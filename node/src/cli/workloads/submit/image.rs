@@ -1,6 +1,8 @@
 //! `tombolo submit --image`: makes the document of an intent from options.
 
-use std::{collections::BTreeMap, str::FromStr};
+mod service;
+
+use std::{collections::BTreeMap, path::PathBuf, str::FromStr};
 
 use anyhow::anyhow;
 use clap::Args;
@@ -14,7 +16,9 @@ use orchestrator::{
 use rear_proto::{Money, Rate, Selector, price::Currency};
 use serde::Serialize;
 
+use super::docker_options::DockerOptions;
 use crate::{
+    cells::Cell as _,
     cli::{
         arguments::amounts,
         workloads::options::{Variables, constraints, option_of},
@@ -27,29 +31,33 @@ const WEB_PORTS: [u16; 6] = [80, 3000, 5000, 8000, 8080, 8888];
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Without a file")]
-#[group(multiple = true, requires = "image", args = ["port", "cpu", "memory", "disk", "ephemeral", "gpu", "replicas", "max_price", "reach", "env", "env_file", "detach"])]
+#[group(multiple = true, requires = "image", args = ["port", "cpu", "memory", "disk", "volume_size", "ephemeral", "gpu", "replicas", "max_price", "reach", "env", "env_file", "detach"])]
 pub(super) struct ImageArgs {
     /// Run this container image (from a registry, built on this machine, or a `docker save` file), and wait until it
     /// runs; any remaining arguments are passed to its program
     #[arg(long)]
     pub(super) image: Option<String>,
     /// A container port to make reachable on this machine, such as 80, 8080:80 or 53/udp
-    #[arg(short, long, value_name = "[LOCAL:]PORT")]
+    #[arg(short, long, alias = "publish", value_name = "[LOCAL:]PORT")]
     port: Vec<PortOption>,
     /// CPU cores for each replica [default: 500m, plus spare cores if the offer is free of charge]
-    #[arg(long, value_name = "CORES", value_parser = amounts::cores)]
+    #[arg(long, alias = "cpus", value_name = "CORES", value_parser = amounts::cores)]
     cpu: Option<Quantity>,
     /// Memory for each replica
-    #[arg(long, default_value_t = IMAGE_MEMORY, value_name = "BYTES", value_parser = amounts::bytes)]
+    #[arg(short, long, default_value_t = IMAGE_MEMORY, value_name = "BYTES", value_parser = amounts::bytes)]
     memory: Quantity,
     /// Limit on the disk space that each replica may use; the space isn't reserved
     #[arg(long, default_value_t = DataRules::DOCKER.disk, value_name = "BYTES", value_parser = amounts::bytes)]
     disk: Quantity,
-    /// Reset the container's files and volumes at each start, so that it can move to another provider
+    /// The size of each volume of --volume [default: 2Gi]
+    #[arg(long, value_name = "BYTES", value_parser = amounts::bytes)]
+    volume_size: Option<Quantity>,
+    /// Reset the container's files at each start, except for those in a --volume, so that they don't tie it to its
+    /// provider
     #[arg(long)]
     ephemeral: bool,
     /// Number of GPUs for each replica
-    #[arg(long, value_name = "NUMBER", value_parser = amounts::gpus)]
+    #[arg(long, alias = "gpus", value_name = "NUMBER", value_parser = amounts::gpus)]
     gpu: Option<u16>,
     /// The number of replicas
     #[arg(long, default_value = "1", value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(..=i64::from(MAX_REPLICAS)))]
@@ -69,12 +77,28 @@ pub(super) struct ImageArgs {
     /// Print only the id, and don't wait
     #[arg(short, long, conflicts_with = "wait")]
     pub(super) detach: bool,
+    #[command(flatten)]
+    docker: DockerOptions,
+}
+
+/// The workload that the options describe.
+pub(super) struct Container {
+    pub(super) described: Described,
+    file: File,
+}
+
+/// A file that describes the same workload.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum File {
+    Intent(Box<Document>),
+    Compose(serde_json::Value),
 }
 
 /// An intent as people write it, in the usual order of its fields.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Document {
+struct Document {
     api_version: &'static str,
     kind: &'static str,
     metadata: Metadata,
@@ -164,8 +188,25 @@ impl FromStr for PortOption {
 }
 
 impl ImageArgs {
-    /// Returns the document, unless the options name no image.
-    pub(super) fn document(&self, name: Option<&str>, args: Vec<String>) -> anyhow::Result<Option<Document>> {
+    /// Returns the workload, unless the options name no image. It may mount the `allowed` paths outside the current folder.
+    pub(super) fn container(
+        &self,
+        name: Option<&str>,
+        args: Vec<String>,
+        allowed: Vec<PathBuf>,
+    ) -> anyhow::Result<Option<Container>> {
+        let Some(document) = self.document(name, args)? else { return Ok(None) };
+        let plain = document.described()?;
+        if self.docker.0.is_null() {
+            return Ok(Some(Container { described: plain, file: File::Intent(Box::new(document)) }));
+        }
+        let file = service::file(self, &document);
+        let described = service::read(self, &file, plain.intent, allowed)?;
+        Ok(Some(Container { described, file: File::Compose(file) }))
+    }
+
+    /// Returns the document for the options that an intent file can express.
+    fn document(&self, name: Option<&str>, args: Vec<String>) -> anyhow::Result<Option<Document>> {
         let Some(image) = self.image.clone() else { return Ok(None) };
         let name = name.map_or_else(|| name_of(&image), str::to_owned);
         let workload = Workload {
@@ -188,9 +229,7 @@ impl ImageArgs {
             period: max_price.period.name(),
         });
         let spec = Spec { workloads: [workload], place, price };
-        let document = Document { api_version: "tombolo/v1", kind: "Intent", metadata: Metadata { name }, spec };
-        document.described()?;
-        Ok(Some(document))
+        Ok(Some(Document { api_version: "tombolo/v1", kind: "Intent", metadata: Metadata { name }, spec }))
     }
 
     /// Applies `--where` to the placement conditions of a file.
@@ -214,16 +253,21 @@ impl ImageArgs {
 
 impl Document {
     /// Returns the intent, as if a file had the document.
-    pub(super) fn described(&self) -> anyhow::Result<Described> {
+    fn described(&self) -> anyhow::Result<Described> {
         let parsed = parse::parse(&serde_json::to_string(self)?);
         let parsed = parsed.map_err(|error| anyhow!("{}: {}", option_of(&error.path), error.why))?;
         let intent = parsed.resolve(|path| Err(anyhow!("{path} is not an image")))?;
         Ok(Described::new(intent, Origin::Intent))
     }
+}
 
-    /// Prints the document for programs and files.
+impl Container {
+    /// Prints its file, for programs or to be saved.
     pub(super) fn print(&self) -> anyhow::Result<()> {
-        Ok(terminal::print_line(&terminal::serialise(self)?)?)
+        for note in &self.described.notes {
+            terminal::eprint_line(&format!("note: {}", note.to_string().cell()));
+        }
+        Ok(terminal::print_line(&terminal::serialise(&self.file)?)?)
     }
 }
 
