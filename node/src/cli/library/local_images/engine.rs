@@ -51,7 +51,21 @@ struct Inspected {
 #[serde(rename_all = "PascalCase", default)]
 struct Identity {
     build: Vec<IgnoredAny>,
-    pull: Vec<IgnoredAny>,
+    pull: Vec<Pull>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct Pull {
+    /// Its full name, such as `docker.io/library/nginx`.
+    repository: String,
+}
+
+impl Pull {
+    /// Returns whether the image is known to come from elsewhere than Docker Hub's repository with this short name.
+    fn is_from_other_than(&self, name: &str) -> bool {
+        !self.repository.is_empty() && self.repository.trim_start_matches("docker.io/library/") != name
+    }
 }
 
 impl Inspected {
@@ -61,13 +75,16 @@ impl Inspected {
         // Engines also find images by the start of their ids, and Podman by the end of their names.
         let has_name = self.repo_tags.iter().flatten().any(|tag| library_name(tag) == name);
         let has_digest = self.repo_digests.iter().flatten().any(|digest| digest.split('@').next() == Some(&name.0));
-        has_name && (!has_digest || self.looks_built())
+        has_name && (!has_digest || self.looks_local(&name.0))
     }
 
     /// In the containerd image store, all images have digests, and Docker 28 doesn't record their origin.
-    fn looks_built(&self) -> bool {
+    fn looks_local(&self, repository: &str) -> bool {
         match (&self.identity, &self.descriptor) {
-            (Some(Identity { build, pull }), _) if !build.is_empty() || !pull.is_empty() => !build.is_empty(),
+            (Some(Identity { build, .. }), _) if !build.is_empty() => true,
+            (Some(Identity { pull, .. }), _) if !pull.is_empty() => {
+                pull.iter().all(|pull| pull.is_from_other_than(repository))
+            }
             (_, Some(root)) if root.media_type == oci::INDEX => root.size <= MAX_BUILT_INDEX,
             (_, Some(root)) => root.media_type != oci::DOCKER_INDEX,
             (_, None) => false,
@@ -216,6 +233,8 @@ mod tests {
             ("app:latest", "app@sha256:0", json!(null), false),
             ("app:latest", "app@sha256:0", json!({"Build": [{}]}), true),
             ("app:latest", "app@sha256:0", json!({"Pull": [{}]}), false),
+            ("app:latest", "app@sha256:0", json!({"Pull": [{"Repository": "docker.io/library/app"}]}), false),
+            ("app:latest", "app@sha256:0", json!({"Pull": [{"Repository": "ghcr.io/me/app"}]}), true),
             ("localhost/app:latest", "localhost/app@sha256:0", json!(null), true),
             ("docker.io/library/app:latest", "docker.io/library/app@sha256:0", json!(null), false),
             ("other:latest", "", json!(null), false),
