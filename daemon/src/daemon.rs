@@ -94,6 +94,7 @@ impl Daemon {
                     metrics: machine.metrics,
                     net: node.net.clone(),
                     tunnels: node.tunnels.clone(),
+                    backends: Arc::clone(&node.backends),
                     jobs: node.jobs.clone(),
                     backups: start_volumes(&node, data.volume_backups(), config.storage.floor_mib),
                     public_ports: node.public_ports.clone(),

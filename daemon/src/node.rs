@@ -130,7 +130,7 @@ pub struct RunningNode {
     /// The host's result, if it ended before [`RunningNode::end`].
     ended: Option<Result<Result<Box<Agent>, HostError>, tokio::task::JoinError>>,
     transport: transport::Handle,
-    backends: Arc<Backends>,
+    pub(crate) backends: Arc<Backends>,
     expose: Expose,
 }
 

@@ -371,6 +371,7 @@ impl WorkloadExecutor {
 
 /// Removes leftovers of earlier runs from workloads whose allocation has ended. Their persistent data stays.
 async fn remove_leftovers(backends: &Backends, agent: &AgentHandle) {
+    keep_local_builds(backends, agent).await;
     let query = |managers: &Managers, _: Time| {
         let live = managers.rear.allocations().filter(|allocation| allocation.status != rear::Status::Released);
         let stored = managers.vfabric.provider().stored().map(|instance| instance.allocation);
@@ -383,6 +384,15 @@ async fn remove_leftovers(backends: &Backends, agent: &AgentHandle) {
             })
             .await;
     }
+}
+
+/// Names the builds that intents still need, so that the driver doesn't take them for leftovers.
+async fn keep_local_builds(backends: &Backends, agent: &AgentHandle) {
+    let query = |managers: &Managers, _: Time| {
+        managers.orchestrator.local_builds().map(|build| build.engine_id()).collect::<BTreeSet<_>>()
+    };
+    let ids = agent.read(query).await.unwrap_or_default();
+    join_all(ids.iter().map(|id| backends.for_pods().keep_image(id))).await;
 }
 
 /// Starts a pod with the bundle that it needs.

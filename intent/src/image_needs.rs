@@ -59,6 +59,11 @@ impl Intent {
         self.component(workload)?.workload.image.references().into_iter().find_map(LocalBuild::parse)
     }
 
+    /// Returns the builds in this node's engine that any of its workloads or schedules runs.
+    pub fn local_builds(&self) -> impl Iterator<Item = LocalBuild> {
+        self.all_workloads().flat_map(|workload| workload.image.references()).filter_map(LocalBuild::parse)
+    }
+
     /// Gives each workload with unchanged images the needs that it has in `stored`, so that the two intents can be compared.
     pub fn keep_image_needs(&mut self, stored: &Self) {
         for workload in self.all_workloads_mut() {

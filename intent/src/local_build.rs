@@ -22,6 +22,11 @@ impl LocalBuild {
         Some(Self { name: name.to_owned(), id: id.parse().ok()? })
     }
 
+    /// Returns the reference by which the engine finds this build.
+    pub fn engine_id(&self) -> String {
+        format!("sha256:{}", self.id)
+    }
+
     /// Tells the user how to run the image elsewhere.
     pub fn remedy(&self) -> String {
         format!("to use other nodes, submit the workload again with the image docker-daemon:{}", self.name)

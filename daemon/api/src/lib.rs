@@ -106,6 +106,8 @@ pub struct Surroundings {
     pub net: Net,
     /// Its streams to other nodes.
     pub tunnels: daemon_channels::tunnel::Tunnels,
+    /// Its drivers.
+    pub backends: Arc<daemon_channels::backends::Backends>,
     /// The results of its jobs.
     pub jobs: daemon_jobs::Jobs,
     /// The ports that its user has opened to other machines.

@@ -109,7 +109,7 @@ pub(crate) fn pod(
     for container in pod.init_containers.iter_mut().chain(&mut pod.containers) {
         container.env.insert(0, Variable { name: NODE_VARIABLE.to_owned(), value: Value::NodeName });
         if let Some(build) = LocalBuild::parse(&container.image) {
-            container.image = format!("sha256:{}", build.id);
+            container.image = build.engine_id();
         }
     }
     let reach = policy.hosts(&reach, abroad);

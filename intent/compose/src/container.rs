@@ -3,7 +3,7 @@
 use manifests::shared::capabilities;
 use rear_proto::pod::{Check, Container, Probe};
 
-use crate::{amounts, field::Field, names, words};
+use crate::{amounts, field::Field, names, ulimits, words};
 
 /// Compose's defaults for a health check: the seconds between checks and for each, and the failures in a row.
 const INTERVAL: u32 = 30;
@@ -19,6 +19,7 @@ pub(crate) fn read(name: &str, service: &Field<'_>, has_gpus: bool) -> Container
         // There is no terminal, but programs that wait for one don't end.
         stdin: service.is_set("stdin_open") || service.is_set("tty"),
         readiness_probe: service.get("healthcheck").and_then(|check| probe(&check)),
+        env: Vec::from_iter(ulimits::read(service)),
         ..Container::default()
     };
     read_command(service, &mut container);

@@ -5,15 +5,15 @@ use crate::{field::Field, tree::Value};
 /// The keys that other files read.
 const READ: &str = "build cap_add cap_drop command configs container_name cpus depends_on deploy devices entrypoint env_file \
     environment expose extends gpus group_add healthcheck hostname image links mem_limit mem_reservation networks platform \
-    ports profiles pull_policy read_only restart runtime scale secrets shm_size stdin_open stop_grace_period tmpfs tty user volumes \
-    volumes_from working_dir";
+    ports profiles pull_policy read_only restart runtime scale secrets shm_size stdin_open stop_grace_period tmpfs tty ulimits user \
+    volumes volumes_from working_dir";
 /// The keys whose values decide, below.
 const CHECKED: &str = "extra_hosts ipc labels network_mode pid privileged security_opt";
 /// The keys that only matter to the tools of one's own machine.
 const IGNORED: &str = "annotations attach develop isolation label_file logging pull_refresh_after";
 
 const NOTED: [(&str, &str); 9] = [
-    ("ulimits pids_limit storage_opt userns_mode uts credential_spec cgroup", "the provider controls this setting"),
+    ("pids_limit storage_opt userns_mode uts credential_spec cgroup", "the provider controls this setting"),
     ("sysctls", "containers cannot change kernel settings"),
     ("init", "the program runs as the container's first process, without an init process"),
     ("dns dns_opt dns_search domainname mac_address", "the provider sets up the network"),

@@ -15,7 +15,7 @@
 //! | `choice.rs`, `load.rs`, `merge.rs`, `tree.rs` | from files to one tree |
 //! | `variables.rs`, `env_file.rs`, `interpolation.rs` | variables |
 //! | `field.rs`, `amounts.rs`, `words.rs`, `names.rs` | single values |
-//! | `service.rs`, `container.rs`, `environment.rs`, `ports.rs`, `resources.rs`, `gpus.rs` | one service |
+//! | `service.rs`, `container.rs`, `environment.rs`, `ports.rs`, `resources.rs`, `gpus.rs`, `ulimits.rs` | one service |
 //! | `keys.rs`, `settings.rs` | unsupported keys; `x-tombolo` |
 //! | `images.rs`, `build.rs` | images |
 //! | `mounts.rs`, `secrets.rs`, `travel.rs`, `volumes.rs` | files and data |
@@ -51,6 +51,7 @@ mod service;
 mod settings;
 mod travel;
 mod tree;
+mod ulimits;
 mod variables;
 mod volumes;
 mod words;

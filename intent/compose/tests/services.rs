@@ -2,7 +2,10 @@
 
 use intent::{Condition, DataRules};
 use kernel::Quantity;
-use rear_proto::{pod::Check, workload::Restart};
+use rear_proto::{
+    pod::{Check, Value},
+    workload::Restart,
+};
 
 use crate::sample::{sample, web};
 
@@ -171,7 +174,7 @@ fn containers_of_one_pod_keep_their_order() {
 #[test]
 fn all_refusals_come_at_once_and_services_can_be_left_out() {
     let text = "services:
-  web: { image: a, build: ., ulimits: { nofile: 9 }, depends_on: [watch], x-own: 1, privileged: false }
+  web: { image: a, build: ., pids_limit: 9, depends_on: [watch], x-own: 1, privileged: false }
   watch:
     image: a
     privileged: true
@@ -189,8 +192,20 @@ fn all_refusals_come_at_once_and_services_can_be_left_out() {
     assert_eq!(errors.lines().count(), 6, "{errors}");
     let app = sample(text).with(|options| options.without = vec!["watch".into(), "api".into()]).runs();
     assert_eq!(app.names(), ["web"]);
-    app.has_note("web: ulimits: left out");
+    app.has_note("web: pids_limit: left out");
     web("").with(|options| options.without = vec!["wbe".into()]).is_refused(&["there is no service 'wbe'"]);
+}
+
+#[test]
+fn ulimits_travel_in_a_variable() {
+    let app = web("ulimits: { nproc: 65535, nofile: { soft: 20, hard: '40' }, memlock: -1, files: 1 }").runs();
+    let variable = &app.container("web").env[0];
+    assert_eq!(variable.name, "TOMBOLO_ULIMITS");
+    assert_eq!(variable.value, Value::Text("memlock=-1:-1,nofile=20:40,nproc=65535:65535".to_owned()));
+    app.has_note("Kubernetes clusters and older nodes keep their own limits");
+    app.has_note("ulimits.files: left out");
+    assert!(web("ulimits: {}").runs().container("web").env.is_empty());
+    web("ulimits: { nofile: many, core: { soft: 1 } }").is_refused(&["expected a whole number", "'hard' is missing"]);
 }
 
 #[test]

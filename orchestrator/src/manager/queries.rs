@@ -11,7 +11,7 @@ use rear_proto::{
 use super::{Manager, applications};
 use crate::{
     endpoints::names::{services, shared_ports},
-    intent::{Intent, MAX_SHARED_PORTS, Protocol},
+    intent::{Intent, LocalBuild, MAX_SHARED_PORTS, Protocol},
     intent_state::IntentState,
     rollout::submissions::logins,
     services::{Backend, PortView, Services, SharedName, SpreadPort},
@@ -329,6 +329,11 @@ impl Manager {
         // Even a job that has succeeded needs its input again if a stored result is lost.
         let inputs = self.intents.values().filter_map(|state| state.intent().input());
         self.intents.values().flat_map(IntentState::versions).flat_map(Intent::library_references).chain(inputs)
+    }
+
+    /// Returns the builds that this node's engine must keep. A job that has ended needs its build for a retry.
+    pub fn local_builds(&self) -> impl Iterator<Item = LocalBuild> {
+        self.known().flat_map(|(_, state)| state.versions()).flat_map(Intent::local_builds)
     }
 
     /// Returns the digests of the bundles that all intents use.

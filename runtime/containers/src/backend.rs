@@ -48,6 +48,7 @@ impl Backend for Containers {
             log_positions: parking_lot::Mutex::default(),
             is_guest: options.is_guest,
             leaving: CancellationToken::new(),
+            resists_pause: watch::Sender::new(false),
             data: PodData::new(options),
             folder: self.engine.pod_folder(&id),
             engine: Arc::clone(&self.engine),
@@ -179,6 +180,12 @@ impl Backend for Containers {
         stop_all(swept, |workload| &workload.lifecycle, Duration::ZERO).await;
     }
 
+    async fn keep_image(&self, id: &str) {
+        if *self.engine.admission.borrow() != Admission::None {
+            self.engine.keep_image(id).await;
+        }
+    }
+
     async fn remove_leftovers(&self, is_gone: &IsGone<'_>) {
         if *self.engine.admission.borrow() == Admission::None {
             return;
@@ -186,6 +193,9 @@ impl Backend for Containers {
         let is_left = |id: &str| self.workloads.get(id).is_none() && is_gone(id);
         if let Err(error) = self.engine.remove_leftovers(is_left).await {
             tracing::warn!(%error, "cannot remove the containers left over from an earlier run");
+        }
+        if let Err(error) = self.engine.release_images().await {
+            tracing::warn!(%error, "cannot remove this node's tags from the images that it no longer needs");
         }
         self.engine.images.remove_unused(self.config.clock.as_ref().map_or(0, |clock| clock())).await;
     }

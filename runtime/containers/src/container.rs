@@ -3,6 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `settings.rs`, `variables.rs` | the settings that isolate it; its environment variables |
+//! | `ulimits.rs` | the limits of its processes, such as open files |
 //! | `digests.rs` | recognises changed settings |
 //! | `supervisor.rs`, `probes.rs` | starts and restarts it; its probes |
 //! | `interruptions.rs` | stops by somebody else |
@@ -17,6 +18,7 @@ mod probes;
 pub(crate) mod saved_files;
 pub(crate) mod settings;
 pub(crate) mod supervisor;
+pub(crate) mod ulimits;
 mod variables;
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -127,11 +129,15 @@ impl Member {
     pub(super) fn plan<'a>(&'a self, workload: &'a Workload) -> Result<ContainerPlan<'a>, String> {
         let variables = Variables::of(&workload.spec, &self.container)?;
         let expand = |texts: &[String]| texts.iter().map(|text| variables.expand(text)).collect::<Result<_, _>>();
+        let requested_ulimits = variables.get(ulimits::VARIABLE).unwrap_or_default();
+        let is_docker = workload.engine.profile().is_docker;
+        let ulimits = workload.engine.default_ulimits.lock().grant(requested_ulimits, is_docker, &workload.logs);
         Ok(ContainerPlan {
             spec: &workload.spec,
             container: &self.container,
             image: &self.image,
             limits: self.limits,
+            ulimits,
             gpus: &self.gpus,
             mounts: &self.mounts,
             frozen: workload.frozen_volumes(),

@@ -21,11 +21,11 @@ mod profile;
 mod removal;
 pub(crate) mod responses;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bollard::Docker;
 use bollard::errors::Error;
@@ -45,6 +45,7 @@ use self::errors::{NO_DEVICES, is_missing, message, unless_missing};
 use self::labels::{GPUS, OWNER, SPEC, WORKLOAD};
 use self::profile::Profile;
 use self::responses::read;
+use crate::container::ulimits::DefaultUlimits;
 use crate::disk::{Disk, EngineFacts};
 use crate::images::Images;
 use crate::volumes::access_locks::AccessLocks;
@@ -60,6 +61,9 @@ const LOOKS: u32 = 30;
 pub(super) struct Engine {
     pub(super) docker: Docker,
     pub(super) images: Images,
+    /// When each image was last asked to [stay](Self::keep_image), by its id.
+    pub(super) kept_images: Mutex<BTreeMap<String, Instant>>,
+    pub(super) default_ulimits: Mutex<DefaultUlimits>,
     pub(super) disk: Arc<Disk>,
     pub(super) locks: AccessLocks,
     pub(super) bursts: CpuChanges,
@@ -119,6 +123,8 @@ impl Engine {
         Self {
             bursts: CpuChanges::default(),
             images: Images::open(docker.clone(), Arc::clone(&disk), folder),
+            kept_images: Mutex::default(),
+            default_ulimits: Mutex::default(),
             docker,
             disk,
             locks: AccessLocks::default(),

@@ -7,11 +7,13 @@
 //! | `platforms.rs` | whether this machine can run an image's architecture |
 //! | `reservations.rs`, `charges.rs` | disk space for images that are arriving; the storage budgets for which they count |
 //! | `retention.rs` | how long images stay after their last workload |
+//! | `in_use.rs` | keeps the machine's own images through a rebuild |
 //! | `own_image.rs` | images that consist of this program |
 
 mod charges;
 pub(crate) mod copy_progress;
 mod from_library;
+mod in_use;
 pub(crate) mod own_image;
 pub(crate) mod platforms;
 mod recent_pulls;
@@ -24,10 +26,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use bollard::Docker;
 use bollard::auth::DockerCredentials;
 use bollard::errors::Error;
+use bollard::models::{ContainerConfig, ImageConfig, ImageInspect};
 use bollard::query_parameters::{CreateImageOptionsBuilder, RemoveImageOptions};
-use bollard::{Docker, models::ImageInspect};
 use driver::clock::now;
 use driver::image::{HealthCheck, Login, logins};
 use driver::library::{ArrivingImage, RegistryAccess};
@@ -72,6 +75,8 @@ pub(super) struct Images {
     turns: Mutex<BTreeMap<String, Arc<Mutex<()>>>>,
     recent: Mutex<RecentPulls>,
     claims: Claims,
+    /// The sizes of fetched images in containerd's image store, by their ids.
+    sizes: parking_lot::Mutex<BTreeMap<String, u64>>,
     /// Has a token for each image that the engine is pulling, unpacking or removing.
     work: TaskTracker,
 }
@@ -81,8 +86,10 @@ pub(super) struct Images {
 pub(super) struct Image {
     /// Its id, which stays the same when its tag moves.
     pub(super) id: String,
-    /// Its unpacked size. For an image that has just come from a library, the copy in this node's library is included.
-    pub(super) bytes: u64,
+    /// Its size in the engine's description: unpacked, except in containerd's image store.
+    bytes: u64,
+    /// The size of its copy in this node's library, if it has just come from there.
+    library_bytes: u64,
     pub(super) architecture: String,
     /// Whether its programs run as root.
     pub(super) is_root: bool,
@@ -97,6 +104,13 @@ pub(super) struct Image {
 }
 
 impl Image {
+    /// Describes an image that the engine has lost, by the settings that a container has taken from it. That container can still run.
+    pub(super) fn of_container(id: &str, container: ContainerConfig) -> Self {
+        let ContainerConfig { user, healthcheck, shell, volumes, entrypoint, cmd, .. } = container;
+        let config = ImageConfig { user, healthcheck, shell, volumes, entrypoint, cmd, ..ImageConfig::default() };
+        ImageInspect { id: Some(id.to_owned()), config: Some(config), ..ImageInspect::default() }.into()
+    }
+
     /// Returns the program and the arguments that the engine would run for a container with these.
     pub(super) fn command_line(&self, command: Vec<String>, args: Vec<String>) -> Vec<String> {
         match (command.is_empty(), args.is_empty()) {
@@ -116,8 +130,8 @@ impl Images {
         let pulled = Mutex::new(stored.into_iter().map(|(image, known)| (listed_name(&image), known)).collect());
         let limit = AtomicU64::new(DEFAULT_LIMIT);
         let is_unsaved = AtomicBool::new(false);
-        let (turns, recent, claims, work) = Default::default();
-        Self { docker, disk, limit, pulled, file, is_unsaved, turns, recent, claims, work }
+        let (turns, recent, claims, sizes, work) = Default::default();
+        Self { docker, disk, limit, pulled, file, is_unsaved, turns, recent, claims, sizes, work }
     }
 
     /// Counts a workload that uses an image, unless this machine had the image before.
@@ -344,7 +358,7 @@ impl Images {
             refusal = self.shortage() => return Err(refusal),
         }
         let image = self.accept(&name, true, None).await?;
-        Ok(Image { bytes: image.bytes.saturating_add(bytes), ..image })
+        Ok(Image { library_bytes: bytes, ..image })
     }
 
     /// Returns an image that a customer may use without asking its registry; `None` stands for every customer.
@@ -375,7 +389,7 @@ impl Images {
         if let Some(found) = self.usable(image, pull, Some(&customer)).await.map_err(|error| failure(image, &error))? {
             return Ok(found);
         }
-        if image.strip_prefix("sha256:").is_some_and(|id| id.parse::<kernel::Digest>().is_ok()) {
+        if is_id(image) {
             return Err(PullFailure::Removed);
         }
         let recent = self.recent.lock().await.find(access, image, now()).transpose()?;
@@ -496,6 +510,7 @@ impl From<ImageInspect> for Image {
         Self {
             id: found.id.unwrap_or_default(),
             bytes: found.size.and_then(|size| size.try_into().ok()).unwrap_or_default(),
+            library_bytes: 0,
             architecture: found.architecture.unwrap_or_default(),
             is_root,
             user,
@@ -525,6 +540,11 @@ pub fn image_ids(references: Vec<String>) -> BoxFuture<'static, Option<Vec<Strin
         }
         Some(ids)
     })
+}
+
+/// Returns whether a reference is the id of an image, which no registry can resolve.
+pub(crate) fn is_id(reference: &str) -> bool {
+    reference.strip_prefix("sha256:").is_some_and(|id| id.parse::<kernel::Digest>().is_ok())
 }
 
 /// Returns a reference that names one image: without a tag, engines pull all of them.

@@ -39,7 +39,7 @@ use driver::dns::{self, MAX_QUERY};
 use driver::pod::POD_ADDRESS;
 use parking_lot::Mutex;
 use pod_files::merge;
-use rustix::process::{Resource, Rlimit, WaitOptions, setrlimit};
+use rustix::process::{Resource, Rlimit, WaitOptions, getrlimit, setrlimit};
 
 pub(super) use self::disk_use::measure;
 use self::routes::Routes;
@@ -65,6 +65,9 @@ const MAX_COPY_MEMORY: u64 = 512 << 20;
 
 /// Serves the requests of a node's daemon in this process's network namespace, until the process is ended.
 pub(super) fn serve(folder: &Path) -> io::Result<()> {
+    // It holds a socket for each port of each name, and the engine's soft limit may be as low as 1,024.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     let path = folder.join(SOCKET);
     let _ = fs::remove_file(&path);
     let namespace = Arc::new(Namespace::new()?);

@@ -56,6 +56,8 @@ pub(super) struct Workload {
     pub(super) is_guest: bool,
     /// Cancelled when its notice begins.
     pub(super) leaving: CancellationToken,
+    /// Set from a failed attempt to pause it until that pause ends.
+    pub(super) resists_pause: watch::Sender<bool>,
     pub(super) lifecycle: Lifecycle,
     pub(super) logs: Arc<Logs>,
     /// How far each unfinished copy of a container's output has come, by the container's name in the engine.

@@ -137,6 +137,12 @@ impl Trial {
             },
             () = self.closing.cancelled().then(|()| sleep(CLOSING_TIMEOUT)) => {}
         }
+        // A sandbox may report limits that the kernel wouldn't grant to other containers.
+        if let Ok(report) = &result
+            && runtime.is_none()
+        {
+            engine.default_ulimits.lock().clone_from(&report.ulimits);
+        }
         let info = &engine.profile().info;
         match result {
             Ok(report) => Isolation::of(&report, info, runtime),

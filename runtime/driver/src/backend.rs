@@ -102,6 +102,10 @@ pub trait Backend: Send + Sync {
         Ok(())
     }
 
+    /// Protects the machine's image with this id from a rebuild. The protection ends after a minute, unless the call is repeated or a
+    /// container uses the image.
+    async fn keep_image(&self, _id: &str) {}
+
     /// Removes what the node's earlier runs have left of workloads that are gone, unless they have data.
     async fn remove_leftovers(&self, _is_gone: &IsGone<'_>) {}
 }

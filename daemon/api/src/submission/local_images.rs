@@ -1,6 +1,6 @@
 //! `POST /v1/local-images`: tells a client which of its images to import or pin before it submits an intent.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use agent::Managers;
 use daemon_http::body::Json;
@@ -18,6 +18,9 @@ use crate::{
     answer::Answer,
     schema::{LocalImages, LocalImagesBody},
 };
+
+/// Enough for a busy engine to tag an image. A hanging one must not block a submission.
+const KEEP_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) async fn plan(state: State, Json(body): Json<LocalImagesBody>) -> Answer<LocalImages> {
     let LocalImagesBody { intent, replace, names, present, buildable, missing } = body;
@@ -67,5 +70,18 @@ async fn own_build(state: &State, name: &str, present: &BTreeMap<String, String>
     let id: Digest = present.get(name)?.trim_start_matches("sha256:").parse().ok()?;
     let has_engine = state.0.agent.read(|managers, _| managers.rear.engine().is_some()).await.ok()?;
     let has_build = has_engine && posted_intent::image_ids(vec![format!("sha256:{id}")]).await.is_some();
-    has_build.then(|| LocalBuild { name: name.to_owned(), id })
+    if !has_build {
+        return None;
+    }
+    let build = LocalBuild { name: name.to_owned(), id };
+    keep(state, &build).await;
+    Some(build)
+}
+
+/// Protects a build from a rebuild until the node has stored the intent that needs it.
+pub(super) async fn keep(state: &State, build: &LocalBuild) {
+    if let Some(surroundings) = &state.0.surroundings {
+        let id = build.engine_id();
+        let _ = tokio::time::timeout(KEEP_TIMEOUT, surroundings.backends.for_pods().keep_image(&id)).await;
+    }
 }

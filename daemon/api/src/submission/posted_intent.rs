@@ -44,6 +44,9 @@ pub(crate) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Proble
     if intent.can_do_without_worker() && super::runnable::lacks_workers(state, intent).await? {
         intent.drop_worker();
     }
+    for build in Vec::from_iter(intent.local_builds()) {
+        super::local_images::keep(state, &build).await;
+    }
     note_images(state, intent).await
 }
 

@@ -7,7 +7,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bollard::errors::Error;
-use bollard::models::{ContainerCreateBody, HostConfig, HostConfigLogConfig, Mount, MountType, MountVolumeOptions};
+use bollard::models::{
+    ContainerCreateBody, HostConfig, HostConfigLogConfig, Mount, MountType, MountVolumeOptions, ResourcesUlimits,
+};
 use bollard::query_parameters::CreateImageOptionsBuilder;
 use driver::data::{DataOptions, Lifetimes};
 use driver::pod::{PodSpec, capabilities};
@@ -57,6 +59,7 @@ pub(crate) struct ContainerPlan<'a> {
     pub(crate) container: &'a Container,
     pub(crate) image: &'a Image,
     pub(crate) limits: Limits,
+    pub(crate) ulimits: Vec<ResourcesUlimits>,
     /// Its GPUs, by their names for the engine.
     pub(crate) gpus: &'a [String],
     pub(crate) mounts: &'a [PlannedMount],
@@ -137,6 +140,7 @@ impl Engine {
             container,
             image,
             limits,
+            ulimits,
             gpus,
             mounts,
             frozen,
@@ -222,6 +226,7 @@ impl Engine {
                 i64::try_from(processors.div_ceil(1000).saturating_mul(PROCESSES_PER_CORE).min(MAX_PROCESSES))
                     .unwrap_or_default(),
             ),
+            ulimits: Some(ulimits).filter(|ulimits| !ulimits.is_empty()),
             device_requests: assignment::request(gpus),
             mounts: Some(mounted),
             binds: Some(binds),

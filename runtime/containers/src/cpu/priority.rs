@@ -1,4 +1,4 @@
-//! Decides when a guest's container has a low weight: always, unless it is starting, repeating a probe or leaving.
+//! Decides when a guest's container has a low weight: always, unless it is starting, repeating a probe, hard to pause or leaving.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -30,13 +30,14 @@ pub(crate) struct Priority(watch::Sender<State>);
 struct State {
     has_started: bool,
     repeated_probes: u32,
+    resists_pause: bool,
     is_leaving: bool,
 }
 
 impl State {
     const fn weight(self) -> Weight {
         match self {
-            Self { is_leaving: true, .. } => Weight::Full,
+            Self { is_leaving: true, .. } | Self { resists_pause: true, .. } => Weight::Full,
             Self { has_started: true, repeated_probes: 0, .. } => Weight::Low,
             Self { .. } => Weight::Fair,
         }
@@ -63,7 +64,14 @@ impl Priority {
             workload.leaving.cancelled().await;
             self.0.send_modify(|state| state.is_leaving = true);
         };
-        tokio::join!(start, notice, self.apply(workload, member)).2
+        let pauses = async {
+            let mut resists_pause = workload.resists_pause.subscribe();
+            resists_pause.mark_changed();
+            while resists_pause.changed().await.is_ok() {
+                self.0.send_modify(|state| state.resists_pause = *resists_pause.borrow());
+            }
+        };
+        tokio::join!(start, notice, pauses, self.apply(workload, member)).3
     }
 
     async fn apply(&self, workload: &Workload, Member { name, limits, .. }: &Member) -> Option<Infallible> {

@@ -1,5 +1,7 @@
 //! Applies the decisions of `budgets.rs` to one pod. Unused images give way before anything is refused or stopped.
 
+use std::collections::BTreeMap;
+
 use driver::library::Folders;
 use driver::lifecycle::Ended;
 use driver::{Cause, Reason};
@@ -45,18 +47,18 @@ impl Workload {
         Ok(())
     }
 
-    /// Counts the pod's library files, and its images, which are given as ids with sizes.
+    /// Counts the pod's library files, and the images that were fetched for it, which are given as ids with sizes.
     ///
     /// # Errors
     /// If they don't fit. That is final, because each attempt would download them again.
     pub(crate) async fn charge_inputs(
         &self,
-        images: Vec<(String, u64)>,
+        images: BTreeMap<String, u64>,
         folders: Folders,
         arrival: Arrival,
     ) -> Result<(), Ended> {
         let Self { spec, engine, .. } = self;
-        let mut inputs = Inputs { images: engine.images.fetched(images).await, ..Inputs::default() };
+        let mut inputs = Inputs { images, ..Inputs::default() };
         for folder in folders.into_values() {
             let measuring = tokio::task::spawn_blocking(move || (folder.clone(), measure(vec![folder])));
             inputs.folders.extend(measuring.await.ok().filter(|(_, bytes)| *bytes < u64::MAX));

@@ -36,7 +36,8 @@ pub struct EngineFacts {
     pub can_change_weights: bool,
     /// Whether this process sees the control groups of the whole machine.
     pub has_visible_groups: bool,
-    uses_containerd: bool,
+    /// Whether it is Docker with containerd's image store.
+    pub(crate) uses_containerd: bool,
 }
 
 /// The space of a disk, in bytes.

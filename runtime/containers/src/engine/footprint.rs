@@ -130,6 +130,7 @@ impl Engine {
         for id in pods.keys() {
             self.delete_data(id, Deletion::Administrator).await?;
         }
+        self.release_images().await?;
         let mut left = Vec::new();
         for image in self.own_images().await? {
             match self.docker.remove_image(&image, None::<RemoveImageOptions>, None).await {

@@ -2,15 +2,37 @@
 
 use std::collections::BTreeMap;
 
+use bollard::errors::Error;
+use bollard::query_parameters::ListImagesOptionsBuilder;
 use kernel::Key;
 
-use super::{Images, listed_name};
+use super::{Image, Images, listed_name};
 
 impl Images {
-    /// Returns those of these ids and sizes that this node has fetched. The machine's own images cost a customer nothing.
-    pub(crate) async fn fetched(&self, images: Vec<(String, u64)>) -> BTreeMap<String, u64> {
-        let pulled = self.pulled.lock().await;
-        images.into_iter().filter(|(id, _)| pulled.values().any(|known| known.ids.contains(id))).collect()
+    /// Returns whether this node has pulled or loaded the image with this id. Any other one is the machine's own.
+    pub(crate) async fn is_fetched(&self, id: &str) -> bool {
+        self.pulled.lock().await.values().any(|known| known.ids.contains(id))
+    }
+
+    /// Returns the bytes that an image takes on this machine.
+    pub(crate) async fn disk_use(&self, image: &Image) -> Result<u64, Error> {
+        let in_engine = if self.disk.facts().uses_containerd { self.listed_size(image).await? } else { image.bytes };
+        Ok(in_engine.saturating_add(image.library_bytes))
+    }
+
+    /// Containerd's store holds each layer both compressed and unpacked, and only the list of all images counts both. That list is slow,
+    /// so the result is remembered.
+    async fn listed_size(&self, image: &Image) -> Result<u64, Error> {
+        if let Some(bytes) = self.sizes.lock().get(&image.id) {
+            return Ok(*bytes);
+        }
+        let all = self.docker.list_images(Some(ListImagesOptionsBuilder::default().all(true).build())).await?;
+        let Some(found) = all.iter().find(|listed| listed.id == image.id) else { return Ok(image.bytes) };
+        let bytes = u64::try_from(found.size).unwrap_or_default().max(image.bytes);
+        let mut sizes = self.sizes.lock();
+        sizes.retain(|id, _| all.iter().any(|listed| listed.id == *id));
+        sizes.insert(image.id.clone(), bytes);
+        Ok(bytes)
     }
 
     pub(crate) async fn charge(&self, budget: Key, images: &BTreeMap<String, u64>) {

@@ -1,9 +1,11 @@
 //! Plans the containers of a pod, from its images and from what an earlier run has left in the engine.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use bollard::errors::Error;
+use bollard::models::ContainerConfig;
 use driver::library::{self, Library, not_copied};
 use driver::lifecycle::Ended;
 use driver::pod::{Pull, content, limits};
@@ -17,6 +19,7 @@ use rear_proto::pod::{Container, Value};
 use tokio::sync::{SetOnce, watch};
 
 use super::Workload;
+use crate::container::settings::EMPTY_IMAGE;
 use crate::container::{Member, digests};
 use crate::disk::Arrival;
 use crate::engine::errors::{PullFailure, lost, other_architecture, public_message};
@@ -25,7 +28,7 @@ use crate::engine::parts::Parts;
 use crate::engine::{label, time};
 use crate::gpu::assignment::{self, Claim};
 use crate::images::copy_progress::{Noting, without_digest};
-use crate::images::{Image, platforms};
+use crate::images::{Image, is_id, platforms};
 use crate::namespace::pod_folder::{self, DIGEST, STARTED_AT};
 use crate::volumes::Volumes;
 
@@ -80,6 +83,7 @@ impl Planner<'_> {
         let secrets = spec.pod.pull_secrets.iter().map(|number| content(spec, &Value::Bundled(*number)));
         let secrets: Vec<_> = secrets.collect::<Result<_, _>>().map_err(Ended::Final)?;
         let mut members = Vec::new();
+        let mut fetched = BTreeMap::new();
         let mut volumes = Volumes::default();
         let Claim { devices, is_new } = claims.take(engine, spec).await?;
         let parts = self.workload.parts().await.map_err(lost)?;
@@ -116,7 +120,13 @@ impl Planner<'_> {
                 .map(|saved| &*saved.image)
                 .or(found.image.as_deref())
                 .or(is_adopted.then_some(&container.image));
-            let image = self.image(container, &secrets, present).await?;
+            let image = self.image(container, &secrets, present, found.config).await?;
+            if engine.images.is_fetched(&image.id).await {
+                fetched.insert(image.id.clone(), engine.images.disk_use(&image).await.map_err(lost)?);
+            } else if container.image != EMPTY_IMAGE {
+                // The machine's own images cost a customer nothing, but their owner may rebuild them.
+                engine.keep_image(&image.id).await;
+            }
             let mounts = volumes.mounts(spec, container, &image, &folders, &written).map_err(Ended::Final)?;
             // A container that keeps its files may not have started in this namespace yet.
             let started_at = found.state.and_then(|state| time(state.started_at.as_deref()));
@@ -140,8 +150,7 @@ impl Planner<'_> {
                 mounts,
             }));
         }
-        let images = members.iter().map(|member| (member.image.id.clone(), member.image.bytes)).collect();
-        self.workload.charge_inputs(images, folders, arrival).await?;
+        self.workload.charge_inputs(fetched, folders, arrival).await?;
         volumes.separate(engine, &spec.id, &parts).map_err(Ended::Final)?;
         let _ = self.workload.volumes.set(volumes);
         let containers = members.split_off(spec.pod.init_containers.len());
@@ -195,12 +204,23 @@ impl Planner<'_> {
         Ok(try_join(copying, loading).await?.1)
     }
 
-    /// Returns the `present` image if the engine has it, and otherwise gets that of the container.
-    async fn image(&self, container: &Container, secrets: &[Vec<u8>], present: Option<&str>) -> Result<Image, Ended> {
+    /// Returns the `present` image if the engine has it, and otherwise gets that of the container. `existing` has the settings of
+    /// the container in the engine, if that stays.
+    async fn image(
+        &self,
+        container: &Container,
+        secrets: &[Vec<u8>],
+        present: Option<&str>,
+        existing: Option<ContainerConfig>,
+    ) -> Result<Image, Ended> {
+        // Another build would cost the container its files, or isn't the one that was submitted.
+        let needs_same_image = self.workload.keeps_files() || is_id(&container.image);
         let image = if let Some(present) = present
             && let Some(image) = self.workload.engine.images.find(present).await.map_err(lost)?
         {
             image
+        } else if needs_same_image && let Some((id, existing)) = present.zip(existing) {
+            Image::of_container(id, existing)
         } else if Reference::is_one(&container.image) {
             self.runnable(container, Box::pin(self.library_image(&container.image)).await?)?
         } else {

@@ -51,7 +51,9 @@ impl Workload {
                     continue;
                 };
                 let keeps_files = self.has_image(&found, member) && has_definition(&found, spec, &member.digests);
-                let is_reusable = keeps_files && is_unchanged(&found, spec, &member.digests.settings, &member.gpus);
+                let is_reusable = keeps_files
+                    && is_unchanged(&found, spec, &member.digests.settings, &member.gpus)
+                    && engine.default_ulimits.lock().permit(&found);
                 let joined = joined_by(&found).filter(|_| is_reusable);
                 if joinable.is_empty() && is_docker {
                     joinable.extend(joined.clone());

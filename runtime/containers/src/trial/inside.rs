@@ -9,6 +9,7 @@ use std::time::Duration;
 use driver::program::WORKER_ARGS;
 use serde::{Deserialize, Serialize};
 
+use crate::container::ulimits::DefaultUlimits;
 use crate::usage::cgroups::{self, AppliedLimits};
 
 /// The arguments for which this program must call [`serve_trial`].
@@ -30,6 +31,7 @@ const NETWORK_TIMEOUT: Duration = Duration::from_secs(20);
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Report {
     pub(super) limits: AppliedLimits,
+    pub(super) ulimits: DefaultUlimits,
     pub(super) file: Result<(), String>,
     pub(super) write: Result<(), String>,
     pub(super) name: Result<(), String>,
@@ -48,6 +50,7 @@ pub fn serve_trial() -> io::Result<()> {
     let users = fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
     let report = Report {
         limits: cgroups::own_limits(),
+        ulimits: DefaultUlimits::parse(&fs::read_to_string("/proc/self/limits").unwrap_or_default()),
         file: text(fs::read(MOUNTED_FILE).and_then(|content| expect_greeting(&content))),
         write: text(fs::write("/written", vec![1; WRITTEN_BYTES as usize])),
         name: text(call_neighbour()),

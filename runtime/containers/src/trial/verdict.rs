@@ -201,8 +201,15 @@ mod tests {
     fn isolation_is_what_the_pod_has_seen_and_not_the_name_of_its_runtime() {
         let podman = SystemInfo { default_runtime: Some("/usr/bin/crun".to_owned()), ..SystemInfo::default() };
         let of = |runtime, kernel, is_remapped| {
-            let report =
-                Report { limits: Default::default(), file: Ok(()), write: Ok(()), name: Ok(()), kernel, is_remapped };
+            let report = Report {
+                limits: Default::default(),
+                ulimits: Default::default(),
+                file: Ok(()),
+                write: Ok(()),
+                name: Ok(()),
+                kernel,
+                is_remapped,
+            };
             Isolation::of(&report, &podman, Some(runtime))
         };
         assert_eq!(of("crun", kernel(), false), Ok(Isolation::Standard));

@@ -30,6 +30,10 @@ use crate::{Containers, ContainersConfig};
 const BUFFER: usize = 1 << 20;
 /// Long enough to hash several hundred gigabytes.
 const PAUSE_TIMEOUT: Duration = Duration::from_mins(15);
+/// On an overloaded machine, about every second attempt to pause a container fails.
+const PAUSE_ATTEMPTS: u32 = 5;
+/// Time for a container to get its full weight before the next attempt.
+const PAUSE_RETRY_PAUSE: Duration = Duration::from_secs(1);
 const RESUME_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 pub(crate) struct Session {
@@ -282,7 +286,7 @@ impl Session {
         self.paused_at = Some(now());
         // Without a guard, the node's next run ends the pause.
         self.guard = self.engine.start_guard(&self.id, &self.config.serve_args).ok();
-        let paused = match self.engine.pause(&self.id).await {
+        let paused = match self.pause_with_retries().await {
             Ok(()) => self
                 .engine
                 .standstill(&self.id)
@@ -301,6 +305,23 @@ impl Session {
         Ok(())
     }
 
+    /// The kernel can only freeze a process once that gets to run, and the engine doesn't wait long for a guest with a low weight.
+    async fn pause_with_retries(&self) -> Result<(), bollard::errors::Error> {
+        for _ in 1..PAUSE_ATTEMPTS {
+            let Err(error) = self.engine.pause(&self.id).await else { return Ok(()) };
+            tracing::debug!(id = self.id, %error, "cannot pause a pod yet");
+            self.set_resists_pause(true);
+            sleep(PAUSE_RETRY_PAUSE).await;
+        }
+        self.engine.pause(&self.id).await
+    }
+
+    fn set_resists_pause(&self, resists_pause: bool) {
+        if let Some(workload) = self.workloads.get(&self.id) {
+            workload.resists_pause.send_replace(resists_pause);
+        }
+    }
+
     async fn end_pause(&mut self) -> Result<(), Error> {
         let before = self.standstill.take().ok_or(Error::CannotPause)?;
         let after = self.engine.standstill(&self.id).await;
@@ -315,6 +336,7 @@ impl Session {
             if let Some(mut guard) = self.guard.take() {
                 let _ = guard.start_kill();
             }
+            self.set_resists_pause(false);
             self.paused_at = None;
             self.locks.is_paused.send_replace(false);
         }
