@@ -1,4 +1,4 @@
-"""Runs each test with a new borrower at a lender with Docker, one with Podman, and a Kubernetes cluster.
+"""Runs each test with a new borrower at two lenders with Docker, one with Podman, and a Kubernetes cluster.
 
     pytest .ci/conformance --program=target/debug/tombolo [-k 'kubernetes and volume'] [--keep-servers]
 
@@ -21,7 +21,8 @@ from lab.lenders import Cluster, Lender, Machine, Site
 from lab.nodes import Borrower
 from lab.servers import CLUSTER, KEPT_FOLDER, KEPT_NUMBER, Servers
 
-DRIVERS = ["docker", "podman", "kubernetes"]
+# The lender `containerd` has a new Docker with containerd's image store.
+DRIVERS = ["docker", "containerd", "podman", "kubernetes"]
 # The borrowers and lenders of a test.
 PARTIES = pytest.StashKey[dict[str, Borrower | Lender]]()
 NUMBERS = itertools.count(1)

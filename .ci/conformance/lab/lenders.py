@@ -62,7 +62,7 @@ class Lender(ABC):
 
 
 class Machine(Lender):
-    """A node with a container engine of its own: Podman if that is its name, or else Docker."""
+    """A node with a container engine of its own, which its name chooses."""
 
     def __init__(self, site: Site, name: str) -> None:
         self.name, self.site = name, site

@@ -4,7 +4,10 @@ Their state is in a folder, so a later run can reuse or stop them. `python3 -m l
 """
 
 import hashlib
+import json
 import os
+import resource
+import shlex
 import shutil
 import signal
 import subprocess
@@ -14,22 +17,29 @@ from . import images
 from .commands import ROOT, attempt, eventually, run
 
 CLUSTER = ROOT / ".ci/kubernetes/cluster"
+NEW_DOCKER = Path(__file__).with_name("new-docker")
 KEPT_FOLDER = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "tombolo/kept")
 KEPT_NUMBER = 80
 # Kept servers start afresh when one of these files changes.
 RECIPES = [
-    *(Path(__file__).with_name(name) for name in ("images.py", "root", "servers.py")),
+    *(Path(__file__).with_name(name) for name in ("images.py", "new-docker", "root", "runc", "servers.py")),
     *(CLUSTER.with_name(name) for name in ("cluster", "policies", "provisioner")),
 ]
 
 
 class Engine:
-    """Podman if that is its name, or else Docker."""
+    """By its folder's name: `podman`, `containerd` for a new Docker with that image store, or the system's Docker."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.socket = f"unix://{folder}/socket"
         self.variables = {"DOCKER_HOST": self.socket, "CONTAINERS_CONF": f"{folder}/podman.conf"}
+        if folder.stem == "containerd":
+            root = run(NEW_DOCKER)
+            self.plugins = f"{root}/usr/libexec/docker/cli-plugins"
+            self.variables["PATH"] = f"{folder}/bin:{root}/usr/bin:{root}/usr/sbin:{os.environ['PATH']}"
+            self.variables["DOCKER_CONFIG"] = str(folder)
+            self.variables["PAUSE_FAILURES"] = str(folder)
 
     def __call__(self, *arguments: str) -> str:
         return run("docker", *arguments, env=os.environ | self.variables)
@@ -48,7 +58,7 @@ class Engine:
         """Starts the engine unless it runs. Of what an earlier run has left in it, only the images stay."""
         if self.process() is None:
             self.folder.mkdir(exist_ok=True)
-            command = self.podman() if self.folder.stem == "podman" else self.docker()
+            command = {"podman": self.podman, "containerd": self.new_docker}.get(self.folder.stem, self.docker)()
             with (self.folder / "log").open("w") as log:
                 engine = subprocess.Popen(
                     command,
@@ -66,6 +76,24 @@ class Engine:
     def docker(self) -> list[str]:
         paths = [f"--data-root={self.folder}/data", f"--exec-root={self.folder}/run", f"--pidfile={self.folder}/pid"]
         return ["dockerd", *paths, "--bridge=none", "--iptables=false", f"--host={self.socket}"]
+
+    def new_docker(self) -> list[str]:
+        (self.folder / "config.json").write_text(json.dumps({"cliPluginsExtraDirs": [self.plugins]}))
+        (self.folder / "bin").mkdir(exist_ok=True)
+        shutil.copy(Path(__file__).with_name("runc"), self.folder / "bin")
+        # These plugins would write outside of the folder.
+        unused = ["grpc.v1.cri", "cri.v1.images", "cri.v1.runtime", "nri.v1.nri", "internal.v1.opt"]
+        plugins = json.dumps([f"io.containerd.{plugin}" for plugin in unused])
+        (self.folder / "containerd.toml").write_text(f"version = 3\ndisabled_plugins = {plugins}\n")
+        address = f"{self.folder}/containerd.sock"
+        paths = [f"--root={self.folder}/store", f"--state={self.folder}/state", f"--address={address}"]
+        containerd = ["setpriv", "--pdeathsig=TERM", "containerd", "--config=containerd.toml", *paths]
+        # These are the defaults of Docker 29.
+        hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        defaults = ["--feature=containerd-snapshotter", f"--default-ulimit=nofile=1024:{hard_limit}"]
+        # Docker would otherwise prefer the system's containerd, if that is running.
+        docker = [*self.docker(), *defaults, "--ip6tables=false", f"--containerd={address}"]
+        return ["sh", "-c", f"{shlex.join(containerd)} & exec {shlex.join(docker)}"]
 
     def podman(self) -> list[str]:
         # These settings also work without systemd, and with low resource limits.

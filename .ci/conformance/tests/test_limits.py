@@ -1,9 +1,11 @@
 """A borrower gets no more than its loan and its contracts allow."""
 
+import re
 from contextlib import suppress
 
 import pytest
 from lab.commands import Failed, eventually
+from lab.nodes import WAIT
 
 
 @pytest.mark.parametrize(("option", "small", "large"), [("--cpu", "500m", "1"), ("--storage", "1Gi", "3Gi")])
@@ -38,6 +40,38 @@ def test_a_job_that_exceeds_its_disk_limit_fails(mira):
 def test_a_job_that_exceeds_its_memory_fails(mira):
     result = mira.job("--out", "results", "--", "python3", "-c", "b'!' * 2**30")
     assert result.returncode == 137 and "memory" in result.stderr, result.stderr
+
+
+def open_files(limits):
+    """Returns the soft and the hard limit of open files in the text of a file `/proc/PID/limits`."""
+    return [int(amount) for amount in re.findall(r"Max open files +(\d+) +(\d+)", limits)[0]]
+
+
+def test_services_and_jobs_may_open_many_files(mira):
+    mira.submit("services: {main: {image: @tools}}")
+    assert open_files(mira.sh("main", "cat /proc/1/limits"))[0] > 1024
+    mira("delete", "app")
+    assert open_files(mira.job("--", "cat", "/proc/self/limits").stdout)[0] > 1024
+
+
+@pytest.mark.differs("kubernetes", "It has the limits of the cluster's machines.", "A pod has no setting for them.")
+def test_a_service_sets_its_ulimits(mira):
+    """A compose service gets its `ulimits`, up to the engine's hard limits."""
+    mira.submit("""
+        services:
+          usual: {image: @tools}
+          modest: {image: @tools, ulimits: {nofile: {soft: 2000, hard: 3000}, stack: 4194304}}
+          greedy: {image: @tools, ulimits: {nofile: -1}}
+    """)
+    assert open_files(mira.sh("modest", "cat /proc/1/limits")) == [2000, 3000]
+    assert mira.sh("modest", "ulimit -s") == "4096"
+    _, most = open_files(mira.sh("usual", "cat /proc/1/limits"))
+    assert open_files(mira.sh("greedy", "cat /proc/1/limits")) == [most, most]
+    assert f"the ulimit 'nofile' is {most}" in mira("logs", "app", "greedy")
+    mira.sh("modest", "echo kept >/note")
+    mira("stop", "app")
+    mira("start", "app", *WAIT)
+    assert open_files(mira.sh("modest", "cat /note /proc/1/limits")) == [2000, 3000]
 
 
 def quota(borrower, service):
