@@ -55,6 +55,10 @@ impl HostPattern {
         Self { name, port }
     }
 
+    pub(crate) fn is_whole_internet(&self) -> bool {
+        self.name == Name::Any
+    }
+
     /// Returns whether the pattern names exactly this host, with any port.
     pub(crate) fn names_host(&self, host: &str) -> bool {
         self.name == Name::of(host)

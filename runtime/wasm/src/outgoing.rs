@@ -54,10 +54,28 @@ impl Outgoing {
         Self { allowed: allowed.iter().map(|entry| HostPattern::read(entry)).collect(), dialler }
     }
 
-    fn allows(&self, uri: &Uri) -> bool {
-        let (Some(host), Some(port)) = (uri.host(), port(uri)) else { return false };
-        self.allowed.iter().any(|entry| entry.matches_host(host, port))
+    fn route(&self, uri: &Uri) -> Route {
+        let (Some(host), Some(port)) = (uri.host(), port(uri)) else { return Route::Neighbour };
+        let mut route = Route::Neighbour;
+        for entry in self.allowed.iter().filter(|entry| entry.matches_host(host, port)) {
+            if !entry.is_whole_internet() {
+                return Route::Outside;
+            }
+            route = Route::NeighbourOrOutside;
+        }
+        route
     }
+}
+
+/// Where a request may go.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Route {
+    /// To another workload, because the host isn't allowed.
+    Neighbour,
+    /// To a host outside of this node, even if a workload has its name.
+    Outside,
+    /// To the workload with this name, or else outside. `*` also matches the names in a federation's networks, and must not hide them.
+    NeighbourOrOutside,
 }
 
 /// Returns the port in a URI, or the default port of its scheme.
@@ -78,14 +96,15 @@ impl WasiHttpHooks for Outgoing {
         options: Option<RequestOptions>,
         _processed: Box<dyn Future<Output = Result<()>> + Send>,
     ) -> Box<dyn Future<Output = Sent> + Send> {
-        let allowed = self.allows(request.uri());
+        let route = self.route(request.uri());
         // Another domain could share the name of an allowed host in a network, and get the requests to its other ports.
-        if !allowed && request.uri().host().is_some_and(|host| self.allowed.iter().any(|entry| entry.names_host(host)))
+        if route == Route::Neighbour
+            && request.uri().host().is_some_and(|host| self.allowed.iter().any(|entry| entry.names_host(host)))
         {
             return Box::new(async { Err(Error::HttpRequestDenied) });
         }
         let dialler = Arc::clone(&self.dialler);
-        Box::new(async move { dialler.send(request, options, allowed).await })
+        Box::new(async move { dialler.send(request, options, route).await })
     }
 
     fn p2_outgoing_body_chunk_size(&mut self) -> usize {
@@ -94,8 +113,7 @@ impl WasiHttpHooks for Outgoing {
 }
 
 impl Dialler {
-    /// Sends a request; `allowed`: to a host outside of this node.
-    async fn send(&self, mut request: Request<WasiBody>, options: Option<RequestOptions>, allowed: bool) -> Sent {
+    async fn send(&self, mut request: Request<WasiBody>, options: Option<RequestOptions>, route: Route) -> Sent {
         let options = options.unwrap_or_default();
         let connecting = options.connect_timeout.unwrap_or(DEFAULT_TIMEOUT);
         let answering = options.first_byte_timeout.unwrap_or(DEFAULT_TIMEOUT);
@@ -105,7 +123,7 @@ impl Dialler {
             .await
             .map_err(|_| Error::ConnectionLimitReached)?;
         let permit = permit.map_err(|_| Error::ConnectionLimitReached)?;
-        let connected = timeout(connecting, self.connect(request.uri(), allowed)).await;
+        let connected = timeout(connecting, self.connect(request.uri(), route)).await;
         let stream = connected.map_err(|_| Error::ConnectionTimeout)??;
         let (mut sender, connection) =
             http1::Builder::new().max_buf_size(MAX_BUFFERED).handshake(TokioIo::new(stream)).await?;
@@ -125,17 +143,19 @@ impl Dialler {
         Ok((response, Box::new(rest)))
     }
 
-    async fn connect(&self, uri: &Uri, allowed: bool) -> Result<Box<dyn Stream>> {
+    async fn connect(&self, uri: &Uri, route: Route) -> Result<Box<dyn Stream>> {
         let (host, port) = uri.host().zip(port(uri)).ok_or(Error::HttpRequestUriInvalid)?;
-        let stream: Box<dyn Stream> = if allowed {
+        let neighbour = if route == Route::Outside { None } else { self.neighbours.open(host, port).await };
+        let stream: Box<dyn Stream> = if let Some(opened) = neighbour {
+            opened.map_err(Error::Connect)?
+        } else if route == Route::Neighbour {
+            return Err(Error::HttpRequestDenied);
+        } else {
             Box::new(outside::connect(&self.neighbours.id, host, port).await.map_err(|error| match error {
                 OutsideError::Unknown => Error::DnsError { rcode: None, info_code: None },
                 OutsideError::Private => Error::DestinationIpProhibited,
                 OutsideError::Connect(error) => Error::Connect(error),
             })?)
-        } else {
-            let opened = self.neighbours.open(host, port).await.ok_or(Error::HttpRequestDenied)?;
-            opened.map_err(Error::Connect)?
         };
         if uri.scheme() == Some(&Scheme::HTTPS) {
             return self.tls.start(host, stream).await.map_err(|_| Error::TlsProtocolError);
@@ -186,7 +206,7 @@ mod tests {
 
     #[test]
     fn a_request_without_a_port_goes_to_that_of_its_scheme() {
-        let allows = |entry: &str, uri: &str| outgoing(&[entry], 1).allows(&uri.parse().unwrap());
+        let allows = |entry: &str, uri: &str| outgoing(&[entry], 1).route(&uri.parse().unwrap()) != Route::Neighbour;
         assert!(allows("h:80", "http://h/"));
         assert!(allows("h:80", "http://H?a=b"));
         assert!(allows("h:80", "http://h:80/"));
@@ -229,6 +249,7 @@ mod tests {
             sent(&mut Outgoing::new(allowed, Arc::clone(&dialler)), "http://example.test/".to_owned()).await.err()
         };
         assert!(matches!(error(&[]).await, Some(Error::Connect(_))));
+        assert!(matches!(error(&["*".to_owned()]).await, Some(Error::Connect(_))), "`*` must not hide the workload");
         assert!(matches!(error(&["example.test:443".to_owned()]).await, Some(Error::HttpRequestDenied)));
     }
 
