@@ -35,6 +35,26 @@ def test_a_log_outlives_restart_stop_and_start(mira):
     eventually(lambda: runs() == ["up", "down", "up", "down", "up"])
 
 
+def test_a_restart_of_the_lender_repeats_no_line_of_an_earlier_run(borrow, lender_with):
+    lender = lender_with("docker")
+    mira = borrow(lender)
+    mira.submit('services: {main: {image: @tools, command: [sh, -c, "trap exit TERM; echo up; sleep 999 & wait"]}}')
+
+    def lines() -> list[str]:
+        return re.findall("(?m)^(?:up|later)$", mira("logs", "app"))
+
+    eventually(lambda: lines() == ["up"])
+    mira("stop", "app")
+    mira("start", "app")
+    eventually(lambda: lines() == ["up", "up"])
+
+    lender("node", "stop")
+    lender("node", "start")
+    eventually(lambda: mira.sh("main", "echo later >/proc/1/fd/1") == "")
+    eventually(lambda: "later" in lines())
+    assert lines() == ["up", "up", "later"]
+
+
 def test_the_image_names_the_user(mira):
     mira.submit("services: {main: {image: @dev}}")
     assert mira.sh("main", "stat -c %U:%G /proc/1; pwd") == "dev:dev\n/home/dev"

@@ -6,22 +6,26 @@
 use bollard::container::LogOutput;
 use driver::logs::LogStream;
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// Nanoseconds since 1970.
+type Nanos = i128;
 
 /// How far standard output and standard error have been read. Timestamps are only in order within each of them.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct LogPosition([Mark; 2]);
 
 /// How far one stream has been read.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 struct Mark {
     last: EntryId,
     /// The greatest timestamp so far, which is that of the last entry unless the clock was set back.
-    latest: Option<Timestamp>,
+    latest: Option<Nanos>,
 }
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct EntryId {
-    time: Option<Timestamp>,
+    time: Option<Nanos>,
     /// Its number among consecutive entries with this time.
     number: u64,
 }
@@ -62,9 +66,10 @@ impl Reading {
 }
 
 /// Returns the time at the start of an entry, and the rest.
-fn split_time(entry: &[u8]) -> Option<(Timestamp, &[u8])> {
+fn split_time(entry: &[u8]) -> Option<(Nanos, &[u8])> {
     let mut parts = entry.splitn(2, |byte| *byte == b' ');
-    Some((str::from_utf8(parts.next()?).ok()?.parse().ok()?, parts.next()?))
+    let time: Timestamp = str::from_utf8(parts.next()?).ok()?.parse().ok()?;
+    Some((time.as_nanosecond(), parts.next()?))
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Copies the output of one run of a container to the log of its pod.
 
+use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,6 +40,25 @@ impl Workload {
         let mut end = LogPosition::default();
         copy_new(self.read_log(name, Extent::Stored), &mut end, |_, _, _| {}).await;
         end
+    }
+
+    /// Stores where the output of this run of the pod begins in the log of a container that is reused. The customer already has the
+    /// lines before that, so a restarted node must not copy them again.
+    pub(crate) async fn save_start_of_output(&self, name: &str) {
+        let start = serde_json::to_vec(&self.end_of_output(name).await).unwrap_or_default();
+        if let Err(error) = tokio::fs::write(self.start_of_output_file(name), start).await {
+            tracing::debug!(name, %error, "cannot save the start of a container's log");
+        }
+    }
+
+    /// Returns the position that an earlier run of the node has saved, or else the start of the container's log.
+    pub(crate) async fn saved_start_of_output(&self, name: &str) -> LogPosition {
+        let Ok(saved) = tokio::fs::read(self.start_of_output_file(name)).await else { return LogPosition::default() };
+        serde_json::from_slice(&saved).unwrap_or_default()
+    }
+
+    fn start_of_output_file(&self, name: &str) -> PathBuf {
+        self.folder.join(format!("{name}.log-start"))
     }
 
     /// Copies the output of a container, from a position until the container has `ended`.

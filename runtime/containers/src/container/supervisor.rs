@@ -47,6 +47,9 @@ impl Supervisor<'_> {
         let mut restarts = Restarts::new(self.restart, self.backoff);
         let mut is_reported =
             self.member.is_adopted.load(Ordering::Relaxed) && self.workload.folder.join(self.report_marker()).exists();
+        if !self.member.is_adopted.load(Ordering::Relaxed) && self.workload.keeps_files() {
+            self.workload.save_start_of_output(&self.member.name).await;
+        }
         let result = loop {
             let since = now();
             let was_reported = std::mem::take(&mut is_reported);
@@ -125,9 +128,13 @@ impl Supervisor<'_> {
         let engine = &self.workload.engine;
         let is_adopted = self.member.is_adopted.load(Ordering::Relaxed);
         let is_unseen = is_adopted && !engine.runs(name).await;
-        let starts_again = !is_adopted && self.workload.keeps_files();
-        let earlier_output =
-            if starts_again { self.workload.end_of_output(name).await } else { LogPosition::default() };
+        let earlier_output = if !self.workload.keeps_files() {
+            LogPosition::default()
+        } else if is_adopted {
+            self.workload.saved_start_of_output(name).await
+        } else {
+            self.workload.end_of_output(name).await
+        };
         let started_at = match self.start(purpose, earlier_output).await {
             Ok(time) => time,
             Err(ended) => return ended,
