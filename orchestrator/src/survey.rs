@@ -353,7 +353,7 @@ impl Diagnosis {
         let is_worth_telling = named.iter().any(|(name, obstacle)| {
             let is_unmet = matches!(obstacle, Obstacle::Unmet(_) | Obstacle::OverLimit(_));
             let has_withdrawn = *obstacle == Obstacle::NoOffer(Access::Open) && is_lender(name, providers);
-            is_unmet || has_withdrawn
+            is_unmet || has_withdrawn || *obstacle == Obstacle::NoOffer(Access::Draining)
         });
         if !is_worth_telling {
             return None;

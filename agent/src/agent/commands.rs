@@ -2,7 +2,7 @@
 
 use federation::commands::{CommandContext, OperatorCommand, UsedContract};
 use kernel::{IntentId, Ticket};
-use orchestrator::view::{LaterLines, LogPlace};
+use orchestrator::view::{Condition, LaterLines, LogPlace};
 use rear_proto::{Code, Refusal, local::Side, workload::LogLine};
 
 use super::Agent;
@@ -131,6 +131,11 @@ impl Agent {
         }
         if let Some(hint) = self.managers.orchestrator.waiting_hint(&intent, workload) {
             return hint;
+        }
+        if let Some(view) = self.managers.orchestrator.intent(&intent)
+            && view.standing.condition == Condition::Stopped
+        {
+            return format!("'{}' is stopped, and this node doesn't keep such logs when it restarts", view.name);
         }
         let which = match workload {
             Some(name) => format!(" with a service '{name}'"),

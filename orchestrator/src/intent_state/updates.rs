@@ -29,7 +29,9 @@ impl IntentState {
         let is_paused = self.set.is_live() && self.intent().workloads.iter().any(|component| component.replicas == 0);
         let has_ended = self.phase().has_ended() && !is_paused;
         if has_ended || self.set.is_deleting() {
-            let text = format!("workload '{}' has ended or is ending: submit it again", self.intent().name);
+            let can_retry = self.intent().job().is_some() && !self.set.is_deleting();
+            let remedy = if can_retry { "resume it with `tombolo job retry`" } else { "submit it again" };
+            let text = format!("workload '{}' has ended or is ending: {remedy}", self.intent().name);
             return Err(Refusal::new(Code::Closed, text));
         }
         Ok(())

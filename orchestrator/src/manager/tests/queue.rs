@@ -343,3 +343,10 @@ fn server_names_the_quota_that_is_in_its_way() {
                     quota of 3 cores)";
     assert_eq!(harness.view().standing.problem.as_deref(), Some(expected));
 }
+
+#[test]
+fn server_says_that_its_only_provider_is_draining() {
+    let mut harness = queued(two_core_server(1));
+    survey(&mut harness, &[absent(Access::Draining)]);
+    assert_eq!(harness.view().standing.problem.as_deref(), Some("no provider can run web: ben is draining"));
+}

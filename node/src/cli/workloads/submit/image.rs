@@ -180,7 +180,14 @@ impl FromStr for PortOption {
         let number = |text: &str| {
             text.parse().ok().filter(|port| *port > 0).ok_or("use PORT or LOCAL:PORT with numbers from 1 to 65535")
         };
-        match text.strip_prefix("127.0.0.1:").unwrap_or(text).split_once(':') {
+        let ports = text.strip_prefix("127.0.0.1:").unwrap_or(text);
+        if ports.matches(':').count() > 1 {
+            return Err("leave out the address; to let other machines connect, run `tombolo port open` afterwards");
+        }
+        if ports.contains('-') {
+            return Err("ranges aren't supported: give each port its own -p");
+        }
+        match ports.split_once(':') {
             Some((local, port)) => Ok(Self { port: number(port)?, local: Some(number(local)?), protocol }),
             None => Ok(Self { port: number(text)?, local: None, protocol }),
         }

@@ -7,7 +7,7 @@ use std::{
 
 use daemon::{
     api::schema::{Condition, Intent, Phase, ReplicaStatus, Step, Workload},
-    clock::Stopwatch,
+    clock::{self, Stopwatch},
 };
 use kernel::{IntentId, Span};
 
@@ -258,10 +258,14 @@ fn report_failure(global: &Global, intent: &Intent, outcome: &str) {
     match intent.phase {
         Phase::Deleted => {}
         Phase::Failed => terminal::eprint_line(&format!("{DIM}{help}{DIM:#}")),
-        _ => terminal::eprint_line(&format!(
-            "{DIM}{help}; the node keeps trying until you run `{}`{DIM:#}",
-            command("delete")
-        )),
+        _ => {
+            let until = match intent.queue_deadline {
+                Some(deadline) => format!("for {}, or until", clock::wall().until(deadline).rounded()),
+                None => "until".to_owned(),
+            };
+            let delete = command("delete");
+            terminal::eprint_line(&format!("{DIM}{help}; the node keeps trying {until} you run `{delete}`{DIM:#}"));
+        }
     }
 }
 
