@@ -87,7 +87,8 @@ const HUNTS: &[MutationSearch] = &[
     MutationSearch::new(Mutation::DeleteUnknown, "lenders", 4),
     MutationSearch::new(Mutation::SellKeptRoom, "owners", 4),
     MutationSearch::new(Mutation::NoticePerRepeat, "owners", 4),
-    MutationSearch::new(Mutation::ForgetDeadline, "owners", 4),
+    // Most guests leave early in their notice, so few crashes happen during one.
+    MutationSearch::new(Mutation::ForgetDeadline, "owners", 12),
     MutationSearch::new(Mutation::ShortNotice, "owners", 4),
     MutationSearch::new(Mutation::SellPaused, "turns", 4),
     MutationSearch::new(Mutation::GrantWhileLeaving, "owners", 4),
