@@ -9,6 +9,8 @@
 //! It stores no bytes of blobs: those are files of the daemon. It sends no messages, either: the daemon reads the changes for a
 //! partner here, and asks a partner for its changes when the manager tells it to.
 //!
+//! It has no part in buying capacity: the crate `discovery` handles LIST_FLAVOURS, and `contract` handles RESERVE_FLAVOUR.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `catalogue.rs` | items, revisions and shares |
