@@ -13,8 +13,8 @@ use rear_proto::{
     story::{Action, MAX_STEPS, StepNode},
 };
 
-/// Limit for the stories that are followed at once. Beyond it, the oldest story is dropped. Its work goes on, and only
-/// the record of its steps is lost.
+/// Limit for the stories that are followed at once. Beyond it, the oldest story is dropped. Its work continues, and
+/// only the record of its steps is lost.
 const MAX_STORIES: usize = 16_384;
 
 /// The stories that this node is part of.

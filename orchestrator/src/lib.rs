@@ -27,7 +27,7 @@
 //!
 //! - **LIST_FLAVOURS** is sent by the crate `discovery`, when `rear` needs offers. `Placer::request_capacity` in
 //!   `replica/search/placing.rs` first asks `rear` for room on this node. If there is none, `Placer::looked_up` in
-//!   `replica/search/responses.rs` goes on to `ReplicaSet::request_remote` in `replica/search/placing.rs`. That
+//!   `replica/search/responses.rs` then calls `ReplicaSet::request_remote` in `replica/search/placing.rs`. That
 //!   function emits `ToRear::Acquire`, with the selector that the offers must match.
 //! - **RESERVE_FLAVOUR** is sent by the crate `contract`, for the offer that `rear` has chosen. The mode in the same
 //!   `ToRear::Acquire` says whether the provider should agree to a contract at once, or only hold the capacity.

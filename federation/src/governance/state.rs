@@ -40,7 +40,7 @@ use open_proposal::{OpenProposal, check_issuer};
 
 /// How long an undecided proposal is kept after its voting period has ended.
 ///
-/// The proposal takes up space, and its teller may be gone for good. Dropping it loses nothing, because a decision that
+/// The proposal takes up space, and its teller may never return. Dropping it loses nothing, because a decision that
 /// arrives later contains the whole proposal.
 const DECISION_TIMEOUT: Span = Span::secs(7 * 86_400);
 

@@ -102,7 +102,7 @@ impl PartnerLink {
             if !should_register(&zone) || followed.len() >= max_followed {
                 continue;
             }
-            // Only request a zone the first time it is seen, so that the operator can deregister it for good.
+            // Only request a zone the first time it is seen, so that the operator can deregister it permanently.
             let is_new = followed.insert(zone.clone());
             let is_requested =
                 matches!(self.registration(Role::Consumer, &zone), Phase::Registering | Phase::Registered);

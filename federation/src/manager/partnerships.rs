@@ -217,7 +217,7 @@ impl Manager {
         } else if is_planned {
             match result {
                 Ok(_) => {
-                    // The operator has asked to register, so the command goes on until the new partner has granted
+                    // The operator has asked to register, so the command continues until the new partner has granted
                     // access.
                     if let Some(ticket) = ticket {
                         self.zones.wait_for(cx, &mut self.env, view!(self), ticket, domain, AwaitedEvent::Registered);

@@ -221,7 +221,7 @@ impl TaskTable {
     }
 
     /// Notes the end of an attempt, and returns whether it counts. The first success of a task always counts, even if
-    /// the task has already failed for good.
+    /// the task has already failed permanently.
     pub(crate) fn end(&mut self, attempt: Attempt, failure: Option<Cause>) -> bool {
         match failure {
             None => self.succeed(attempt.task),

@@ -1,6 +1,6 @@
 //! Chooses the replicas that get new connections, the *backends*.
 //!
-//! During an update, an *old copy* of a replica may go on serving until its replacement runs.
+//! During an update, an *old copy* of a replica may keep serving until its replacement runs.
 
 use rear_proto::workload::Status;
 

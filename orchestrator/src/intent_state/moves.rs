@@ -61,7 +61,7 @@ impl IntentState {
         Ok(())
     }
 
-    /// Takes the next step of a move, if there is one, and cancels a move that can't go on.
+    /// Takes the next step of a move, if there is one, and cancels a move that can't continue.
     pub(super) fn tend_move(&mut self, cx: &mut Context<'_>) {
         if let Err(refusal) = self.advance_move(cx) {
             self.cancel_move(cx, &refusal.text());
