@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::Context as _;
 use daemon_files::{
-    config::{self, Config, ContainerEngine, add_runtimes},
+    config::{self, Config, ContainerEngine, add_data_set, add_runtimes},
     data_dir::DataDir,
 };
 use daemon_host::{clock::Clock, host::AgentHandle};
@@ -46,11 +46,13 @@ pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernete
     let abilities = match cluster {
         Some(cluster) => abilities_of(cluster, config.runtime.kube_image_port > 0),
         None if has_containers => Ability::OF_ENGINES.to_vec(),
-        None => vec![Ability::LibraryFiles],
+        None => vec![Ability::LibraryFiles, Ability::PackedFolders],
     };
     config.vfabric.runtimes.extend(abilities.iter().map(|ability| ability.word().to_owned()));
+    let data_sets = config.runtime.data_set_folders().unwrap_or_default();
     for offer in &mut config.offer {
         add_runtimes(offer, &abilities);
+        data_sets.keys().for_each(|name| add_data_set(offer, name));
     }
 }
 
@@ -60,7 +62,8 @@ fn abilities_of(cluster: &Kubernetes, serves_images: bool) -> Vec<Ability> {
         if serves_images {
             abilities.push(Ability::LibraryImages);
         }
-        abilities.extend([Ability::LibraryFiles, Ability::Workers, Ability::TableWorkers, Ability::Compose]);
+        abilities.extend([Ability::LibraryFiles, Ability::PackedFolders]);
+        abilities.extend([Ability::Workers, Ability::TableWorkers, Ability::Compose]);
     }
     abilities.push(Ability::ClusterPorts);
     if cluster.carries_udp() {

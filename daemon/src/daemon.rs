@@ -181,7 +181,9 @@ async fn start_tasks(data: &DataDir, config: &Config, node: &RunningNode, machin
         let kept_share = config.library.kept_share;
         let least_allowance = config.library.least_allowance.to_units();
         let limits = daemon_library::FileLimits { least_allowance, kept_share };
-        machine.workload_library.connect(library.clone(), node.tunnels.clone(), limits);
+        let data_sets = config.runtime.data_set_folders().map_err(anyhow::Error::msg)?;
+        machine.workload_library.connect(library.clone(), node.tunnels.clone(), limits, data_sets);
+        node.spawn(library.clone().watch_folders(crate::containers::engine_floor(config)));
         let (listener, login) =
             Library::open_registry(&data.library()).await.context("cannot open the library's registry")?;
         node.spawn(library.clone().check_blobs());

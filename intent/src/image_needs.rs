@@ -1,12 +1,13 @@
-//! What a provider needs to pull and run the images of a workload. A change of these alone never replaces a replica.
+//! What a provider needs to pull and run the images of a workload, and to mount its folders.
+//! A change of these alone never replaces a replica.
 
-use kernel::Digest;
+use kernel::{Digest, FlavourId};
 use serde::{Deserialize, Serialize};
 
 use super::{Image, Intent, LocalBuild, Workload, image_source::IMPORTED};
-use rear_proto::library::REGISTRY;
+use rear_proto::{library::REGISTRY, pod::VolumeSource};
 
-/// The architectures and the registry logins for the images of a workload.
+/// What the daemon has found out about the images and folders of a workload when it was submitted.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ImageNeeds {
@@ -16,6 +17,12 @@ pub struct ImageNeeds {
     pub logins: Option<Digest>,
     /// Whether other nodes may get the logins.
     pub shares_logins: bool,
+    /// Whether one of its folders has to be unpacked.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub packed_folders: bool,
+    /// The offers through which its folders have been sent before, starting with those that have got the most.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub near_files: Vec<FlavourId>,
 }
 
 impl ImageNeeds {
@@ -32,6 +39,23 @@ impl Image {
             Self::Pod(pod) => pod.all_containers().map(|container| &*container.image).collect(),
             Self::Wasm { .. } => Vec::new(),
         }
+    }
+
+    /// Returns the references of the folders that it mounts.
+    pub fn folders(&self) -> Vec<&str> {
+        let mut folders = Vec::new();
+        match self {
+            Self::Oci(_) => {}
+            Self::Wasm { mounts, .. } => folders.extend(mounts.values().map(String::as_str)),
+            Self::Pod(pod) => {
+                for volume in &pod.volumes {
+                    if let VolumeSource::Library { reference } = &volume.source {
+                        folders.push(reference.as_str());
+                    }
+                }
+            }
+        }
+        folders
     }
 }
 
@@ -64,11 +88,14 @@ impl Intent {
         self.all_workloads().flat_map(|workload| workload.image.references()).filter_map(LocalBuild::parse)
     }
 
-    /// Gives each workload with unchanged images the needs that it has in `stored`, so that the two intents can be compared.
+    /// Gives each workload with unchanged images and folders the needs that it has in `stored`, so that the two intents
+    /// can be compared.
     pub fn keep_image_needs(&mut self, stored: &Self) {
         for workload in self.all_workloads_mut() {
             let is_same = |other: &&Workload| {
-                other.name == workload.name && other.image.references() == workload.image.references()
+                other.name == workload.name
+                    && other.image.references() == workload.image.references()
+                    && other.image.folders() == workload.image.folders()
             };
             if let Some(known) = stored.all_workloads().find(is_same) {
                 workload.image_needs.clone_from(&known.image_needs);
@@ -97,6 +124,21 @@ impl Intent {
                 containers.map(|container| (&mut container.image, container.always_pull)).collect()
             }
         })
+    }
+
+    /// Replaces the reference to a folder in all workloads.
+    pub fn replace_folder(&mut self, old: &str, new: &str) {
+        for workload in self.all_workloads_mut() {
+            match &mut workload.image {
+                Image::Oci(_) => {}
+                Image::Pod(pod) => pod.replace_folder(old, new),
+                Image::Wasm { mounts, .. } => {
+                    for reference in mounts.values_mut().filter(|reference| *reference == old) {
+                        new.clone_into(reference);
+                    }
+                }
+            }
+        }
     }
 
     pub fn has_imported_image(&self) -> bool {

@@ -16,6 +16,7 @@
 //! | `schedule.rs`, `calendar.rs`, `order.rs`, `stopping.rs` | when workloads start; what is left to run after a stop |
 //! | `data.rs`, `volumes.rs`, `gpus.rs` | rules for files; persistent volumes; conditions on GPUs |
 //! | `image_source.rs`, `local_build.rs`, `image_needs.rs` | where images come from; their architectures and logins |
+//! | `local_folder.rs` | the names of mounted folders of the user's machine |
 //! | `resubmission.rs` | keeps an unchanged file from restarting what an earlier version has started |
 //!
 //! The crates `compose` and `manifests`, in this folder, translate other formats into intents.
@@ -33,6 +34,7 @@ mod image_needs;
 pub mod image_source;
 mod kind;
 mod local_build;
+pub mod local_folder;
 mod networks;
 mod order;
 mod out;

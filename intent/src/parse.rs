@@ -323,9 +323,8 @@ fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(C
 /// Reads the folders at which a program sees files of the library.
 fn read_mounts(at: &ValueReader<'_>) -> Result<BTreeMap<String, String>, ParseError> {
     let read = |(path, at): (&str, ValueReader<'_>)| {
-        let reference = at.text()?;
-        reference.parse::<Reference>().map_err(|refusal| at.fail(refusal.text()))?;
-        Ok((path.to_owned(), reference.to_owned()))
+        let reference = Reference::of_mount(at.text()?).map_err(|refusal| at.fail(refusal.text()))?;
+        Ok((path.to_owned(), reference.to_string()))
     };
     at.open()?.entries().map(read).collect()
 }

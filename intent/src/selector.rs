@@ -4,6 +4,7 @@ use kernel::{Quantity, Resource};
 use manager_messages::Program;
 use rear_proto::{
     Selector,
+    folders::DATA_SET,
     selector::{Bounds, Field, Filter, SERVICE, WordTest},
 };
 
@@ -16,6 +17,9 @@ impl Intent {
         // Explanations tell this filter from that of `where` by its list.
         if let architectures @ [_, ..] = self.architectures(name) {
             selector.filters.push(Filter::Word(Field::Architecture, WordTest::In(architectures.to_vec())));
+        }
+        if self.component(name).is_some_and(|component| component.workload.image_needs.packed_folders) {
+            selector.filters.push(Ability::PackedFolders.required());
         }
         selector
     }
@@ -46,6 +50,11 @@ pub fn selector(workload: &Deployment, place: &Constraints, shared: &[Ability]) 
             }
             other => other.required(),
         });
+    }
+    for reference in workload.library_references() {
+        if let Some(name) = reference.data_set() {
+            filters.push(Filter::Word(Field::Runtime, WordTest::Is(format!("{DATA_SET}{name}"))));
+        }
     }
     if workload.keeps_data() {
         filters.push(Ability::NoVolumes.excluded());

@@ -79,7 +79,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("transport", &["kernel", "places"]),
     ("driver", &["kernel", "rear-proto", "proxying"]),
     ("wasm", &["system", "driver"]),
-    ("pod-files", &["kernel", "rear-proto", "archive"]),
+    ("pod-files", &["kernel", "rear-proto", "system", "archive"]),
     ("pod-streams", &["rear-proto"]),
     ("gpus", TYPES),
     ("worker", &["kernel", "rear-proto", "archive"]),
@@ -120,7 +120,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("archive", &[]),
     ("durable", &["kernel", "system"]),
     ("volume-sync", &["rear-proto", "system", "durable", "archive"]),
-    ("blob-store", &["kernel", "durable"]),
+    ("blob-store", &["kernel", "system", "durable", "archive"]),
     (
         "daemon",
         &[

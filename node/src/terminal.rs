@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 mod progress;
 mod table;
 
-pub(crate) use progress::{stream, transfer};
+pub(crate) use progress::{ReportedTransfer, stream, transfer};
 pub use table::{Narrowing, table};
 pub(crate) use table::{SHORT_ID, lines as table_lines};
 

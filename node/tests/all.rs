@@ -24,6 +24,7 @@ mod faults;
 mod files;
 mod first_steps;
 mod fluidos;
+mod folders;
 mod gateway;
 mod http;
 mod id_resolution;

@@ -211,6 +211,8 @@ pub enum ExecutorReport {
     Copying { attempt: u64, bytes: (u64, u64) },
     /// Take the result of an attempt to copy volumes.
     Copied { attempt: u64, result: Result<(), CopyFailure> },
+    /// Note that the provider of this request is still receiving the replica's files.
+    SendingFiles(RequestId),
     /// Note that a volume has been deleted at its provider.
     ForgetVolume { place: PlaceId, key: String },
     /// Note the bytes in all volumes of a place, by their keys.

@@ -16,7 +16,7 @@
 //! | contracts | `contract.rs`, `unused.rs`, `away.rs`, `lending.rs`, `account.rs` |
 //! | workloads | `workload.rs`, `application.rs`, `pod.rs`, `tasks.rs`, `data.rs`, `cause.rs` |
 //! | domains and federations | `membership.rs`, `user.rs`, `operator.rs`, `partner.rs`, `governance.rs` |
-//! | shared models and files | `library.rs` |
+//! | shared models and files | `library.rs`, `folders.rs` |
 //! | stored records | `record.rs`, `record/stored.rs` |
 //! | types that the agent shares with its host | `local.rs`, `story.rs` |
 #![warn(missing_docs)]
@@ -37,6 +37,7 @@ pub mod door {
 pub mod extensions;
 pub mod fabric;
 pub mod flavour;
+pub mod folders;
 pub mod governance;
 pub mod gpu;
 pub mod lending;

@@ -51,9 +51,22 @@ impl Manager {
             ToRear::LookUp { request, selector, data, options, origin, trace } => {
                 buyer.look_up(cx, capacity, request, &LocalWish { selector, data, options, origin }, trace);
             }
-            ToRear::Acquire { request, selector, mode, term, away, data, ceiling, options, origin, trace } => {
+            ToRear::Acquire {
+                request,
+                selector,
+                mode,
+                term,
+                away,
+                data,
+                ceiling,
+                options,
+                preferences,
+                origin,
+                trace,
+            } => {
                 let mut search = Search::new(selector, mode, term, away, data, ceiling);
                 search.options = options;
+                search.preferences = *preferences;
                 buyer.acquire(cx, capacity, request, search, origin, trace);
             }
             ToRear::EndStandby { origin } => buyer.waitlists_mut().end(cx, capacity, origin),

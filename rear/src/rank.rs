@@ -117,6 +117,24 @@ pub(crate) fn rank(
     group_paths(ranked)
 }
 
+/// Moves the preferred candidates to the front, in the order of their preference, unless they are clearly worse or more
+/// expensive than the best candidate. `preference` returns `None` for the others, and a lower number for a stronger one.
+pub(crate) fn prefer(ranked: &mut [Ranked], preference: impl Fn(&Flavour) -> Option<usize>) {
+    let Some(best) = ranked.first() else { return };
+    let highest_penalty = best.penalty.saturating_add(SIMILAR_PENALTY);
+    let highest_price = best.fit.price;
+
+    // The sort is stable, so all others keep their order.
+    ranked.sort_by_key(|other| {
+        let is_free = other.fit.price.amount.0 == 0;
+        let is_affordable = is_free || other.fit.price.within(&highest_price) == Some(true);
+        match preference(&other.candidate.flavour) {
+            Some(position) if is_affordable && other.penalty <= highest_penalty => position,
+            Some(_) | None => usize::MAX,
+        }
+    });
+}
+
 /// Moves the paths of each origin directly behind the best of them, if their penalties are similar.
 fn group_paths(ranked: Vec<Ranked>) -> Vec<Ranked> {
     // For each origin, the penalty and the position of the path that leads its current group.

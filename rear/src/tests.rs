@@ -231,6 +231,7 @@ pub(super) fn acquire(selector: &str, mode: Mode) -> Input {
         trace: OWN,
         data: None,
         options: Default::default(),
+        preferences: Box::default(),
     })
 }
 

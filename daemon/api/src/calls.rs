@@ -353,7 +353,11 @@ pub(super) fn guarded(modules: usize) -> Routes {
             local_images::plan,
             "Determines which local images must be imported into the library to run an intent",
         )
-        .post(Operate, "/v1/library/files", library::files, "The files of a revision")
+        .post(Operate, "/v1/library/files", library::files, "The files of a revision that has no archives")
+        .post(Operate, "/v1/library/parts", library::parts, "The files and archives of a revision")
+        .get(Read, "/v1/library/folders", library::folders::list, "The mounted folders that are kept for later workloads")
+        .post(Operate, "/v1/library/folders", library::folders::store, "Creates a folder that workloads can mount, from uploaded files")
+        .post(Admin, "/v1/library/folders/delete", library::folders::delete, "Deletes kept folders, here and at providers")
         .post(
             Operate,
             "/v1/library/fetch",

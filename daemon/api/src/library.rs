@@ -1,14 +1,17 @@
 //! The library: the handlers, and their JSON.
 
+pub(crate) mod folders;
+
 use std::collections::BTreeMap;
 
 use agent::Managers;
 use axum::body::{Body, HttpBody as _};
+use blob_store::manifest::Part;
 use daemon_http::{
     body::{Json, Path, parsed},
     problem::Problem,
 };
-use daemon_library::{Login, NewRevision, PublishedFile};
+use daemon_library::{Login, NewRevision};
 use daemon_views::page::{Page, deferred};
 use futures::TryStreamExt as _;
 use kernel::{Digest, DomainKey, Span, Time};
@@ -24,7 +27,7 @@ use super::{
     answer::Answer,
     callers::ownership,
     schema::{
-        CheckRevisionBody, Done, Fetched, FollowLibraryBody, ImportBody, LibraryFile, LibraryLogin,
+        CheckRevisionBody, Done, Fetched, FolderParts, FollowLibraryBody, ImportBody, LibraryFile, LibraryLogin,
         LibrarySubscription, PublishBody, Revision, RevisionBody, ShareItemBody, SubscriptionChanged, Uploaded,
     },
     tables::resolve,
@@ -110,10 +113,10 @@ pub(crate) async fn download(state: State, Path(digest): Path<String>) -> Result
 }
 
 pub(crate) async fn publish(state: State, Json(body): Json<PublishBody>) -> Answer<Done> {
-    let PublishBody { item, revision, files } = body;
+    let PublishBody { item, revision, files, archives } = body;
     let (item, revision) = named(&item, &revision)?;
-    let files = files.into_iter().map(|LibraryFile { name, digest }| PublishedFile { name, digest }).collect();
-    state.library()?.publish(NewRevision { item, revision, files }).await?;
+    let contents = folders::contents(FolderParts { files, archives });
+    state.library()?.publish(NewRevision { item, revision, contents }).await?;
     Ok(axum::Json(DONE))
 }
 
@@ -135,10 +138,29 @@ pub(crate) async fn check(state: State, Json(body): Json<CheckRevisionBody>) -> 
 }
 
 /// Returns the files of a revision.
-pub(crate) async fn files(state: State, Json(body): Json<RevisionBody>) -> Answer<Vec<LibraryFile>> {
+pub(crate) async fn files(state: State, body: Json<RevisionBody>) -> Answer<Vec<LibraryFile>> {
+    let axum::Json(FolderParts { files, archives }) = parts(state, body).await?;
+    if !archives.is_empty() {
+        return Err(Problem::malformed("the revision's files are packed in archives: use `/v1/library/parts`"));
+    }
+    Ok(axum::Json(files))
+}
+
+/// Returns the files and archives of a revision.
+pub(crate) async fn parts(state: State, Json(body): Json<RevisionBody>) -> Answer<FolderParts> {
     let (item, revision) = named(&body.item, &body.revision)?;
-    let files = state.library()?.contents(&item, revision).await?.files().into_iter();
-    Ok(axum::Json(files.map(|(name, digest)| LibraryFile { name: name.as_str().to_owned(), digest }).collect()))
+    let manifest = state.library()?.contents(&item, revision).await?;
+    let mut parts = FolderParts::default();
+    for (name, digest) in manifest.files() {
+        parts.files.push(LibraryFile { name: name.to_string(), digest });
+    }
+    for part in manifest.parts {
+        match part {
+            Part::File(name, blob) => parts.files.push(LibraryFile { name: name.to_string(), digest: blob.digest }),
+            Part::Archive(blob) => parts.archives.push(blob.digest),
+        }
+    }
+    Ok(axum::Json(parts))
 }
 
 /// Copies the missing files of a revision to this machine, for a limited time.
@@ -167,7 +189,21 @@ pub(crate) async fn withdraw(state: State, Json(body): Json<RevisionBody>) -> An
 
 pub(crate) async fn remove(state: State, Json(body): Json<RevisionBody>) -> Answer<Done> {
     let (item, revision) = named(&body.item, &body.revision)?;
-    change(&state, Command::Remove { item, revision }).await
+    let manifest = {
+        let item = item.clone();
+        let revision = revision.clone();
+        state.0.agent.read(move |managers, _| managers.library.revision(&item, &revision)?.manifest()).await?
+    };
+    let done = change(&state, Command::Remove { item: item.clone(), revision }).await?;
+    let deleted = state
+        .library()?
+        .delete_folders(|folder| folder.lodger.is_none() && folder.item == item && Some(folder.manifest) == manifest)
+        .await;
+    if deleted.pending_copies == 0 {
+        return Ok(done);
+    }
+    let note = "not all providers have confirmed that they have deleted their copies, so this node will ask them again";
+    Ok(axum::Json(Done { note: Some(note.to_owned()), ..DONE }))
 }
 
 pub(crate) async fn share(state: State, Json(body): Json<ShareItemBody>) -> Answer<Done> {

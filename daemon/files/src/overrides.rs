@@ -22,6 +22,7 @@ pub enum Setting {
     Price(Rate),
     Reach(Vec<String>),
     Registries(Vec<String>),
+    DataSets(Vec<String>),
     ExternalAddresses(Vec<String>),
 }
 
@@ -45,6 +46,7 @@ impl Setting {
             Self::Price(_) => "price",
             Self::Reach(_) => "reach",
             Self::Registries(_) => "registries",
+            Self::DataSets(_) => "data-sets",
             Self::ExternalAddresses(_) => "external-addresses",
         }
     }
@@ -53,7 +55,9 @@ impl Setting {
     pub fn in_text(&self, text: &str) -> Option<String> {
         match self {
             Self::Price(rate) => with_price(text, rate),
-            Self::Reach(list) | Self::Registries(list) => with_setting(text, "runtime", self.name(), list.clone()),
+            Self::Reach(list) | Self::Registries(list) | Self::DataSets(list) => {
+                with_setting(text, "runtime", self.name(), list.clone())
+            }
             Self::ExternalAddresses(list) => with_setting(text, "", self.name(), list.clone()),
         }
     }
@@ -67,6 +71,7 @@ impl Setting {
             }
             Self::Reach(_) => Self::Reach(config.runtime.reach.clone()),
             Self::Registries(_) => Self::Registries(config.runtime.registries.clone()),
+            Self::DataSets(_) => Self::DataSets(config.runtime.data_sets.clone()),
             Self::ExternalAddresses(_) => Self::ExternalAddresses(config.external_addresses.clone()),
         })
     }
@@ -80,6 +85,7 @@ impl Setting {
             }
             Self::Reach(hosts) => config.runtime.reach.clone_from(hosts),
             Self::Registries(hosts) => config.runtime.registries.clone_from(hosts),
+            Self::DataSets(entries) => config.runtime.data_sets.clone_from(entries),
             Self::ExternalAddresses(addresses) => config.external_addresses.clone_from(addresses),
         }
     }

@@ -34,6 +34,10 @@ impl Prefix {
     pub const OPEN_PORTS: Self = Self("executor/open-ports/");
     /// The services that each instance with a stop order can reach on this node.
     pub const SERVICES: Self = Self("executor/services/");
+    /// The mounted folders that this node keeps for later workloads.
+    pub const KEPT_FOLDERS: Self = Self("executor/kept-folders/");
+    /// This node's folders of which providers keep copies.
+    pub const SENT_FOLDERS: Self = Self("executor/sent-folders/");
     /// The digest of each imported file of an earlier version, by name.
     pub const IMPORTED: Self = Self("executor/imported/");
 

@@ -137,22 +137,21 @@ impl Library {
         result
     }
 
-    /// Answers a request with the answer of a supernode, and the bytes that follow it.
+    /// Answers a request with the answer of a supernode, and the bytes that follow it. Returns their number.
     pub(super) async fn forward(
         &self,
         request: &LibraryRequest,
         to: &mut (impl AsyncWrite + Unpin),
-    ) -> std::io::Result<()> {
+    ) -> std::io::Result<u64> {
         let (mut stream, answer) = match self.ask_supernodes(request).await {
             Ok(answer) => answer,
-            Err(refusal) => return send(to, &LibraryAnswer::from(refusal)).await,
+            Err(refusal) => return send(to, &LibraryAnswer::from(refusal)).await.map(|()| 0),
         };
         send(to, &answer).await?;
-        if let LibraryAnswer::Blob(length) = answer {
-            tokio::io::copy_buf(&mut tokio::io::BufReader::with_capacity(super::BLOCK, (&mut stream).take(length)), to)
-                .await?;
-        }
-        to.flush().await
+        let length = if let LibraryAnswer::Blob(length) = answer { length } else { 0 };
+        tokio::io::copy_buf(&mut tokio::io::BufReader::with_capacity(super::BLOCK, (&mut stream).take(length)), to)
+            .await?;
+        to.flush().await.map(|()| length)
     }
 
     /// Returns the federations of this domain as its supernodes know them; with an id, only that one with its decisions.

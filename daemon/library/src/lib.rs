@@ -18,6 +18,8 @@
 //! | `logins.rs` | passes registry logins from customers to providers |
 //! | `tags.rs` | tells providers the tags of their customers' images |
 //! | `workloads.rs` | gets images and files for the workloads on this node |
+//! | `folders.rs` | keeps mounted folders for later workloads, and deletes them, also at providers |
+//! | `transfers.rs` | follows how far providers have got with the files of this node's workloads |
 //! | `arriving.rs` | streams the files of an image while they are being copied |
 //! | `allowances.rs` | limits the files of customers |
 //! | `registry.rs` | the library for container tools, and for clients of the Hugging Face hub |
@@ -28,6 +30,7 @@ mod blob_locks;
 mod client;
 mod copy;
 mod domain;
+mod folders;
 mod follow;
 mod import;
 mod logins;
@@ -38,6 +41,7 @@ mod publish;
 mod registry;
 mod serve;
 mod tags;
+mod transfers;
 mod workloads;
 
 use std::{
@@ -71,7 +75,8 @@ use vfabric::Deployment;
 use self::blob_locks::BlobLocks;
 pub use self::{
     allowances::FileLimits,
-    publish::{NewRevision, PublishedFile},
+    folders::{Deleted, FolderRecords, FolderView, Lodger},
+    publish::{FolderContents, NewRevision, PublishedFile},
     registry::Login,
     serve::Reader,
     workloads::{Customers, WorkloadLibrary},
@@ -104,10 +109,14 @@ struct Inner {
     login: OnceLock<Login>,
     bundles: Box<LoadBundle>,
     blob_locks: BlobLocks,
+    /// The manifests whose folders are being unpacked.
+    unpacking: BlobLocks,
     /// Held from the look at the needed blobs until the others are removed.
     cleaning: tokio::sync::Mutex<()>,
     prover: proofs::Prover,
     tags: tags::Tags,
+    folders: FolderRecords,
+    transfers: transfers::Transfers,
     /// Blobs that a task copies because a workload or a client needs them.
     coming: Mutex<BTreeSet<Digest>>,
     /// The latest known changes of the libraries that subscriptions follow. Each supernode of a partner has one of its own.
@@ -125,6 +134,7 @@ impl Library {
         clock: Arc<Clock>,
         identity: GatewayIdentity,
         bundles: Box<LoadBundle>,
+        folders: FolderRecords,
     ) -> Self {
         Self(Arc::new(Inner {
             store,
@@ -135,9 +145,12 @@ impl Library {
             login: OnceLock::new(),
             bundles,
             blob_locks: BlobLocks::default(),
+            unpacking: BlobLocks::default(),
             cleaning: tokio::sync::Mutex::default(),
             prover: proofs::Prover::default(),
             tags: tags::Tags::default(),
+            folders,
+            transfers: transfers::Transfers::default(),
             coming: Mutex::default(),
             positions: Mutex::default(),
             proven: Mutex::default(),
@@ -204,11 +217,14 @@ impl Library {
         self.make_room_now(size.unwrap_or(0)).await;
     }
 
-    /// Drops all replaced revisions that no workload uses, if these bytes wouldn't fit otherwise.
+    /// Drops all replaced revisions that no workload uses, and then kept folders, if these bytes wouldn't fit otherwise.
     async fn make_room_now(&self, bytes: u64) {
-        if !self.0.store.fits(bytes.saturating_add(HEADROOM)) {
-            self.remove_unused(Store::drop_replaced).await;
+        let bytes = bytes.saturating_add(HEADROOM);
+        if self.0.store.fits(bytes) {
+            return;
         }
+        self.remove_unused(Store::drop_replaced).await;
+        while !self.0.store.fits(bytes) && self.drop_oldest_folder().await {}
     }
 
     /// Waits for the next piece of an upload, and makes room for it: most clients announce no size. Blocks the thread.
@@ -220,7 +236,9 @@ impl Library {
 
     /// Begins or continues the copy of a blob from another node.
     async fn begin_copy(&self, Blob { digest, size }: Blob) -> Result<Arc<blob_store::Copy>, Refusal> {
-        self.make_room(Some(size)).await;
+        if self.0.store.size(digest).is_none() {
+            self.make_room(Some(size)).await;
+        }
         let store = self.0.store.clone();
         let now = self.0.clock.read();
         on_disk(move || store.begin_copy(digest, size, now)).await.map(Arc::new)
@@ -234,19 +252,20 @@ impl Library {
     /// Removes files that nothing needs; `clean` decides how soon.
     async fn remove_unused(&self, clean: fn(&Store, Time, &BTreeSet<Digest>) -> Result<Cleaned, StoreError>) {
         let query = |managers: &agent::Managers, _| {
-            let hosted = managers.vfabric.provider().deployments().flat_map(Deployment::library_references);
             // Later replicas need the same files, even if the revision has changed since.
-            let used = hosted.chain(managers.orchestrator.library_references());
-            let used: Vec<_> = used.filter_map(|reference| reference.manifest()).collect();
-            (managers.library.blobs().collect::<BTreeSet<Digest>>(), used)
+            let wanted: Vec<_> = wanted_manifests(managers).collect();
+            (managers.library.blobs().collect::<BTreeSet<Digest>>(), hosted_manifests(managers).collect(), wanted)
         };
         let _cleaning = self.0.cleaning.lock().await;
-        let Ok((mut needed, used)) = self.0.agent.read(query).await else { return };
+        let Ok((mut needed, hosted, wanted)) = self.0.agent.read(query).await else { return };
+        let mut mounted: BTreeSet<Digest> = hosted;
+        mounted.extend(self.0.folders.kept_manifests());
         let store = self.0.store.clone();
         let now = self.0.clock.read();
         let cleaning = move || {
-            let manifests = with_contents(&store, used, &mut needed);
-            let mut unused = store.trees().into_iter().filter(|tree| !manifests.contains(tree));
+            with_contents(&store, wanted, &mut needed);
+            let mounted = with_contents(&store, mounted.into_iter().collect(), &mut needed);
+            let mut unused = store.trees().into_iter().filter(|tree| !mounted.contains(tree));
             unused.try_for_each(|tree| store.remove_tree(tree))?;
             clean(&store, now, &needed)
         };
@@ -272,6 +291,17 @@ impl Library {
             _ => Err(Refusal::from(Code::Unavailable)),
         }
     }
+}
+
+/// Returns the manifests that the workloads on this machine use.
+fn hosted_manifests(managers: &agent::Managers) -> impl Iterator<Item = Digest> {
+    let references = managers.vfabric.provider().deployments().flat_map(Deployment::library_references);
+    references.filter_map(|reference| reference.manifest())
+}
+
+/// Returns the manifests that this node's intents name.
+fn wanted_manifests(managers: &agent::Managers) -> impl Iterator<Item = Digest> {
+    managers.orchestrator.library_references().filter_map(|reference| reference.manifest())
 }
 
 /// Returns whether a command can replace or remove a revision.
@@ -344,7 +374,9 @@ pub(crate) fn refusal_of(error: &StoreError) -> Refusal {
         StoreError::Full { needed, free } => {
             let needed = kernel::Quantity::bytes(*needed);
             let free = kernel::Quantity::bytes(*free);
-            format!("the library has no space: {needed} needed, {free} free. Remove revisions, or raise library.size")
+            format!(
+                "the library has no space: {needed} needed, {free} free. Remove revisions or finished jobs, or raise library.size"
+            )
         }
         StoreError::DiskFull { needed, free } => {
             let needed = kernel::Quantity::bytes(*needed);

@@ -5,20 +5,11 @@
 use std::time::Duration;
 
 use kernel::{Digest, Key};
-use rear_proto::{
-    Code, Refusal,
-    library::{LibraryAnswer, LibraryRequest},
-    local::Placement,
-    pod::Bundle,
-};
+use rear_proto::{Code, Refusal, library::LibraryRequest, local::Placement, pod::Bundle};
 use serde::{Deserialize, Serialize};
-use tokio::{io::AsyncReadExt as _, time::timeout};
+use tokio::time::timeout;
 
-use super::{
-    Library,
-    client::{ask, broken},
-    copy::Source,
-};
+use super::{Library, client::ask_for_json, copy::Source};
 
 /// The item whose blob a provider requests to get a [`Grant`].
 pub(super) const ITEM: &str = "tombolo.registry-access";
@@ -55,12 +46,7 @@ pub(super) async fn request(customer: &dyn Source) -> Result<Grant, Refusal> {
     let exchange = async {
         let mut stream = customer.open().await?;
         let request = LibraryRequest::Blob { item: ITEM.parse()?, digest: Digest([0; 32]), from: 0, length: MAX_BYTES };
-        let LibraryAnswer::Blob(length @ ..=MAX_BYTES) = ask(&mut stream, &request).await? else {
-            return Err(Refusal::from(Code::Malformed));
-        };
-        let mut json = Vec::new();
-        stream.take(length).read_to_end(&mut json).await.map_err(|error| broken(&error))?;
-        serde_json::from_slice(&json).map_err(|_| Code::Malformed.into())
+        ask_for_json(&mut stream, &request, MAX_BYTES).await
     };
     match timeout(GRANT_TIMEOUT, exchange).await.map_err(|_| Code::Timeout)? {
         // The customer has an earlier version.

@@ -16,10 +16,12 @@ use rear_proto::{
 };
 use runtime::Cache;
 
-use super::{Library, workloads::mounted_files};
+use super::{Library, folders::Folder, workloads::check_mountable};
 
 /// The most revisions that an error names.
 const MAX_NAMES: usize = 8;
+/// The most offers that a workload prefers because of its folders.
+const MAX_NEAR: usize = 8;
 
 /// The use of a revision by a workload.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -39,6 +41,7 @@ impl Library {
             for component in intent.workloads.iter_mut().chain(scheduled) {
                 self.pin_workload(&mut component.workload, components).await?;
                 component.workload.image_needs.architectures = self.architectures(&component.workload.image).await;
+                self.note_folder_needs(&mut component.workload).await?;
             }
             intent
                 .worker_mut()
@@ -58,6 +61,23 @@ impl Library {
              revision in the library"
         );
         Err(Refusal::new(Code::NotFound, text))
+    }
+
+    /// Notes whether a workload's provider must unpack folders, and which providers have them already.
+    async fn note_folder_needs(&self, workload: &mut Workload) -> Result<(), Refusal> {
+        let references = workload.image.folders().into_iter().filter_map(|reference| reference.parse().ok());
+        let folders: Vec<_> = references.filter_map(|reference| Folder::of(&reference)).collect();
+
+        let mut is_packed = match &workload.image {
+            Image::Pod(pod) => pod.volumes.iter().any(|volume| pod.original_of(&volume.name).is_some()),
+            Image::Oci(_) | Image::Wasm { .. } => false,
+        };
+        for folder in &folders {
+            is_packed |= self.manifest_of(&folder.item, folder.manifest).await?.is_packed();
+        }
+        workload.image_needs.packed_folders = is_packed;
+        workload.image_needs.near_files = self.offers_near(&folders).into_iter().take(MAX_NEAR).collect();
+        Ok(())
     }
 
     async fn pin_workload(&self, workload: &mut Workload, components: &Arc<Cache>) -> Result<(), Refusal> {
@@ -115,21 +135,22 @@ impl Library {
         Ok(())
     }
 
-    /// Returns the reference with a digest, and the manifest; `None` if the reference leads to another registry.
+    /// Returns the reference with a digest, and the manifest; `None` if the reference leads to another registry, or to a
+    /// provider's data set.
     async fn find(&self, reference: &str, purpose: Use) -> Result<Option<(Reference, Manifest)>, Refusal> {
         if !Reference::is_one(reference) {
             return Ok(None);
         }
         let wanted: Reference = reference.parse()?;
-        let digest = match self.locate(&wanted).await {
-            Err(refusal) if refusal.code() == Code::NotFound => self.replaced_import(&wanted).await.ok_or(refusal)?,
-            found => found?,
-        };
+        if wanted.data_set().is_some() && purpose == Use::Files {
+            return Ok(None);
+        }
+        let digest = self.digest_of(&wanted).await?;
         let item = wanted.item;
         let manifest = self.manifest_of(&item, digest).await?;
         let malformed = |text: String| Refusal::new(Code::Malformed, format!("{reference}: {text}"));
         match purpose {
-            Use::Files => drop(mounted_files(&manifest).map_err(|refusal| malformed(refusal.text()))?),
+            Use::Files => check_mountable(&manifest).map_err(|refusal| malformed(refusal.text()))?,
             Use::Program if component(&manifest).is_some() => {}
             Use::Program if matches!(manifest.kind, Kind::Image | Kind::Index) => {}
             Use::Program => {
@@ -139,6 +160,18 @@ impl Library {
             }
         }
         Ok(Some((Reference { item, target: Target::Manifest(digest) }, manifest)))
+    }
+
+    async fn digest_of(&self, wanted: &Reference) -> Result<Digest, Refusal> {
+        if let Some(name) = wanted.item.local_folder() {
+            let text = format!("the folder {name} is no longer stored on this node: run the command again");
+            let stored = wanted.manifest().filter(|manifest| self.touch(*manifest).is_some());
+            return stored.ok_or_else(|| Refusal::new(Code::NotFound, text));
+        }
+        match self.locate(wanted).await {
+            Err(refusal) if refusal.code() == Code::NotFound => self.replaced_import(wanted).await.ok_or(refusal),
+            found => found,
+        }
     }
 
     /// Stores a component with those that users upload. Returns its digest and size.

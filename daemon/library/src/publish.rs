@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, io};
 
 use agent::Managers;
 use blob_store::{
-    StoreError,
-    manifest::{self, FileName},
+    Store, StoreError,
+    manifest::{self, FileName, ManifestError},
 };
 use daemon_views::providers::partner_names;
 use futures::{Stream, StreamExt as _};
@@ -18,7 +18,7 @@ use rear_proto::{
 use tokio::sync::mpsc;
 use tokio_util::bytes::{Buf as _, Bytes};
 
-use super::{Library, on_disk};
+use super::{Library, folders::Folder, on_disk};
 
 /// Pieces of an upload that wait for the disk.
 const PIECES: usize = 16;
@@ -27,7 +27,15 @@ const PIECES: usize = 16;
 pub struct NewRevision {
     pub item: ItemName,
     pub revision: RevisionName,
+    pub contents: FolderContents,
+}
+
+/// The files of a folder, whose bytes are in the store.
+#[derive(Default)]
+pub struct FolderContents {
     pub files: Vec<PublishedFile>,
+    /// Tar archives with its other files.
+    pub archives: Vec<Digest>,
 }
 
 /// A file whose bytes are in the store.
@@ -69,9 +77,20 @@ impl Library {
     ///
     /// # Errors
     /// If a file is missing or has an invalid name, or the revision is released.
-    pub async fn publish(&self, NewRevision { item, revision, files }: NewRevision) -> Result<(), Refusal> {
-        let blobs = self.store_manifest(files).await?;
+    pub async fn publish(&self, NewRevision { item, revision, contents }: NewRevision) -> Result<(), Refusal> {
+        let blobs = self.store_manifest(contents).await?;
         self.store_draft(Command::Store { item, revision, blobs }).await
+    }
+
+    /// Stores a local folder for workloads that mount it, and returns its reference. It stays until its space is needed.
+    ///
+    /// # Errors
+    /// If a file is missing, or a name is invalid.
+    pub async fn store_folder(&self, name: &str, contents: FolderContents) -> Result<Reference, Refusal> {
+        let item = Reference::of_local_folder(name)?.item;
+        let manifest = self.store_manifest(contents).await?.first().ok_or(Code::Unavailable)?.digest;
+        self.keep_folder(Folder { item: item.clone(), manifest }, None).await;
+        Ok(Reference { item, target: Target::Manifest(manifest) })
     }
 
     /// Stores the input of a job, whose files are blobs already, and returns its reference. It stays for an hour, and while a job
@@ -80,7 +99,12 @@ impl Library {
     /// # Errors
     /// If a file is missing or has an invalid name.
     pub async fn publish_input(&self, files: Vec<PublishedFile>) -> Result<Reference, Refusal> {
-        let manifest = self.store_manifest(files).await?.first().ok_or(Code::Unavailable)?.digest;
+        // Workers read an input's archives themselves, so it must not become a packed folder.
+        if files.len() > manifest::MAX_FILES {
+            return Err(malformed(ManifestError::TooManyFiles(files.len()).to_string()));
+        }
+        let contents = FolderContents { files, archives: Vec::new() };
+        let manifest = self.store_manifest(contents).await?.first().ok_or(Code::Unavailable)?.digest;
         Ok(Reference { item: JOB_INPUT.parse()?, target: Target::Manifest(manifest) })
     }
 
@@ -111,19 +135,25 @@ impl Library {
     }
 
     /// Stores the manifest of these files. Returns it and all blobs that it names.
-    async fn store_manifest(&self, files: Vec<PublishedFile>) -> Result<Vec<Blob>, Refusal> {
+    async fn store_manifest(&self, FolderContents { files, archives }: FolderContents) -> Result<Vec<Blob>, Refusal> {
         let find = |PublishedFile { name, digest }| match self.touch(digest) {
             Some(size) => Ok((name, blob_store::Blob { digest, size })),
             None => Err(Refusal::new(Code::NotFound, format!("the file '{name}' hasn't been uploaded"))),
         };
         let named = by_name(files.into_iter().map(find).collect::<Result<Vec<_>, _>>()?)?;
-        let built = manifest::for_files(&named, &BTreeMap::new()).map_err(|error| malformed(error.to_string()))?;
+        let mut packed = Vec::new();
+        for digest in archives {
+            let Some(size) = self.touch(digest) else {
+                return Err(Refusal::new(Code::NotFound, format!("the archive {digest} hasn't been uploaded")));
+            };
+            packed.push(blob_store::Blob { digest, size });
+        }
+        let built = manifest::for_folder(&named, &packed).map_err(|error| malformed(error.to_string()))?;
         let store = self.0.store.clone();
         let now = self.0.clock.read();
-        let add =
-            move || Ok::<_, StoreError>([store.add(&built.manifest[..], now)?, store.add(&built.config[..], now)?]);
-        let mut blobs: Vec<_> = on_disk(add).await?.map(known).into();
-        blobs.extend(named.into_values().map(known));
+        let adding = move || Ok([add_small(&store, &built.manifest, now)?, add_small(&store, &built.config, now)?]);
+        let mut blobs: Vec<_> = on_disk(adding).await?.map(known).into();
+        blobs.extend(named.into_values().chain(packed).map(known));
         // Two files may have the same content.
         let mut seen = std::collections::BTreeSet::new();
         blobs.retain(|blob| seen.insert(blob.digest));
@@ -176,6 +206,15 @@ impl Library {
             return Err(Refusal::new(Code::NotShared, text));
         }
         Ok(())
+    }
+}
+
+/// Stores some bytes, unless they are here already, which saves waiting for the disk.
+fn add_small(store: &Store, bytes: &[u8], now: Time) -> Result<blob_store::Blob, StoreError> {
+    let digest = Digest::of(bytes);
+    match store.file(digest).and_then(|_| store.touch(digest, now)) {
+        Some(size) => Ok(blob_store::Blob { digest, size }),
+        None => store.add(bytes, now),
     }
 }
 

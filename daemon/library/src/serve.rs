@@ -10,7 +10,7 @@ use blob_store::manifest::MAX_BYTES;
 use daemon_schema::Federation;
 use daemon_views::federations::table_or_one;
 use federation::LibraryReader;
-use kernel::{ContractId, Digest, NodeId, Time};
+use kernel::{ContractId, Digest, FlavourId, IntentId, NodeId, RequestId, Time};
 use rear_proto::{
     Code, Refusal,
     library::{Blob, ItemName, JOB_INPUT, LibraryAnswer, LibraryRequest, MAX_PIECE},
@@ -20,13 +20,17 @@ use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncSeekExt as _, AsyncWrite, AsyncWriteExt as _, BufReader},
     time::timeout,
 };
+use tokio_util::io::InspectReader;
 use vfabric::Deployment;
 
 use super::{
     BLOCK, Library,
     client::{ask_within, proof_timeout},
     copy::{Source, parse},
-    domain, logins, receive, send, tags,
+    domain,
+    folders::{DELETION_ITEM, Folder, TERMS_ITEM},
+    logins, receive, send, tags,
+    transfers::TransferId,
 };
 
 /// The most bytes of a request.
@@ -69,7 +73,7 @@ impl Library {
         let asked = (reader.clone(), request.clone());
         let decide = move |managers: &Managers, now: Time| decide(managers, now, &asked.0, &asked.1);
         let decision = self.0.agent.read(decide).await.unwrap_or_else(|_| Decision::Answer(Code::Unavailable.into()));
-        let (item, blob, is_own) = match decision {
+        let (item, blob, is_own, transfer) = match decision {
             Decision::Answer(answer) => return send(stream, &answer).await,
             Decision::Federations(federations) => return send_json(stream, serde_json::to_vec(&federations)?).await,
             Decision::Tag(tag) => return send_json(stream, serde_json::to_vec(&tag)?).await,
@@ -79,15 +83,30 @@ impl Library {
                     Err(refusal) => send(stream, &LibraryAnswer::from(refusal)).await,
                 };
             }
-            Decision::Blob { item, blob } => (item, blob, true),
-            Decision::Needed { item, digest, manifests, is_own } => {
-                match self.needed_blob(&item, digest, manifests).await {
-                    Some(size) => (item, Blob { digest, size }, is_own),
-                    None => return send(stream, &LibraryAnswer::from(Code::NotFound)).await,
+            Decision::Deletion { sender, secret, hops } => {
+                let receipts = self.take_deletion(sender, secret, hops).await;
+                return send_json(stream, serde_json::to_vec(&receipts)?).await;
+            }
+            Decision::Terms { folder, offer, replica, missing } => {
+                self.0.transfers.begin((offer, folder.manifest), replica, missing, self.0.clock.read());
+                // A job's input may hold secrets that its user expects to leave with the job.
+                if folder.item.as_ref() == JOB_INPUT {
+                    return send(stream, &LibraryAnswer::from(Code::NotFound)).await;
                 }
+                let terms = self.note_sent(folder, offer).await;
+                return send_json(stream, serde_json::to_vec(&terms)?).await;
+            }
+            Decision::Blob { item, blob } => (item, blob, true, None),
+            Decision::Needed { item, digest, manifests, is_own, offer } => {
+                let Some((manifest, size)) = self.needed_blob(&item, digest, manifests).await else {
+                    return send(stream, &LibraryAnswer::from(Code::NotFound)).await;
+                };
+                // A provider fetches the manifest before it says what else it lacks.
+                let transfer = offer.filter(|_| digest != manifest).map(|offer| (offer, manifest));
+                (item, Blob { digest, size }, is_own, transfer)
             }
         };
-        self.send_blob(request, item, blob, is_own, stream).await
+        self.send_blob(request, item, blob, is_own, transfer, stream).await
     }
 
     /// Answers a request for a blob that the reader may have. Unless `is_own`, the request for a missing one is forwarded.
@@ -97,6 +116,7 @@ impl Library {
         item: ItemName,
         blob: Blob,
         is_own: bool,
+        transfer: Option<TransferId>,
         stream: &mut (impl AsyncWrite + Unpin),
     ) -> io::Result<()> {
         let Blob { digest, size } = blob;
@@ -104,7 +124,9 @@ impl Library {
         let mut file = self.0.store.open_blob(digest);
         if file.is_err() {
             if !is_own {
-                return self.forward(&request, stream).await;
+                let forwarded = self.forward(&request, stream).await?;
+                self.count_sent(transfer, forwarded);
+                return Ok(());
             }
             // Readers need a manifest before anything else, and it arrives soon.
             if size > MAX_BYTES as u64 || timeout(MANIFEST_TIMEOUT, self.bring(&item, blob)).await.is_err() {
@@ -129,32 +151,39 @@ impl Library {
         let mut file = tokio::fs::File::from_std(file);
         file.seek(SeekFrom::Start(from)).await?;
         let copying = async {
-            tokio::io::copy_buf(&mut BufReader::with_capacity(BLOCK, file.take(length)), stream).await?;
+            let counted = InspectReader::new(file.take(length), |bytes| self.count_sent(transfer, bytes.len() as u64));
+            tokio::io::copy_buf(&mut BufReader::with_capacity(BLOCK, counted), stream).await?;
             stream.flush().await
         };
         // A piece has a limited size, so a client that reads at all is faster.
         timeout(IDLE_TIMEOUT * 10, copying).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
     }
 
-    /// Returns the size of a blob if one of these manifests needs it.
-    async fn needed_blob(&self, item: &ItemName, digest: Digest, manifests: Vec<Digest>) -> Option<u64> {
+    fn count_sent(&self, transfer: Option<TransferId>, bytes: u64) {
+        if let Some(transfer) = transfer {
+            self.0.transfers.count(transfer, bytes, self.0.clock.read());
+        }
+    }
+
+    /// Returns the one of these manifests that needs a blob, and the blob's size.
+    async fn needed_blob(&self, item: &ItemName, digest: Digest, manifests: Vec<Digest>) -> Option<(Digest, u64)> {
         for wanted in manifests {
             let manifest = self.manifest_of(item, wanted).await.ok()?;
             if wanted == digest {
-                return self.0.store.size(digest);
+                return Some((wanted, self.0.store.size(digest)?));
             }
             if let Some(size) = manifest.blobs().get(&digest) {
-                return Some(*size);
+                return Some((wanted, *size));
             }
             for part in manifest.manifests {
                 if part.digest == digest {
                     // Its blobs are asked for next.
                     self.manifest_of(item, digest).await.ok()?;
-                    return Some(part.size);
+                    return Some((wanted, part.size));
                 }
                 let known = self.manifest(part.digest).await.and_then(|bytes| parse(&bytes).ok());
                 if let Some(size) = known.and_then(|known| known.blobs().get(&digest).copied()) {
-                    return Some(size);
+                    return Some((wanted, size));
                 }
             }
         }
@@ -243,6 +272,19 @@ enum Decision {
     },
     /// The reader runs an image with this tag.
     Tag(String),
+    /// The reader is about to fetch this many bytes of a folder or an input that a replica mounts.
+    Terms {
+        folder: Folder,
+        offer: FlavourId,
+        replica: (IntentId, RequestId),
+        missing: u64,
+    },
+    /// The reader is a neighbour, and passes on the secret that deletes the copies of a folder.
+    Deletion {
+        sender: NodeId,
+        secret: Digest,
+        hops: u64,
+    },
     /// The reader may have this blob of an item.
     Blob {
         item: ItemName,
@@ -255,6 +297,8 @@ enum Decision {
         manifests: Vec<Digest>,
         /// Whether this node's library has the item. Otherwise, a supernode has it.
         is_own: bool,
+        /// The offer that the reader has sold.
+        offer: Option<FlavourId>,
     },
 }
 
@@ -273,6 +317,19 @@ fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequ
         (Reader::Provider { contract, workload }, Some((item, digest))) => {
             let deployment = managers.vfabric.consumer().deployment_at(Placement::Remote(*contract), workload);
             let mut references = deployment.into_iter().flat_map(Deployment::library_references);
+            let offer = managers.contract.contract(contract).map(|contract| contract.flavour);
+            if let LibraryRequest::Blob { from: missing, .. } = request
+                && item.as_ref() == TERMS_ITEM
+            {
+                let folder =
+                    references.filter_map(|reference| Folder::of(&reference)).find(|folder| folder.manifest == digest);
+                let (Some(folder), Some(offer), Some(replica)) =
+                    (folder, offer, replica_at(managers, *contract, workload))
+                else {
+                    return refused();
+                };
+                return Decision::Terms { folder, offer, replica, missing: *missing };
+            }
             if item.as_ref() == tags::ITEM {
                 let tag = references
                     .find(|reference| reference.manifest() == Some(digest))
@@ -283,8 +340,9 @@ fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequ
                 .filter(|reference| reference.item == *item)
                 .filter_map(|reference| reference.manifest())
                 .collect();
-            let is_own = managers.library.item(item).is_some() || item.as_ref() == JOB_INPUT;
-            return Decision::Needed { item: item.clone(), digest, manifests, is_own };
+            let is_own =
+                managers.library.item(item).is_some() || item.as_ref() == JOB_INPUT || item.local_folder().is_some();
+            return Decision::Needed { item: item.clone(), digest, manifests, is_own, offer };
         }
     };
     let reader = match managers.federation.library_reader(now, node) {
@@ -299,6 +357,9 @@ fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequ
             Decision::Federations(table_or_one(managers, now, which.as_ref()))
         }
         (LibraryRequest::Find(reference), reader, _) => Decision::Answer(domain::find(managers, reader, reference)),
+        (LibraryRequest::Blob { item, digest, from, .. }, _, _) if item.as_ref() == DELETION_ITEM => {
+            Decision::Deletion { sender: *node, secret: *digest, hops: *from }
+        }
         (_, reader, Some((item, digest))) => {
             let size = match reader {
                 LibraryReader::Member => managers.library.own_blob(item, &digest),
@@ -308,4 +369,9 @@ fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequ
         }
         (_, LibraryReader::Member, None) | (_, LibraryReader::Partner(_), None) => refused(),
     }
+}
+
+fn replica_at(managers: &Managers, contract: ContractId, workload: &str) -> Option<(IntentId, RequestId)> {
+    let request = managers.vfabric.consumer().request_at(Placement::Remote(contract), workload)?;
+    Some((managers.orchestrator.intent_of(request)?, request))
 }

@@ -5,11 +5,11 @@ use std::{collections::BTreeMap, time::Duration};
 use agent::Managers;
 use kernel::Digest;
 use parking_lot::Mutex;
-use rear_proto::library::{LibraryAnswer, LibraryRequest, Reference, RevisionName};
-use tokio::{io::AsyncReadExt as _, time::timeout};
+use rear_proto::library::{LibraryRequest, Reference, RevisionName};
+use tokio::time::timeout;
 use vfabric::messages::Instance;
 
-use super::{Library, client::ask, copy::Source};
+use super::{Library, client::ask_for_json, copy::Source};
 
 /// The item whose blob a provider requests to get a tag.
 pub(super) const ITEM: &str = "tombolo.image-tag";
@@ -58,8 +58,6 @@ pub(super) fn own(managers: &Managers, reference: &Reference) -> Option<Revision
 async fn request(customer: &dyn Source, digest: Digest) -> Option<RevisionName> {
     let mut stream = customer.open().await.ok()?;
     let request = LibraryRequest::Blob { item: ITEM.parse().ok()?, digest, from: 0, length: MAX_BYTES };
-    let LibraryAnswer::Blob(length @ ..=MAX_BYTES) = ask(&mut stream, &request).await.ok()? else { return None };
-    let mut json = Vec::new();
-    stream.take(length).read_to_end(&mut json).await.ok()?;
-    serde_json::from_slice::<String>(&json).ok()?.parse().ok()
+    let tag: String = ask_for_json(&mut stream, &request, MAX_BYTES).await.ok()?;
+    tag.parse().ok()
 }

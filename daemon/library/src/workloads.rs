@@ -3,6 +3,8 @@
 //! Blobs of all customers are in one store, so that nothing is copied twice. But a digest is no permission: for a blob that is
 //! here already, the customer must prove that it has the blob, too.
 
+mod mounting;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
@@ -11,7 +13,7 @@ use std::{
 
 use blob_store::{
     Store,
-    manifest::{FileName, Kind, Manifest},
+    manifest::{Kind, Manifest, Part},
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kernel::{ContractId, Digest, Key};
@@ -26,11 +28,13 @@ use runtime::{ArrivingImage, ImageCopy, RegistryAccess, StoredImage, Stream};
 use tokio::sync::{Semaphore, SemaphorePermit, SetOnce};
 use vfabric::{Deployment, messages::Instance};
 
+pub(super) use self::mounting::check_mountable;
 use super::{
     Library,
     allowances::{Blobs, Claimant, Claims, FileLimits},
     arriving,
     copy::{STREAMS, Source, fetch_manifest, parse},
+    folders::Lodger,
     logins, on_disk, platforms,
     proofs::Holders,
 };
@@ -59,6 +63,8 @@ struct Parts {
     holders: Mutex<Holders>,
     limits: FileLimits,
     claims: tokio::sync::Mutex<Claims>,
+    /// The folders that this node offers, by name.
+    data_sets: BTreeMap<String, PathBuf>,
 }
 
 /// The blobs of the copies under way, by workload and reference.
@@ -71,6 +77,7 @@ struct Customer<'a> {
     claimant: Claimant,
     /// The same for all its contracts; `None` if it can't be told from the other customers of a relay.
     id: Option<Key>,
+    lodger: Lodger,
     /// Leaves most of the contract's streams for other requests.
     pieces: Semaphore,
 }
@@ -108,7 +115,13 @@ impl Source for Customer<'_> {
 
 impl WorkloadLibrary {
     /// Provides the parts of the started node.
-    pub fn connect(&self, library: Library, customers: impl Customers + 'static, limits: FileLimits) {
+    pub fn connect(
+        &self,
+        library: Library,
+        customers: impl Customers + 'static,
+        limits: FileLimits,
+        data_sets: BTreeMap<String, PathBuf>,
+    ) {
         let customers = Box::new(customers);
         let claims = tokio::sync::Mutex::default();
         let _ = self.0.set(Parts {
@@ -118,6 +131,7 @@ impl WorkloadLibrary {
             holders: Mutex::default(),
             limits,
             claims,
+            data_sets,
         });
     }
 }
@@ -152,14 +166,21 @@ impl runtime::Library for WorkloadLibrary {
 
     async fn folder(&self, id: &str, reference: &str) -> Result<PathBuf, Refusal> {
         let parts = self.0.wait().await;
+        if let Some(name) = reference.parse::<Reference>()?.data_set() {
+            return parts.data_set(name);
+        }
         let revision = parts.find(id, reference).await?;
-        let files = mounted_files(&revision.manifest)?;
-        parts.bring(&revision).await?;
-        let store = parts.library.0.store.clone();
-        let digest = revision.digest;
-        let folder = on_disk(move || store.tree(digest, &files)).await?;
+        let folder = parts.mount(&revision).await?;
         // The engine mounts it, and has another working directory.
         std::path::absolute(folder).map_err(|error| Refusal::new(Code::Storage, error.to_string()))
+    }
+
+    async fn folder_size(&self, reference: &str) -> Option<u64> {
+        let reference: Reference = reference.parse().ok()?;
+        if reference.data_set().is_some() {
+            return Some(0);
+        }
+        self.0.get()?.library.mounted_size(reference.manifest()?).await
     }
 
     async fn registry_access(&self, id: &str) -> RegistryAccess {
@@ -188,20 +209,6 @@ impl runtime::Library for WorkloadLibrary {
     }
 }
 
-/// Returns the files of a revision by name.
-///
-/// # Errors
-/// If workloads can't mount them.
-pub(super) fn mounted_files(manifest: &Manifest) -> Result<BTreeMap<FileName, Digest>, Refusal> {
-    let files = manifest.files();
-    if files.is_empty() || files.len() < manifest.layers.len() {
-        let text = "the library item is empty or contains folders packed as tar archives: publish the files with \
-                    `tombolo library publish`";
-        return Err(Refusal::new(Code::Malformed, text));
-    }
-    Ok(files)
-}
-
 /// Leaves out the parts of a job's input that its customer sends to single tasks.
 fn without_scattered(item: &ItemName, mut manifest: Manifest) -> Manifest {
     if item.as_ref() == JOB_INPUT {
@@ -224,15 +231,18 @@ impl Parts {
             let image = managers.vfabric.provider().deployment_of(&instance).map(Deployment::original);
             let program = Digest::of(&serde_json::to_vec(&image).unwrap_or_default());
             let budget = managers.vfabric.provider().budget_of(&instance);
+            let share = managers.rear.allocation(&instance.allocation).and_then(|allocation| allocation.share());
+            let lodger = share.map_or(Lodger::Node(customer), |share| Lodger::Partner(share.partner));
             let claimant = Claimant { instance, customer, program, budget, storage: partition.storage.to_units() };
-            Some((contract, claimant, managers.contract.end_customer(&contract)))
+            Some((contract, claimant, managers.contract.end_customer(&contract), lodger))
         });
         let sold = sold.await.map_err(|_| Refusal::from(Code::Unavailable))?;
-        Ok(sold.map(|(contract, claimant, id)| Customer {
+        Ok(sold.map(|(contract, claimant, id, lodger)| Customer {
             customers: &*self.customers,
             contract,
             claimant,
             id,
+            lodger,
             pieces: Semaphore::new(STREAMS),
         }))
     }
@@ -272,15 +282,17 @@ impl Parts {
     }
 
     /// Makes sure that all blobs of a revision are here, and that the workload's customer has them.
-    async fn bring(&self, Revision { customer, item, blobs, .. }: &Revision<'_>) -> Result<(), Refusal> {
-        let get = |blob: Blob| async move {
-            self.library.check_blob(blob.digest).await;
-            match customer {
-                None => self.library.bring(item, blob).await,
-                Some(customer) => self.receive(customer, item, blob).await,
-            }
-        };
-        stream::iter(blobs.to_vec()).map(Ok).try_for_each_concurrent(BLOBS_AT_ONCE, get).await
+    async fn bring(&self, revision: &Revision<'_>) -> Result<(), Refusal> {
+        let blobs = stream::iter(revision.blobs.to_vec()).map(Ok);
+        blobs.try_for_each_concurrent(BLOBS_AT_ONCE, |blob| self.bring_blob(revision, blob)).await
+    }
+
+    async fn bring_blob(&self, revision: &Revision<'_>, blob: Blob) -> Result<(), Refusal> {
+        self.library.check_blob(blob.digest).await;
+        match &revision.customer {
+            None => self.library.bring(&revision.item, blob).await,
+            Some(customer) => self.receive(customer, &revision.item, blob).await,
+        }
     }
 
     /// Lets drivers follow a copy until its list of blobs is dropped.
@@ -304,11 +316,12 @@ impl Parts {
         let manifest = without_scattered(item, parse(&bytes)?);
         // Of an index, only one manifest follows.
         let blobs = if manifest.kind == Kind::Index { BTreeMap::new() } else { manifest.blobs() };
-        self.claim(
-            &customer.claimant,
-            blobs.iter().map(|(digest, size)| (*digest, *size)).chain([(digest, bytes.len() as u64)]).collect(),
-        )
-        .await?;
+        let mut wanted: Blobs = blobs.iter().map(|(digest, size)| (*digest, *size)).collect();
+        wanted.insert((digest, bytes.len() as u64));
+        // Unpacked files take about as much space again as their archives.
+        let archives = manifest.parts.iter().filter(|part| matches!(part, Part::Archive(_)));
+        let unpacked = archives.map(|part| part.blob().size).fold(0, u64::saturating_add);
+        self.claim(&customer.claimant, wanted, (digest, unpacked)).await?;
         self.library.make_room(Some(bytes.len() as u64)).await;
         // A cleaning that has begun before knows nothing of this manifest; later ones keep its blobs.
         let _cleaning = self.library.0.cleaning.lock().await;
@@ -324,8 +337,9 @@ impl Parts {
         on_disk(storing).await.map(|()| manifest)
     }
 
-    /// Counts blobs towards the allowance of a workload's contract, unless revisions of this library have them.
-    async fn claim(&self, by: &Claimant, mut wanted: Blobs) -> Result<(), Refusal> {
+    /// Counts blobs towards the allowance of a workload's contract, unless revisions of this library have them. `unpacked`
+    /// has the digest of their manifest, and the space that its unpacked files will take.
+    async fn claim(&self, by: &Claimant, mut wanted: Blobs, unpacked: (Digest, u64)) -> Result<(), Refusal> {
         let mut claims = self.claims.lock().await;
         let store = self.library.store();
         let digests: BTreeSet<Digest> = wanted.iter().map(|(digest, _)| *digest).collect();
@@ -338,15 +352,23 @@ impl Parts {
         claims.retain(&hosted);
         claims.forget_former(by);
         // Workloads from before a restart keep their files, also if the room has shrunk since.
-        if wanted.iter().all(|(digest, size)| store.size(*digest) == Some(*size) && !store.is_guest(*digest)) {
+        let is_here =
+            wanted.iter().all(|(digest, size)| store.size(*digest) == Some(*size) && !store.is_guest(*digest));
+        let (manifest, unpacked_bytes) = unpacked;
+        if unpacked_bytes > 0 {
+            wanted.insert(unpacked);
+        }
+        if is_here && (unpacked_bytes == 0 || store.unpacked_size(manifest).is_some()) {
             claims.note(by, &wanted);
             return Ok(());
         }
-        let digests = claims.all(&wanted).into_iter().map(|(digest, _)| digest).collect();
+        let mut digests = claims.all(&wanted).into_iter().map(|(digest, _)| digest).collect();
         if claims.add(by, &wanted, store.room_with(&digests), self.limits).is_ok() {
             return Ok(());
         }
         self.library.remove_unused(Store::drop_replaced).await;
+        // Kept folders give way as the files arrive.
+        digests.extend(self.library.reclaimable_blobs().await);
         claims.add(by, &wanted, store.room_with(&digests), self.limits)
     }
 

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Amounts, Condition, EnumValue, Phase, Position, Rate, ReplicaStatus, Tasks};
+use super::{Amounts, Condition, CopyProgress, EnumValue, Phase, Position, Rate, ReplicaStatus, Tasks};
 
 /// A request to run one or more workloads, together with its current status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -89,6 +89,10 @@ pub struct Intent {
     /// a paused loan will resume at a known time, or if a provider is making room for the intent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub expects_capacity: bool,
+    /// The progress of sending the intent's folders and input files to providers. Left out if none are being sent, and
+    /// when listing all intents.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sending: Option<CopyProgress>,
     /// The duration of each phase.
     pub phases_ms: Phases,
     /// The steps that nodes took to place the intent's workloads, oldest first. Left out when listing all intents.

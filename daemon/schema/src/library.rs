@@ -54,6 +54,81 @@ pub struct PublishBody {
     pub revision: String,
     /// The revision's files, which must already have been uploaded.
     pub files: Vec<LibraryFile>,
+    /// The digests of uploaded tar archives with further files. Providers unpack them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub archives: Vec<Digest>,
+}
+
+/// The contents of a folder, as files of the library. This is also the response to `POST /v1/library/parts`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FolderParts {
+    /// The files that are stored on their own.
+    pub files: Vec<LibraryFile>,
+    /// The digests of tar archives with all other files, links and folders.
+    pub archives: Vec<Digest>,
+}
+
+/// The body of `POST /v1/library/folders`, which stores a local folder so that workloads can mount it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FolderBody {
+    /// The folder's name. A folder replaces an earlier one with the same name, here and at providers.
+    pub name: String,
+    /// Its contents, which must already have been uploaded.
+    pub parts: FolderParts,
+}
+
+/// The response to `POST /v1/library/folders`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct StoredFolder {
+    /// The reference with which a workload mounts it.
+    pub reference: String,
+}
+
+/// A mounted folder that is kept for later workloads.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct KeptFolder {
+    /// The name of a published item, or that of a local folder followed by a short hash of its path.
+    pub name: String,
+    /// The partner or node that has sent it; `null` for this node's own folders.
+    pub borrower: Option<String>,
+    /// The disk space that it takes on this machine, in bytes.
+    pub bytes: u64,
+    /// The number of providers to which this node has sent it. They may have dropped it since.
+    pub copies: usize,
+    /// When it was last mounted, in milliseconds since 1970.
+    pub used_at: Time,
+    /// Whether a workload on this machine uses it, or one of this node's workloads or finished jobs refers to it.
+    pub in_use: bool,
+    /// Whether it has been deleted, but is still in use or hasn't been deleted by all providers.
+    pub deleted: bool,
+}
+
+/// The body of `POST /v1/library/folders/delete`. It must have `names`, `borrower` or `all`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct DeleteFoldersBody {
+    /// Selects folders by name.
+    pub names: Vec<String>,
+    /// Selects the folders of one borrower.
+    pub borrower: Option<String>,
+    /// Selects all folders.
+    pub all: bool,
+}
+
+/// The response to `POST /v1/library/folders/delete`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FoldersDeleted {
+    /// The number of deleted folders.
+    pub folders: usize,
+    /// How many of them stay on this machine until the workloads that use them are gone.
+    pub in_use: usize,
+    /// The number of copies that providers have deleted.
+    pub deleted_copies: usize,
+    /// The number of copies whose providers haven't confirmed the deletion. This node asks again for 30 days.
+    pub pending_copies: usize,
 }
 
 /// The body of `POST /v1/library/images`.
@@ -127,7 +202,7 @@ pub struct Fetched {
     pub present_bytes: u64,
 }
 
-/// The body of `POST /v1/library/release`, `/withdraw`, `/remove`, `/files` and `/fetch`.
+/// The body of `POST /v1/library/release`, `/withdraw`, `/remove`, `/files`, `/parts` and `/fetch`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RevisionBody {

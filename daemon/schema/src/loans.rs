@@ -140,7 +140,7 @@ pub struct LoanEnded {
     /// node.
     #[serde(default)]
     pub kept: Option<usize>,
-    /// Number of the borrower's allocations whose data this call has deleted.
+    /// Number of the borrower's allocations and kept folders whose data this call has deleted.
     #[serde(default)]
     pub deleted: usize,
     /// The pool through which the borrower can still use the machine.

@@ -133,7 +133,7 @@ pub struct Backup {
     pub scheduled: bool,
 }
 
-/// The progress of copying volumes. A running workload's volumes are copied in several passes, and these numbers only
+/// The progress of copying files. A running workload's volumes are copied in several passes, and these numbers then only
 /// cover the current pass.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

@@ -481,6 +481,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         schedules: Vec::new(),
         queue_deadline: view.standing.deadline,
         expects_capacity: view.standing.expects_capacity,
+        sending: None,
         phases_ms: schema::Phases {
             discover: duration("discover"),
             reserve: duration("reserve"),

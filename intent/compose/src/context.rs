@@ -6,6 +6,7 @@ use std::{
 };
 
 use manifests::{Note, shared::Report};
+use rear_proto::pod::{MAX_BUNDLE, MAX_FILES};
 
 use crate::{
     Sent,
@@ -15,6 +16,20 @@ use crate::{
 /// The most bytes that variables, further files and references may add to a project. Each of them can multiply a text.
 const MAX_GROWTH: usize = 128 << 20;
 
+/// The most that a mount may have to travel inside its pod. Providers don't keep such files, which may hold secrets.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Small {
+    pub(crate) files: usize,
+    pub(crate) bytes: u64,
+}
+
+impl Small {
+    /// Whatever a pod can take along.
+    pub(crate) const USUAL: Self = Self { files: MAX_FILES, bytes: MAX_BUNDLE as u64 };
+    /// For applications whose mounts are too large for a pod together.
+    pub(crate) const CROWDED: Self = Self { files: 32, bytes: 256 << 10 };
+}
+
 pub(crate) struct Context<'a> {
     pub(crate) machine: &'a dyn Machine,
     pub(crate) report: Report,
@@ -22,6 +37,9 @@ pub(crate) struct Context<'a> {
     /// The project's folder, without links; `None` for a text that comes from no file.
     pub(crate) folder: Option<PathBuf>,
     pub(crate) is_from_options: bool,
+    pub(crate) small: Small,
+    /// Set if the mounts of a service are too large for its pod together.
+    pub(crate) is_crowded: Cell<bool>,
     /// Files and folders elsewhere that may travel, without links.
     allowed: Vec<PathBuf>,
     home: Option<PathBuf>,
@@ -41,6 +59,8 @@ impl<'a> Context<'a> {
             sent: RefCell::default(),
             folder,
             is_from_options: false,
+            small: Small::USUAL,
+            is_crowded: Cell::new(false),
             allowed,
             growth: Cell::new(0),
         }

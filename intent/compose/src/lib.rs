@@ -4,8 +4,8 @@
 //!   texts ─ interpolate ─► trees ─ extend, include, merge ─► one tree ─ read ─► services ─ group ─► workloads
 //! ```
 //!
-//! Each service becomes a workload with a pod, except that services with a common volume or network share one. Mounted files
-//! and the values of variables travel in bundles. Keys that only one's own machine can honour are left out with a [`Note`]. If
+//! Each service becomes a workload with a pod, except that services with a common volume or network share one. Small mounts
+//! and the values of variables travel in bundles, and large mounts through the library. Keys that only one's own machine can honour are left out with a [`Note`]. If
 //! an application would not work without a key, the conversion fails, and names all such keys at once.
 //!
 //! This crate has no file system: it asks a [`Machine`] for files and variables.
@@ -68,7 +68,7 @@ use intent::Intent;
 use manifests::{InvalidManifests, Note};
 
 use crate::{
-    context::Context,
+    context::{Context, Small},
     field::Field,
     load::Loader,
     tree::Origin,
@@ -79,6 +79,7 @@ pub use crate::build::Build;
 pub use crate::choice::{files_in, is_compose};
 pub use crate::images::Building;
 pub use crate::machine::{Found, Kind, Machine, Memory};
+pub use crate::travel::SINGLE_FILE;
 
 /// The variable with the name of a project.
 const NAME: &str = "COMPOSE_PROJECT_NAME";
@@ -125,6 +126,19 @@ pub struct Sent {
     pub variables: BTreeSet<String>,
     /// The images that the caller must build, in this order.
     pub builds: Vec<Build>,
+    /// The mounts that the caller must store in the library, by the references that stand for them in the intent.
+    pub large_mounts: BTreeMap<String, LargeMount>,
+}
+
+/// A mounted folder or file that is too large to travel inside its pod.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LargeMount {
+    /// Its absolute path, without links.
+    pub path: PathBuf,
+    /// Its path as messages show it.
+    pub shown: String,
+    /// The size of the volume that its files are copied to, if containers can write to it.
+    pub volume_size: Option<u64>,
 }
 
 impl fmt::Debug for Application {
@@ -161,14 +175,25 @@ pub fn convert(
     machine: &dyn Machine,
     mut random: impl FnMut() -> [u8; 32],
 ) -> Result<Application, InvalidManifests> {
-    let mut cx = Context::new(machine, project.folder.as_deref(), &project.allowed);
-    cx.is_from_options = project.is_from_options;
-    match read(project, &cx, &mut random) {
+    let mut cx = context(project, machine, Small::USUAL);
+    let mut converted = read(project, &cx, &mut random);
+    if cx.is_crowded.get() {
+        cx = context(project, machine, Small::CROWDED);
+        converted = read(project, &cx, &mut random);
+    }
+    match converted {
         Some((intent, bundles)) if !cx.report.has_errors() => {
             Ok(Application { intent, bundles, notes: cx.report.notes(), sent: cx.sent.take() })
         }
         Some(_) | None => Err(cx.report.errors()),
     }
+}
+
+fn context<'a>(project: &Project, machine: &'a dyn Machine, small: Small) -> Context<'a> {
+    let mut cx = Context::new(machine, project.folder.as_deref(), &project.allowed);
+    cx.is_from_options = project.is_from_options;
+    cx.small = small;
+    cx
 }
 
 fn read(project: &Project, cx: &Context<'_>, random: &mut dyn FnMut() -> [u8; 32]) -> Option<(Intent, Vec<Vec<u8>>)> {

@@ -6,7 +6,7 @@ use std::{
 };
 
 use intent::MEMORY_VOLUME;
-use rear_proto::library::Reference;
+use rear_proto::{folders::DATA_SET, library::Reference};
 
 use crate::{
     amounts,
@@ -14,7 +14,7 @@ use crate::{
     keys,
     machine::{Kind, plain},
     settings,
-    travel::{self, Content},
+    travel::{self, Content, Travel},
     tree::Item,
     variables::Filled,
 };
@@ -46,6 +46,8 @@ pub(crate) enum Source {
     Folder(PathBuf, Vec<Content>),
     /// A file, with its path on the user's machine if a service may write it.
     File(Option<PathBuf>, Content),
+    /// The same for a large file, which is the only one in the packed folder with this reference.
+    PackedFile(Option<PathBuf>, String),
     Memory(u64),
     Library(String),
 }
@@ -68,6 +70,8 @@ pub(crate) enum Start {
     Missing,
     Image,
     Files(Vec<Content>),
+    /// The files of the packed folder with this reference.
+    Packed(String),
 }
 
 /// An entry of `volumes`, in either form.
@@ -125,6 +129,10 @@ pub(crate) fn read<'a>(
             "bind" => bind(name, &entry, &field, settings::size(&[&field, service, top])),
             "tmpfs" => Some(memory(field.at(&["tmpfs", "size"]).and_then(|size| amounts::bytes(&size)))),
             "image" if Reference::is_one(entry.source) => Some(Source::Library(entry.source.to_owned())),
+            "image" if entry.source.starts_with(DATA_SET) => {
+                let reference = Reference::of_mount(entry.source).map_err(|refusal| refusal.text());
+                field.ok(reference).map(|reference| Source::Library(reference.to_string()))
+            }
             "image" => field.ok(Err(
                 "only Tombolo library items, such as library.internal/heart:3, can be mounted as images: publish the \
                  files to the library",
@@ -244,11 +252,18 @@ fn bind(name: &str, entry: &Entry<'_>, field: &Field<'_>, size: Option<u64>) -> 
     check(&found.path)?;
     let is_data = found.kind == Kind::Folder && !entry.read_only;
     let remedy = if is_data { "; to start without the folder's files, mount a named volume instead" } else { "" };
-    let mut files = field.ok(travel::read(&found, cx).map_err(|why| why + remedy))?;
+    let travel = field.ok(travel::read(&found, cx).map_err(|why| why + remedy))?;
     match found.kind {
-        Kind::File { .. } => files.pop().map(|file| Source::File(Some(found.path), file)),
+        Kind::File { .. } => match travel {
+            Travel::InPod(mut files) => files.pop().map(|file| Source::File(Some(found.path), file)),
+            Travel::Packed(reference) => Some(Source::PackedFile(Some(found.path), reference)),
+        },
         Kind::Folder => {
-            let start = if files.is_empty() { Start::Empty } else { Start::Files(files) };
+            let start = match travel {
+                Travel::InPod(files) if files.is_empty() => Start::Empty,
+                Travel::InPod(files) => Start::Files(files),
+                Travel::Packed(reference) => Start::Packed(reference),
+            };
             Some(Source::Kept { store: Store::Folder(found.path), size, start })
         }
         Kind::Special => {

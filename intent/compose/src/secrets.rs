@@ -1,5 +1,7 @@
 //! Secrets and configs: single files whose content comes from a file, a variable or the compose file.
 
+use rear_proto::pod::MAX_BUNDLE;
+
 use crate::{
     amounts,
     field::Field,
@@ -43,7 +45,12 @@ fn content(declared: &Field<'_>) -> Option<Vec<u8>> {
         let written = field.text()?;
         let found = field.ok(cx.find(&field.path(written)?))?.filter(|found| matches!(found.kind, Kind::File { .. }));
         let found = field.ok(found.ok_or_else(|| format!("the file {written} doesn't exist: create it")))?;
-        return field.ok(travel::read(&found, cx))?.pop().map(|content| content.bytes);
+        // Providers would keep a packed file after the workload has ended.
+        if matches!(found.kind, Kind::File { size, .. } if size > MAX_BUNDLE as u64) {
+            return field
+                .ok(Err(format!("{written} has more than {} MiB: mount it under 'volumes'", MAX_BUNDLE >> 20)));
+        }
+        return field.ok(travel::bytes(&found.path, cx));
     }
     if let Some(field) = declared.get("environment") {
         let name = field.text()?;

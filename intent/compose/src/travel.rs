@@ -2,18 +2,27 @@
 
 use std::path::{Path, PathBuf};
 
-use rear_proto::pod::{MAX_BUNDLE, MAX_FILES};
+use intent::local_folder;
+use rear_proto::pod::MAX_FILES;
 
 use crate::{
+    LargeMount,
     context::Context,
     machine::{Found, Kind},
 };
 
 /// The most entries that the walk through a folder visits. Links can form circles.
 const MAX_ENTRIES: usize = 8 * MAX_FILES;
-/// The remedy for more files than a pod can take along.
-pub(crate) const LIBRARY: &str =
-    "publish the files with 'tombolo library publish NAME:1 FOLDER', and mount the published item with 'type: image'";
+
+/// The name that a mounted file has in its volume.
+pub const SINGLE_FILE: &str = "file";
+
+/// How the files of a mount get to the provider.
+pub(crate) enum Travel {
+    InPod(Vec<Content>),
+    /// As a packed folder with this reference, which the caller stores in the library.
+    Packed(String),
+}
 
 /// A file with its path in a volume.
 #[derive(Clone)]
@@ -26,27 +35,51 @@ pub(crate) struct Content {
 impl Content {
     /// Creates the only file of a volume.
     pub(crate) fn single(bytes: Vec<u8>, mode: u32) -> Self {
-        Self { path: "file".to_owned(), bytes, mode }
+        Self { path: SINGLE_FILE.to_owned(), bytes, mode }
     }
 }
 
 /// Reads a file, or all files of a folder, and records them as sent.
-pub(crate) fn read(root: &Found, cx: &Context<'_>) -> Result<Vec<Content>, String> {
-    let too_much = |what: String| format!("{} has more than {what}: {LIBRARY}", cx.shown(&root.path));
+pub(crate) fn read(root: &Found, cx: &Context<'_>) -> Result<Travel, String> {
+    let Some(files) = list(root, cx)? else { return pack(root, cx).map(Travel::Packed) };
+    let mut contents = Vec::new();
+    for ListedFile { inner, path, mode } in files {
+        let file = Content::single(bytes(&path, cx)?, mode & 0o777);
+        contents.push(if inner.is_empty() { file } else { Content { path: inner, ..file } });
+    }
+    Ok(Travel::InPod(contents))
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ListedFile {
+    /// Its path in the mount.
+    inner: String,
+    /// Its path on this machine.
+    path: PathBuf,
+    mode: u32,
+}
+
+/// Lists the files of a mount; `None` if they aren't small.
+fn list(root: &Found, cx: &Context<'_>) -> Result<Option<Vec<ListedFile>>, String> {
     let mut open = vec![(String::new(), root.clone())];
     let mut files = Vec::new();
     let mut entries = 0;
     let mut total = 0_u64;
+    // A packed folder keeps its links, so a link that leads out of the project only matters if the folder is small.
+    let mut refusal = None;
     while let Some((inner, Found { path, kind })) = open.pop() {
         match kind {
             Kind::File { size, mode } => {
                 total = total.saturating_add(size);
-                files.push((inner, path, mode));
+                files.push(ListedFile { inner, path, mode });
             }
             Kind::Folder => {
                 let names = cx.machine.list(&path).map_err(|why| cx.unreadable(&path, &why))?;
-                if !names.is_empty() {
-                    cx.check_travel(&path)?;
+                if !names.is_empty()
+                    && let Err(why) = cx.check_travel(&path)
+                {
+                    refusal.get_or_insert(why);
+                    continue;
                 }
                 entries += names.len();
                 for name in names.iter().take(MAX_ENTRIES) {
@@ -57,23 +90,27 @@ pub(crate) fn read(root: &Found, cx: &Context<'_>) -> Result<Vec<Content>, Strin
             }
             Kind::Special => {}
         }
-        if files.len() > MAX_FILES || entries > MAX_ENTRIES {
-            return Err(too_much(format!("{MAX_FILES} files")));
-        }
-        if total > MAX_BUNDLE as u64 {
-            return Err(too_much(format!("{} MiB", MAX_BUNDLE >> 20)));
+        if files.len() > cx.small.files || entries > MAX_ENTRIES || total > cx.small.bytes {
+            return Ok(None);
         }
     }
     // The order of a folder differs between file systems, and another order would be a changed application.
     files.sort();
-    let content = |(inner, path, mode): (String, PathBuf, u32)| {
-        let file = Content::single(bytes(&path, cx)?, mode & 0o777);
-        Ok(if inner.is_empty() { file } else { Content { path: inner, ..file } })
-    };
-    files.into_iter().map(content).collect()
+    refusal.map_or(Ok(Some(files)), Err)
 }
 
-fn bytes(file: &Path, cx: &Context<'_>) -> Result<Vec<u8>, String> {
+/// Records a mount for the caller to pack, and returns the reference that stands for it until then.
+fn pack(root: &Found, cx: &Context<'_>) -> Result<String, String> {
+    cx.check_travel(&root.path)?;
+    cx.check_whole_folder(&root.path)?;
+    let reference = local_folder::reference(&root.path).map_err(|refusal| refusal.text())?.to_string();
+    let mount = LargeMount { path: root.path.clone(), shown: cx.shown(&root.path), volume_size: None };
+    cx.sent.borrow_mut().large_mounts.entry(reference.clone()).or_insert(mount);
+    Ok(reference)
+}
+
+/// Reads a file, and records it as sent.
+pub(crate) fn bytes(file: &Path, cx: &Context<'_>) -> Result<Vec<u8>, String> {
     cx.check_travel(file)?;
     let bytes = cx.machine.bytes(file).map_err(|why| cx.unreadable(file, &why))?;
     cx.grow(bytes.len())?;

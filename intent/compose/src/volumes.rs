@@ -15,7 +15,7 @@ use crate::{
     mounts::{Mounted, Source, Start, Store},
     names,
     service::Service,
-    travel::Content,
+    travel::{Content, SINGLE_FILE},
 };
 
 /// Adds the mounts of `volumes_from`, and turns the folders that no service writes into plain files.
@@ -42,7 +42,7 @@ pub(crate) fn resolve(services: &mut [Service<'_>]) {
             ));
         }
         match (written.contains(store), start) {
-            (true, Start::Files(_)) => field.cx.note(
+            (true, Start::Files(_) | Start::Packed(_)) => field.cx.note(
                 &shown,
                 "its files are copied to a volume at the provider; your changes are sent each time you submit, but \
                  changes made by containers aren't copied back",
@@ -53,6 +53,7 @@ pub(crate) fn resolve(services: &mut [Service<'_>]) {
                  provider",
             ),
             (false, Start::Files(files)) => *source = Source::Folder(path.clone(), std::mem::take(files)),
+            (false, Start::Packed(reference)) => *source = Source::Library(std::mem::take(reference)),
             (false, Start::Missing) => field.refuse(format!("{shown} doesn't exist: create it")),
             (false, Start::Empty | Start::Image) => *source = Source::Folder(path.clone(), Vec::new()),
         }
@@ -67,7 +68,7 @@ fn resolve_files(services: &mut [Service<'_>]) {
     let written: BTreeSet<_> = writable.filter_map(identity).collect();
     for mount in services.iter_mut().flat_map(|service| &mut service.mounts) {
         let name = identity(mount).filter(|name| written.contains(name));
-        let Source::File(path, _) = &mut mount.source else { continue };
+        let (Source::File(path, _) | Source::PackedFile(path, _)) = &mut mount.source else { continue };
         match name {
             Some(name) => mount
                 .field
@@ -84,10 +85,11 @@ fn identity(Mounted { field, source, .. }: &Mounted<'_>) -> Option<String> {
         Source::Kept { store: Store::Named(name, None), .. } => name.clone(),
         Source::Kept { store: Store::Named(name, Some(folder)), .. } => format!("{name}/{folder}"),
         Source::Kept { store: Store::Unnamed(service, path), .. } => format!("{service}:{path}"),
-        Source::Kept { store: Store::Folder(path), .. } | Source::Folder(path, _) | Source::File(Some(path), _) => {
-            shown(field, path)
-        }
-        Source::File(None, _) | Source::Memory(_) | Source::Library(_) => return None,
+        Source::Kept { store: Store::Folder(path), .. }
+        | Source::Folder(path, _)
+        | Source::File(Some(path), _)
+        | Source::PackedFile(Some(path), _) => shown(field, path),
+        Source::File(None, _) | Source::PackedFile(None, _) | Source::Memory(_) | Source::Library(_) => return None,
     })
 }
 
@@ -97,7 +99,7 @@ fn shown(field: &Field<'_>, path: &Path) -> String {
 
 /// Adds the paths of inner mounts to read-only folders: an engine cannot create them there, and empty folders don't travel.
 fn add_mount_points(mounts: &mut [Mounted<'_>]) {
-    let is_file = |mount: &Mounted<'_>| matches!(mount.source, Source::File(..));
+    let is_file = |mount: &Mounted<'_>| matches!(mount.source, Source::File(..) | Source::PackedFile(..));
     let points: Vec<_> = mounts.iter().take(MAX_VOLUMES).map(|mount| (mount.target.clone(), is_file(mount))).collect();
     for Mounted { target, source, .. } in mounts {
         let Source::Folder(_, files) = source else { continue };
@@ -142,7 +144,7 @@ fn inherited<'a>(service: &Service<'a>, services: &[Service<'a>]) -> Vec<Mounted
 pub(crate) const fn store<'a>(mount: &'a Mounted<'_>) -> Option<&'a Store> {
     match &mount.source {
         Source::Kept { store, .. } => Some(store),
-        Source::Folder(..) | Source::File(..) | Source::Memory(_) | Source::Library(_) => None,
+        Source::Folder(..) | Source::File(..) | Source::PackedFile(..) | Source::Memory(_) | Source::Library(_) => None,
     }
 }
 
@@ -168,8 +170,8 @@ impl Volumes {
             files.iter().map(file).collect()
         };
         let mut mount = Mount { path: target.clone(), read_only: *read_only, ..Mount::default() };
-        if let Source::File(_, file) = source {
-            mount.sub_path = Some(file.path.clone());
+        if let Source::File(..) | Source::PackedFile(..) = source {
+            mount.sub_path = Some(SINGLE_FILE.to_owned());
         }
         let identity = identity(mounted);
         // Each mount of a read-only folder has its own places for inner mounts.
@@ -177,7 +179,7 @@ impl Volumes {
         if let Some((known, _)) = self.identities.iter().find(|(_, identity)| Some(*identity) == shared) {
             return Mount { volume: known.clone(), ..mount };
         }
-        if self.volumes.len() == MAX_VOLUMES {
+        if self.volumes.len() >= MAX_VOLUMES {
             let text = format!(
                 "a workload can have at most {MAX_VOLUMES} volumes and mounted files: mount whole folders instead"
             );
@@ -197,6 +199,12 @@ impl Volumes {
                     Start::Empty | Start::Missing => None,
                     Start::Image => Some(SeedSource::Image),
                     Start::Files(first) => Some(SeedSource::Files(files(first))),
+                    Start::Packed(reference) => {
+                        if let Some(large) = field.cx.sent.borrow_mut().large_mounts.get_mut(reference) {
+                            large.volume_size = Some(size.unwrap_or(COMPOSE_VOLUME));
+                        }
+                        Some(SeedSource::Files(vec![self.copy_of(reference, &mount.volume)]))
+                    }
                 };
                 self.seeds.extend(from.map(|from| Seed { volume: mount.volume.clone(), from }));
                 if size.is_none() {
@@ -213,14 +221,25 @@ impl Volumes {
                 VolumeSource::Files { files: files(all) }
             }
             Source::File(_, file) => VolumeSource::Files { files: files(std::slice::from_ref(file)) },
+            Source::PackedFile(Some(_), reference) => {
+                VolumeSource::Files { files: vec![self.copy_of(reference, &mount.volume)] }
+            }
             Source::Memory(size) => VolumeSource::Empty { memory: true, size: *size },
-            Source::Library(reference) => {
+            Source::Library(reference) | Source::PackedFile(None, reference) => {
                 mount.read_only = true;
                 VolumeSource::Library { reference: reference.clone() }
             }
         };
         self.volumes.push(Volume { name: mount.volume.clone(), source });
         mount
+    }
+
+    /// Adds a volume for a packed folder that no container mounts, and returns the file with which another volume asks for a copy.
+    fn copy_of(&mut self, reference: &str, volume: &str) -> File {
+        let name =
+            names::unused("original", |name| name == volume || self.volumes.iter().any(|other| other.name == name));
+        self.volumes.push(Volume { name, source: VolumeSource::Library { reference: reference.to_owned() } });
+        File::for_folder(SINGLE_FILE.to_owned(), reference.to_owned())
     }
 
     /// Adds the volumes to their pod, and returns their identities.
@@ -243,6 +262,6 @@ fn files<'a>(mount: &'a Mounted<'_>) -> &'a [Content] {
     match &mount.source {
         Source::Kept { start: Start::Files(files), .. } | Source::Folder(_, files) => files,
         Source::File(_, file) => std::slice::from_ref(file),
-        Source::Kept { .. } | Source::Memory(_) | Source::Library(_) => &[],
+        Source::Kept { .. } | Source::PackedFile(..) | Source::Memory(_) | Source::Library(_) => &[],
     }
 }

@@ -16,7 +16,6 @@ use crate::{
     names,
     order::{self, Role},
     service::Service,
-    travel::LIBRARY,
     volumes::{self, Volumes},
     words,
 };
@@ -165,9 +164,13 @@ fn add_ports(service: &Service<'_>, component: &mut Component) {
 /// Refuses a pod whose files are too large, or whose paths are too long together.
 pub(crate) fn check_size(group: &Group<'_>, pod: &Pod, bundle: usize) {
     let field = &group.first.field;
-    if bundle > MAX_BUNDLE {
-        field.refuse(format!("its files exceed {} MiB in total: {LIBRARY}", MAX_BUNDLE >> 20));
+    let problem = if bundle > MAX_BUNDLE {
+        format!("its secrets, configs and small mounts exceed {} MiB in total", MAX_BUNDLE >> 20)
     } else if pod.to_json().len() > MAX_POD {
-        field.refuse(format!("its settings and file names exceed {} KiB: {LIBRARY}", MAX_POD >> 10));
-    }
+        format!("its settings and file names exceed {} KiB", MAX_POD >> 10)
+    } else {
+        return;
+    };
+    field.cx.is_crowded.set(true);
+    field.refuse(format!("{problem}: put the files into one folder, and mount that"));
 }

@@ -142,15 +142,34 @@ fn the_machine_itself_cannot_be_mounted() {
 }
 
 #[test]
-fn large_folders_belong_into_the_library() {
-    let project = || web("volumes: ['./www:/www:ro']");
-    (0..1025)
-        .fold(project(), |sample, at| sample.file(&format!("www/{at}"), ""))
-        .is_refused(&["1024 files", "library publish"]);
-    (0..999)
-        .fold(project(), |sample, at| sample.file(&format!("www/{at:040}"), ""))
-        .is_refused(&["64 KiB", "library publish"]);
-    project().file("www/a", &"x".repeat(9 << 20)).is_refused(&["8 MiB", "library publish"]);
+fn large_mounts_are_packed_and_small_ones_stay_in_the_pod() {
+    let project = || web("volumes: ['./www:/www:ro', './tls:/tls:ro']").file("tls/key", "secret");
+    let many_files = (0..1025).fold(project(), |sample, at| sample.file(&format!("www/{at}"), ""));
+    let long_names = (0..999).fold(project(), |sample, at| sample.file(&format!("www/{at:040}"), ""));
+    let many_bytes = project().file("www/a", &"x".repeat(9 << 20));
+    for sample in [many_files, long_names, many_bytes] {
+        let app = sample.runs();
+        let VolumeSource::Library { reference } = app.mounted("web", "/www") else { panic!("www isn't packed") };
+        assert!(reference.starts_with("library.internal/tombolo.folder/www-"), "{reference}");
+        assert!(matches!(app.mounted("web", "/tls"), VolumeSource::Files { .. }));
+    }
+}
+
+#[test]
+fn a_large_writable_mount_gets_a_copy() {
+    let large = "x".repeat(9 << 20);
+    let app = web("volumes: ['./src:/src', './app.db:/app.db']").file("src/a", &large).file("app.db", &large).runs();
+    assert!(matches!(app.mounted("web", "/src"), VolumeSource::Kept { .. }));
+    let pod = app.pod("web");
+    let originals: Vec<_> = pod.containers[0].mounts.iter().map(|mount| pod.original_of(&mount.volume)).collect();
+    assert_eq!(originals, [Some("original"), Some("original-2")]);
+}
+
+#[test]
+fn items_of_the_library_and_data_sets_can_be_mounted() {
+    let app = web("volumes: [{ type: image, source: 'data:imagenet', target: /data }]").runs();
+    let reference = "library.internal/tombolo.data/imagenet:latest".to_owned();
+    assert_eq!(*app.mounted("web", "/data"), VolumeSource::Library { reference });
     let app = web("volumes: [{ type: image, source: 'library.internal/www:1', target: /www }]").runs();
     assert!(matches!(app.mounted("web", "/www"), VolumeSource::Library { .. }));
 }

@@ -1,19 +1,19 @@
 //! `tombolo library …`: models, images and other files that domains publish, share and copy.
 
+mod fetch;
+mod folders;
 pub(super) mod local_images;
 pub(super) mod logins;
 mod publish;
 
 use std::{
     io::{self, IsTerminal as _},
-    path::{Path, PathBuf},
+    path::PathBuf,
 };
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use daemon::api::schema::{
-    Done, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, RevisionBody, ShareItemBody, SubscriptionChanged,
-};
+use daemon::api::schema::{Done, FollowLibraryBody, LibraryLogin, RevisionBody, ShareItemBody, SubscriptionChanged};
 use kernel::{Quantity, Span};
 use orchestrator::local_images::{Source, library_name};
 use rear_proto::library::{ItemName, REGISTRY, RevisionName};
@@ -21,7 +21,6 @@ use rear_proto::library::{ItemName, REGISTRY, RevisionName};
 use super::{
     Global, TableArgs,
     arguments::amounts,
-    cells::size,
     client::{
         Client,
         api_path::ApiPath,
@@ -84,7 +83,7 @@ pub(crate) enum LibraryCommand {
         #[arg(long, value_name = "TEXT")]
         reason: String,
     },
-    /// Remove a revision; its disk space is freed an hour later
+    /// Remove a revision, and the copies that providers keep of it
     Remove {
         /// The item's name and revision, such as heart:3
         revision: RevisionArg,
@@ -118,6 +117,10 @@ pub(crate) enum LibraryCommand {
         #[arg(long, value_name = "FOLDER")]
         to: Option<PathBuf>,
     },
+    /// List the mounted folders that are kept for later workloads: your own, and those of your borrowers
+    Folders(TableArgs),
+    /// Delete kept folders from this machine, and your own from their providers too
+    Forget(folders::ForgetArgs),
 }
 
 #[derive(Debug, Args)]
@@ -262,7 +265,9 @@ pub(crate) async fn library(global: &Global, command: LibraryCommand) -> anyhow:
             print_response(global, &response, |SubscriptionChanged { id }| format!("ended subscription {id}"))
         }
         LibraryCommand::Login { hub } => login(global, &client, hub).await,
-        LibraryCommand::Fetch { revision, to } => fetch(global, &client, &revision, to.as_deref()).await,
+        LibraryCommand::Fetch { revision, to } => fetch::fetch(global, &client, &revision, to.as_deref()).await,
+        LibraryCommand::Folders(table) => tables::show(global, &tables::KEPT_FOLDERS, &table).await,
+        LibraryCommand::Forget(args) => folders::forget(global, &client, args).await,
     }
 }
 
@@ -306,29 +311,4 @@ async fn import(global: &Global, client: &Client, image: &str, revision: Option<
 
 fn release_body(revision: &RevisionArg, AboutArgs { licence, description }: AboutArgs) -> RevisionBody {
     RevisionBody { licence, description, ..revision.body() }
-}
-
-async fn fetch(global: &Global, client: &Client, revision: &RevisionArg, to: Option<&Path>) -> anyhow::Result<()> {
-    loop {
-        let Fetched { bytes, present_bytes } = read(&client.post("/v1/library/fetch", &revision.body()).await?)?;
-        if present_bytes >= bytes {
-            break;
-        }
-        eprintln!("copying {revision}: {} of {}", size(present_bytes), size(bytes));
-    }
-    let done = serde_json::to_value(Done { done: true, reason: None, note: None })?;
-    let Some(to) = to else {
-        return print_confirmation(global, &done, &format!("copied {revision} to this machine"));
-    };
-    let files: Vec<LibraryFile> = read(&client.post("/v1/library/files", &revision.body()).await?)?;
-    for LibraryFile { name, digest } in &files {
-        // The daemon has checked the names: they have neither `..` nor empty parts.
-        let path = to.join(name);
-        if let Some(folder) = path.parent() {
-            std::fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
-        }
-        client.download(ApiPath::from("/v1/library/blobs").push_name("DIGEST", &digest.to_string())?, &path).await?;
-    }
-    let what = format!("wrote {} files of {revision} to {}", files.len(), to.display());
-    print_confirmation(global, &done, &what)
 }

@@ -51,6 +51,30 @@ pub(crate) fn transfer(name: &str, bytes: u64) -> ProgressBar {
     ProgressBar::new(bytes).with_style(style).with_message(super::escape_controls(name))
 }
 
+/// The bar of a transfer that somebody else makes, and whose progress arrives in reports.
+#[derive(Default)]
+pub(crate) struct ReportedTransfer(Option<ProgressBar>);
+
+impl ReportedTransfer {
+    /// Shows the bytes that are done, and their total. The first report only sets the start, since a bar would take the bytes
+    /// before it for a very high speed.
+    pub(crate) fn show(&mut self, name: &str, done: u64, total: u64) {
+        let bar = self.0.get_or_insert_with(|| {
+            let bar = transfer(name, total).with_position(done);
+            bar.reset_eta();
+            bar
+        });
+        bar.set_length(total);
+        bar.set_position(done);
+    }
+
+    pub(crate) fn clear(&mut self) {
+        if let Some(bar) = self.0.take() {
+            bar.finish_and_clear();
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,6 +10,7 @@ impl IntentState {
         match report {
             ExecutorReport::Copying { attempt, bytes } => self.copying(cx, attempt, bytes),
             ExecutorReport::Copied { attempt, result } => self.copied(cx, attempt, result),
+            ExecutorReport::SendingFiles(request) => self.set.restart_start_checks(request),
             ExecutorReport::OpenData { access, place, writes } => {
                 self.placer.visits.open(cx, &self.set, access, place, writes)?
             }

@@ -297,6 +297,18 @@ impl Manager {
         Some((key, logins(&state.set, index, on)))
     }
 
+    /// Returns the intent that has made a request.
+    pub fn intent_of(&self, request: RequestId) -> Option<IntentId> {
+        let (state, _) = self.owner_of(request)?;
+        Some(state.set.id())
+    }
+
+    /// Returns the references of one intent's workloads to the library.
+    pub fn library_references_of(&self, id: &IntentId) -> Vec<Reference> {
+        let Some(state) = self.intents.get(id) else { return Vec::new() };
+        state.versions().flat_map(Intent::library_references).collect()
+    }
+
     /// Returns the intents that run within the capacity that another intent has bought.
     pub fn inside(&self, capacity: IntentId) -> impl Iterator<Item = IntentId> {
         self.intents.iter().filter(move |(_, state)| state.intent().within == Some(capacity)).map(|(id, _)| *id)

@@ -644,7 +644,7 @@ impl StoredRules {
 impl StoredImageNeeds {
     fn add_to(all: Vec<Self>, intent: &mut Intent) {
         for (workload, Self { architectures, logins, shares_logins }) in intent.all_workloads_mut().zip(all) {
-            workload.image_needs = ImageNeeds { architectures, logins, shares_logins };
+            workload.image_needs = ImageNeeds { architectures, logins, shares_logins, ..ImageNeeds::default() };
         }
     }
 }

@@ -149,7 +149,8 @@ fn records_of_versions_10_to_15_are_read_whole() {
     assert_eq!(IntentState::restore(IntentId([9; 16]), &bytes(VERSION_14)).unwrap().intent(), &intent);
     let architectures = vec!["arm64".to_owned()];
     let logins = Some(kernel::Digest([5; 32]));
-    intent.workloads[1].workload.image_needs = crate::intent::ImageNeeds { architectures, logins, shares_logins: true };
+    intent.workloads[1].workload.image_needs =
+        crate::intent::ImageNeeds { architectures, logins, shares_logins: true, ..Default::default() };
     assert_eq!(state.set.custody.kept_data()[0].workload, "old-2");
     assert_eq!(state.intent(), &intent);
 }

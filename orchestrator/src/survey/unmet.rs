@@ -3,7 +3,8 @@
 use std::fmt;
 
 use rear_proto::{
-    Flavour, Selector,
+    Flavour, Kind, Selector,
+    folders::DATA_SET,
     selector::{Bounds, Field, Filter, WordTest},
 };
 
@@ -40,6 +41,10 @@ impl Unmet {
         let architecture = offer.kind.architecture().unwrap_or("unknown");
         let (problem, key) = match filter {
             Filter::Amount(..) => return None,
+            _ if let Some(name) = runtime(filter).and_then(|word| word.strip_prefix(DATA_SET)) => {
+                let problem = format!("doesn't offer the data set '{name}'");
+                return Some(Self::ability(problem, data_set_remedy(name, offer)));
+            }
             _ if let Some(word) = runtime(filter) => {
                 return Some(Self::ability(format!("can't {}", describe(word)), remedy(word, offer).to_owned()));
             }
@@ -111,6 +116,9 @@ fn runtime(filter: &Filter) -> Option<&str> {
 
 /// Returns what a word among the runtimes of an offer lets its provider do.
 fn describe(word: &str) -> String {
+    if let Some(name) = word.strip_prefix(DATA_SET) {
+        return format!("mount the data set '{name}'");
+    }
     let known = match Ability::from_word(word) {
         Some(Ability::Containers) => "run containers",
         Some(Ability::Components) => "run WebAssembly",
@@ -123,9 +131,24 @@ fn describe(word: &str) -> String {
         Some(Ability::Udp) => "forward UDP ports",
         Some(Ability::LibraryImages) => "pull images from your library",
         Some(Ability::LibraryFiles) => "fetch files from your library",
+        Some(Ability::PackedFolders) => "mount packed folders",
         Some(Ability::ClusterPorts) | None => return format!("provide '{word}'"),
     };
     known.to_owned()
+}
+
+fn data_set_remedy(name: &str, offer: &Flavour) -> String {
+    let mut offered = Vec::new();
+    if let Kind::K8Slice(slice) = &offer.kind {
+        offered.extend(slice.runtimes.iter().filter_map(|word| word.strip_prefix(DATA_SET)));
+    }
+    if !offered.is_empty() {
+        format!("it offers {}", offered.join(", "))
+    } else if offer.properties.is_from_cluster() {
+        "it is a Kubernetes cluster: use a provider with Docker or Podman".to_owned()
+    } else {
+        format!("ask its operator to run `tombolo lend --data {name}=FOLDER`")
+    }
 }
 
 fn remedy(word: &str, offer: &Flavour) -> &'static str {
@@ -138,7 +161,16 @@ fn remedy(word: &str, offer: &Flavour) -> &'static str {
         (Some(Ability::LibraryImages), true) => {
             "push the image to a registry, or ask the cluster's operator to set `runtime.kube-image-port`"
         }
-        (Some(Ability::LibraryFiles | Ability::Workers | Ability::TableWorkers | Ability::Compose), true) => {
+        (
+            Some(
+                Ability::LibraryFiles
+                | Ability::PackedFolders
+                | Ability::Workers
+                | Ability::TableWorkers
+                | Ability::Compose,
+            ),
+            true,
+        ) => {
             "ask the cluster's operator to upgrade Tombolo and, if the daemon runs outside the cluster, to set \
              `runtime.kube-image`"
         }

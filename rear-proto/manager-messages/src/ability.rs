@@ -1,7 +1,7 @@
 //! What a provider can do. Offers and selectors carry each ability as a word among the runtimes.
 
 use rear_proto::{
-    library,
+    folders, library,
     pod::COMPOSE,
     selector::{Field, Filter, WordTest},
     tasks::{WORKERS, WORKERS_2},
@@ -17,6 +17,8 @@ pub enum Ability {
     LibraryImages,
     /// It fetches files from its customer's library.
     LibraryFiles,
+    /// It also unpacks folders from there.
+    PackedFolders,
     /// Its containers reach all TCP ports of each other.
     AllPorts,
     /// It is a cluster, whose containers reach all ports of each other only if they all run there.
@@ -37,11 +39,12 @@ pub enum Ability {
 }
 
 impl Ability {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 13] = [
         Self::Containers,
         Self::Components,
         Self::LibraryImages,
         Self::LibraryFiles,
+        Self::PackedFolders,
         Self::AllPorts,
         Self::ClusterPorts,
         Self::Udp,
@@ -53,9 +56,10 @@ impl Ability {
     ];
 
     /// What a machine with Docker or Podman can do besides running containers.
-    pub const OF_ENGINES: [Self; 7] = [
+    pub const OF_ENGINES: [Self; 8] = [
         Self::LibraryImages,
         Self::LibraryFiles,
+        Self::PackedFolders,
         Self::AllPorts,
         Self::Udp,
         Self::Workers,
@@ -69,6 +73,7 @@ impl Ability {
             Self::Components => "wasm",
             Self::LibraryImages => library::IMAGES,
             Self::LibraryFiles => library::FILES,
+            Self::PackedFolders => folders::PACKED,
             Self::AllPorts => "all-ports",
             Self::ClusterPorts => "all-ports-in-cluster",
             Self::Udp => "udp",
@@ -78,6 +83,11 @@ impl Ability {
             Self::NoVolumes => "no-volumes",
             Self::NoRoot => "no-root",
         }
+    }
+
+    /// Returns whether WebAssembly components benefit from it too.
+    pub const fn concerns_components(self) -> bool {
+        matches!(self, Self::Components | Self::LibraryFiles | Self::PackedFolders)
     }
 
     pub fn from_word(word: &str) -> Option<Self> {

@@ -33,6 +33,13 @@ pub struct SearchOptions {
     pub reservation: Option<Reservation>,
 }
 
+/// What makes a search choose one offer among otherwise similar ones.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Preferences {
+    /// The offers whose providers probably have the workload's folders already, best first.
+    pub near_files: Vec<FlavourId>,
+}
+
 /// A machine whose free capacity a search must not take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reservation {

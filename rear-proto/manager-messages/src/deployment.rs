@@ -154,7 +154,14 @@ impl Deployment {
     /// Returns the references of its images and files to its owner's library.
     pub fn library_references(&self) -> Vec<Reference> {
         let Some(pod) = self.pod() else { return self.original.library_references() };
-        pod.clone().references_mut().filter_map(|reference| reference.parse().ok()).collect()
+        let mut references: Vec<&str> = pod.all_containers().map(|container| container.image.as_str()).collect();
+        for volume in &pod.volumes {
+            if let VolumeSource::Library { reference } = &volume.source {
+                references.push(reference);
+            }
+        }
+        references.retain(|reference| Reference::is_one(reference));
+        references.into_iter().filter_map(|reference| reference.parse().ok()).collect()
     }
 
     /// Returns the deployment without the field `stdin` of containers, which early providers refuse.

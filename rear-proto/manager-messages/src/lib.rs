@@ -37,7 +37,7 @@ mod users;
 mod vfabric;
 
 pub use ability::Ability;
-pub use buying::{BoughtContract, FoundContract, OrderPlan, Outlook, Reservation, SearchOptions, Site};
+pub use buying::{BoughtContract, FoundContract, OrderPlan, Outlook, Preferences, Reservation, SearchOptions, Site};
 pub use cluster::{CLUSTER_PROPERTY, ClusterId, Together};
 pub use contract::ToContract;
 pub use data::{DataLabel, DataPlace, DataTerms, DiskUse, Keep, LeftData, RemoteData};

@@ -12,7 +12,7 @@ use rear_proto::{
 };
 
 use crate::{
-    buying::{BoughtContract, SearchOptions},
+    buying::{BoughtContract, Preferences, SearchOptions},
     data::{DataTerms, DiskUse, LeftData, RemoteData},
     offers::PeerOutcome,
     partners::{Customer, Share},
@@ -54,6 +54,8 @@ pub enum ToRear {
         data: Option<RemoteData>,
         /// How to treat lent machines.
         options: SearchOptions,
+        /// What to prefer among similar offers.
+        preferences: Box<Preferences>,
         /// The highest acceptable price.
         ceiling: Option<Rate>,
         /// Identifies the request across restarts: H(intent, workload, replica).

@@ -15,7 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::{AllocationId, ContractId, DomainKey, FlavourId, Key, NodeId, Quantity, Resource, Resources, Span, Time};
-use manager_messages::{ClusterId, DataPlace, OfferQuery, RemoteData, SearchOptions};
+use manager_messages::{ClusterId, DataPlace, OfferQuery, Preferences, RemoteData, SearchOptions};
 use rear_proto::{
     Code, Flavour, Mode, Refusal, Selector, Trace, price::Rate, selector::Filter, story::Action, stub::Stub,
 };
@@ -116,6 +116,7 @@ pub(crate) struct Search {
     pub(crate) storage: Quantity,
     pub(crate) ceiling: Option<Rate>,
     pub(crate) options: SearchOptions,
+    pub(crate) preferences: Preferences,
     pub(crate) standby: StandbyRound,
     /// Set if the search only tests whether the contract that has `data` could be replaced by a larger one.
     pub(crate) probe: Option<Probe>,
@@ -247,6 +248,7 @@ impl Search {
             storage,
             ceiling,
             options: SearchOptions::default(),
+            preferences: Preferences::default(),
             standby: StandbyRound::default(),
             probe: None,
             stub: None,

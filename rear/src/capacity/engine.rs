@@ -3,8 +3,8 @@
 //! Contracts and kept data are unaffected.
 
 use kernel::{FlavourId, Quantity, Resources};
-use manager_messages::EngineState;
-use rear_proto::{Code, Flavour, Kind, Refusal, lending::LendingTerms, library};
+use manager_messages::{Ability, EngineState};
+use rear_proto::{Code, Flavour, Kind, Refusal, folders::DATA_SET, lending::LendingTerms};
 
 use super::allocations::Allocations;
 use crate::{config::Config, offer::Offer};
@@ -72,7 +72,9 @@ impl Engine {
             && runs_components(offer)
             && let Kind::K8Slice(slice) = &mut flavour.kind
         {
-            slice.runtimes.retain(|word| word == COMPONENTS || word == library::FILES);
+            slice.runtimes.retain(|word| {
+                word.starts_with(DATA_SET) || Ability::from_word(word).is_some_and(Ability::concerns_components)
+            });
             flavour.available.gpu = Quantity::ZERO;
             return Some(flavour);
         }

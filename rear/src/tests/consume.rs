@@ -221,6 +221,7 @@ fn ceiling_tolerates_a_small_increase_up_to_the_maximum_price() {
             trace,
             data: None,
             options: Default::default(),
+            preferences: Box::default(),
         }));
         n.handle(found(vec![candidate(2)]))
     };

@@ -116,6 +116,7 @@ impl World {
                     trace,
                     data: None,
                     options: Default::default(),
+                    preferences: Box::default(),
                 })
             }
             Act::Purchase(id) => Input::Manager(ToRear::Purchase { request: request(id) }),

@@ -135,3 +135,19 @@ fn reasons_are_readable() {
     let ranked = n.manager.rank(&"cpu>=250m, memory>=512Mi".parse().unwrap(), vec![candidate(2)]);
     assert_eq!(ranked[0].why.to_string(), "waste 0.25, price 1.00, latency 0.50, doubt 0.50");
 }
+
+#[test]
+fn the_provider_that_has_the_files_wins_unless_it_is_clearly_worse() {
+    let n = Node::new(Config::default());
+    let winner = |near: Candidate| {
+        let id = near.flavour.id;
+        let mut ranked =
+            n.manager.rank(&"cpu>=1, memory>=1Gi".parse().unwrap(), vec![candidate(2), candidate(3), near]);
+        crate::rank::prefer(&mut ranked, |offer| (offer.id == id).then_some(0));
+        ranked[0].candidate.flavour.id == id
+    };
+    assert!((4..9).all(|number| winner(candidate(number))));
+    assert!(winner(with(4, |flavour| flavour.properties.latency_ms = Some(80))));
+    assert!(!winner(with(4, |flavour| flavour.price.amount.0 += flavour.price.amount.0 / 100)));
+    assert!(!winner(with(4, |flavour| flavour.policies.partitionable = None)));
+}

@@ -94,6 +94,7 @@ fn a_stub_explains_a_failure_and_takes_only_an_empty_order() {
             origin: ORIGIN,
             trace: Trace::None,
             options: Default::default(),
+            preferences: Box::default(),
         };
         send(&mut n, acquire);
         send(&mut n, ToRear::Found { request: request(2), candidates: Vec::new() });

@@ -54,6 +54,8 @@ const DOCKER_NAME_SERVER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
 const SHARED_PREFIX: u8 = 8;
 /// The folder with all volumes in the program's container.
 pub(super) const VOLUMES: &str = "/volumes";
+/// The folder with the library's folders from which volumes are filled, each under the number of its volume.
+pub(super) const ORIGINALS: &str = "/originals";
 /// Longest time for a connection: only a program that accepts none needs longer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pause after a caller could not be accepted.

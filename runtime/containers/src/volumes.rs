@@ -16,7 +16,7 @@ mod seeds;
 pub(crate) mod single_files;
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bollard::errors::Error;
 use bollard::models::{SystemInfo, VolumeCreateRequest};
@@ -26,7 +26,8 @@ use kernel::Quantity;
 use pod_files::keys::{file_key, image_key};
 use pod_files::merge::Files;
 use pod_files::user;
-use rear_proto::pod::{Container, File, Pod, SeedSource, Volume, VolumeSource};
+use rear_proto::library::Reference;
+use rear_proto::pod::{Container, File, Mount, Pod, SeedSource, Volume, VolumeSource};
 use rustix::param::page_size;
 use volume_sync::VolumeId;
 
@@ -67,6 +68,8 @@ pub(super) struct PlannedSeed {
     /// The id of the image that knows this user.
     pub(super) image: String,
     pub(super) files: Files,
+    /// A folder of the library whose contents are submitted instead of `files`.
+    pub(super) original: Option<PathBuf>,
 }
 
 /// Where a volume stores its data.
@@ -98,8 +101,10 @@ pub(super) struct PlannedMount {
 pub(super) enum Source {
     /// The volume with this number.
     Volume(usize),
-    /// A folder or a file of this machine, which containers can only read.
+    /// A folder or a file of the library, which containers can only read.
     Here(PathBuf),
+    /// The same in one of the operator's own folders, which the engine must leave as it is.
+    DataSet(PathBuf),
 }
 
 impl PlannedVolume {
@@ -152,20 +157,15 @@ impl Volumes {
             let Some(volume) = spec.pod.volumes.iter().find(|volume| volume.name == mount.volume) else {
                 return Err(format!("there is no volume '{}'", mount.volume));
             };
-            if let Some(folder) = folders.get(&volume.name) {
-                mounts.push(PlannedMount {
-                    source: Source::Here(
-                        mount.sub_path.as_ref().map_or_else(|| folder.clone(), |path| folder.join(path)),
-                    ),
-                    path: mount.path.clone(),
-                    read_only: true,
-                    file: None,
-                    copies_image: false,
-                });
-                continue;
-            }
             let files = matches!(volume.source, VolumeSource::Files { .. });
             let is_written_file = written_files.contains(&*volume.name);
+            let original = spec.pod.original_of(&volume.name).and_then(|name| folders.get(name));
+            // Submitted files that containers can't write need no copy.
+            let uncopied = original.filter(|_| files && !is_written_file);
+            if let Some(folder) = folders.get(&volume.name).or(uncopied) {
+                mounts.push(library_mount(volume, mount, folder)?);
+                continue;
+            }
             // The engine would follow links that containers put into a volume. So a folder of a volume gets a volume of
             // its own, and only volumes to which containers can't add files have mounts of a single one.
             let key = match &mount.sub_path {
@@ -175,7 +175,7 @@ impl Volumes {
             };
             let number = match self.0.iter().position(|known| known.key == key) {
                 Some(number) => number,
-                None => self.add(key, spec, volume, (container, image))?,
+                None => self.add(key, spec, volume, (container, image), original)?,
             };
             mounts.push(PlannedMount {
                 source: Source::Volume(number),
@@ -231,17 +231,19 @@ impl Volumes {
         Ok(())
     }
 
-    /// Adds a volume for the first container that mounts it.
+    /// Adds a volume for the first container that mounts it. `original` is the folder from which it gets its files, if any.
     fn add(
         &mut self,
         key: String,
         spec: &PodSpec,
         volume: &Volume,
         (container, image): (&Container, &Image),
+        original: Option<&PathBuf>,
     ) -> Result<usize, String> {
         let seed = |files| {
             let user = user(container).unwrap_or_else(|| image.user.clone());
-            self.read(spec, files).map(|files| Some(PlannedSeed { user, image: image.id.clone(), files }))
+            let files = if original.is_some() { Vec::new() } else { self.read(spec, files)? };
+            Ok::<_, String>(Some(PlannedSeed { user, image: image.id.clone(), files, original: original.cloned() }))
         };
         let (place, files) = match &volume.source {
             VolumeSource::Files { .. } if key == file_key(&volume.name) => (Storage::Disk, Vec::new()),
@@ -283,6 +285,36 @@ impl Volumes {
         }
         Ok(read)
     }
+}
+
+/// Plans the mount of a folder that the library has provided, or of something in it.
+fn library_mount(volume: &Volume, mount: &Mount, folder: &Path) -> Result<PlannedMount, String> {
+    let path = match &mount.sub_path {
+        Some(inner) => resolve_inside(folder, inner).ok_or_else(|| {
+            format!(
+                "'{}' is missing in volume '{}', or is a link that leads out of it",
+                inner.escape_debug(),
+                volume.name
+            )
+        })?,
+        None => folder.to_owned(),
+    };
+    let is_data_set = match &volume.source {
+        VolumeSource::Library { reference } => {
+            reference.parse::<Reference>().is_ok_and(|parsed| parsed.data_set().is_some())
+        }
+        VolumeSource::Empty { .. } | VolumeSource::Files { .. } | VolumeSource::Kept { .. } => false,
+    };
+    let source = if is_data_set { Source::DataSet(path) } else { Source::Here(path) };
+    Ok(PlannedMount { source, path: mount.path.clone(), read_only: true, file: None, copies_image: false })
+}
+
+/// Returns a path in a folder, unless links lead out of that. The engine follows the links in the source of a mount on this
+/// machine, while those below it are followed inside the container.
+fn resolve_inside(folder: &Path, inner: &str) -> Option<PathBuf> {
+    let real_folder = folder.canonicalize().ok()?;
+    let real = folder.join(inner).canonicalize().ok()?;
+    Some(folder.join(real.strip_prefix(real_folder).ok()?))
 }
 
 /// Returns the number of a volume's folders that containers mount, of which each becomes a volume of the engine.
@@ -351,6 +383,20 @@ mod tests {
     use pod_files::keys::written_files;
 
     use super::*;
+
+    #[test]
+    fn a_mount_of_part_of_a_folder_only_follows_links_that_stay_inside() {
+        let folder = tempfile::tempdir().unwrap();
+        let folder = folder.path();
+        std::fs::create_dir(folder.join("train")).unwrap();
+        for (link, target) in [("latest", "train"), ("up", ".."), ("root", "/")] {
+            std::os::unix::fs::symlink(target, folder.join(link)).unwrap();
+        }
+        assert_eq!(resolve_inside(folder, "latest"), Some(folder.join("train")));
+        for outside in ["up", "root", "root/etc", "missing"] {
+            assert_eq!(resolve_inside(folder, outside), None, "{outside}");
+        }
+    }
 
     /// A container could put a link there, which the engine would later follow on this machine.
     #[test]

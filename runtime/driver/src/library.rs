@@ -109,6 +109,11 @@ pub trait Library: Send + Sync {
     /// If the customer doesn't have them, or the copy fails.
     async fn folder(&self, id: &str, reference: &str) -> Result<PathBuf, Refusal>;
 
+    /// Returns the disk space that a folder from [`Self::folder`] takes for its customer; `None` if the caller has to measure it.
+    async fn folder_size(&self, _reference: &str) -> Option<u64> {
+        None
+    }
+
     /// Returns the bytes that are on this machine, and all bytes, while one of the calls above copies a revision.
     fn progress(&self, _id: &str, _reference: &str) -> Option<(u64, u64)> {
         None

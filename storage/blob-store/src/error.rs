@@ -80,6 +80,9 @@ pub enum StoreError {
     /// The blob isn't in the store.
     #[error("blob {0} is not in the library")]
     UnknownBlob(Digest),
+    /// An archive of a packed folder is invalid, or its files can't all be in one folder.
+    #[error("cannot unpack the folder: {0}")]
+    Unpackable(String),
     /// The reader that [`Store::add`](crate::Store::add) got failed.
     #[error("cannot read the content that is being added to the Tombolo library")]
     Source(#[source] io::Error),
@@ -119,6 +122,7 @@ impl StoreError {
             | Self::Damaged(_)
             | Self::UnknownUpload(_)
             | Self::UnknownBlob(_)
+            | Self::Unpackable(_)
             | Self::Source(_) => false,
         }
     }

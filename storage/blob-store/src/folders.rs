@@ -7,6 +7,7 @@
 //! | `partial/DIGEST.json`, `partial/ID.json` | its progress |
 //! | `partial/*.tmp` | files and folders that are being written or removed |
 //! | `files/DIGEST/` | the files of a manifest |
+//! | `files/DIGEST.json` | for a packed folder, what that contains, so that a start needn't count its files |
 
 use std::{
     fs::{self, File},
@@ -62,6 +63,10 @@ impl Folders {
 
     pub(crate) fn tree(&self, manifest: Digest) -> PathBuf {
         self.files.join(manifest.to_string())
+    }
+
+    pub(crate) fn tree_note(&self, manifest: Digest) -> PathBuf {
+        self.files.join(format!("{manifest}.json"))
     }
 
     /// Returns an unused name that the next start of the program removes.

@@ -28,10 +28,13 @@ impl Store {
         self.state.lock().guests.contains(&digest)
     }
 
-    /// Returns the bytes that these blobs take or have reserved, together with the free ones of the quota and the disk.
+    /// Returns the bytes that these blobs take or have reserved, together with the free ones of the quota and the disk. The digest
+    /// of a manifest includes what has been unpacked for it.
     pub fn room_with(&self, digests: &BTreeSet<Digest>) -> u64 {
         let state = self.state.lock();
         let stored: u64 = digests.iter().filter_map(|digest| state.blobs.get(digest)).map(|blob| blob.size).sum();
+        let trees = digests.iter().filter_map(|digest| state.trees.get(digest));
+        let unpacked: u64 = trees.map(|tree| tree.other_bytes).sum();
         let copies: Vec<_> =
             digests.iter().filter_map(|digest| Some(Arc::clone(&state.copies.get(digest)?.transfer))).collect();
         let free = state.free();
@@ -39,6 +42,6 @@ impl Store {
         drop(state);
         let reserved: u64 = copies.iter().map(|copy| copy.blob.size).sum();
         let written: u64 = copies.iter().map(|copy| copy.received()).sum();
-        stored + (free + reserved).min(free_on_disk.saturating_add(written))
+        stored + unpacked + (free + reserved).min(free_on_disk.saturating_add(written))
     }
 }

@@ -16,7 +16,7 @@
 //! | verifying changed files | `check.rs` |
 //! | removing unused blobs | `clean.rs`, `guests.rs` |
 //! | OCI manifests | `manifest.rs` |
-//! | folders of files for workloads | `tree.rs` |
+//! | folders of files for workloads | `tree.rs`, `unpacking.rs` |
 
 mod arriving;
 mod check;
@@ -33,6 +33,7 @@ mod state;
 mod store;
 mod tree;
 mod unfinished;
+mod unpacking;
 mod upload;
 
 #[cfg(test)]
@@ -46,3 +47,4 @@ pub use folders::BLOBS;
 pub use pieces::Piece;
 pub use store::{Blob, Limits, Store};
 pub use unfinished::{ParseUploadIdError, UploadId};
+pub use unpacking::Unpacking;

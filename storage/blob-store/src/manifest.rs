@@ -1,7 +1,7 @@
 //! OCI manifests: which blobs belong together, and the names of the files among them.
 //!
-//! [`Manifest::parse`] reads one; callers keep the received bytes, because the digest depends on them. [`for_files`] and
-//! [`for_component`] build new ones.
+//! [`Manifest::parse`] reads one; callers keep the received bytes, because the digest depends on them. [`for_files`],
+//! [`for_component`] and [`for_folder`] build new ones.
 
 mod build;
 mod names;
@@ -12,9 +12,10 @@ use kernel::Digest;
 use serde::{Deserialize, Deserializer, de};
 
 pub use self::{
-    build::{Built, Interfaces, for_component, for_files},
+    build::{Built, Interfaces, for_component, for_files, for_folder},
     names::{FileName, InvalidName},
 };
+use crate::Blob;
 
 /// The media type of image manifests, which artifacts use, too.
 pub const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
@@ -24,6 +25,8 @@ pub const INDEX: &str = "application/vnd.oci.image.index.v1+json";
 pub const MAX_BYTES: usize = 4 << 20;
 /// The most files that a manifest may name. Models have some dozens.
 pub const MAX_FILES: usize = 256;
+/// The most parts of a packed folder.
+pub const MAX_PARTS: usize = 2048;
 
 /// Docker's names for the same formats.
 const DOCKER_MANIFEST: &str = "application/vnd.docker.distribution.manifest.v2+json";
@@ -40,6 +43,11 @@ const MODEL_PATH: &str = "org.cncf.model.filepath";
 const TITLE: &str = "org.opencontainers.image.title";
 /// ORAS sets this annotation to `true` for a folder, which it packs into one layer.
 const UNPACK: &str = "io.deis.oras.content.unpack";
+/// The artifact type of a packed folder.
+const FOLDER: &str = "application/vnd.tombolo.folder.v1";
+/// The annotation that names a part of a packed folder that is a single file. It differs from [`TITLE`], or programs that know no
+/// packed folders would take these files for the whole.
+const FOLDER_PATH: &str = "io.tombolo.path";
 
 /// The kind of a manifest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,6 +80,25 @@ pub struct Manifest {
     pub artifact_type: Option<String>,
     /// The annotations, such as `org.opencontainers.image.licenses`.
     pub annotations: BTreeMap<String, String>,
+    /// The layers of a packed folder; empty for any other manifest.
+    pub parts: Vec<Part>,
+}
+
+/// A part of a *packed folder*, which may have any number of files, links and folders.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Part {
+    /// A large file. It is mounted as it is, so it takes no further space.
+    File(FileName, Blob),
+    /// A tar archive of neighbouring files.
+    Archive(Blob),
+}
+
+impl Part {
+    pub const fn blob(&self) -> Blob {
+        match self {
+            Self::File(_, blob) | Self::Archive(blob) => *blob,
+        }
+    }
 }
 
 /// A blob or a manifest that a manifest names.
@@ -111,6 +138,9 @@ pub enum ManifestError {
     /// The manifest names too many files.
     #[error("the manifest names {0} files, over the limit of {MAX_FILES}")]
     TooManyFiles(usize),
+    /// A packed folder has too many parts.
+    #[error("the folder has {0} parts, over the limit of {MAX_PARTS}")]
+    TooManyParts(usize),
     /// The manifest names no file.
     #[error("a manifest needs at least one file")]
     NoFiles,
@@ -160,6 +190,7 @@ impl Manifest {
             return Err(ManifestError::Unsupported(format!("version {}", received.schema_version)));
         }
         let kind = received.kind()?;
+        let parts = if kind == Kind::Artifact { received.parts()? } else { Vec::new() };
         let Received { artifact_type, config, layers, manifests, subject, annotations, .. } = received;
         let describe = |received: ReceivedDescriptor| received.describe(kind);
         let all = |received: Option<Vec<_>>| received.unwrap_or_default().into_iter().map(describe).collect();
@@ -173,6 +204,7 @@ impl Manifest {
             subject: subject.map(|subject| subject.digest),
             artifact_type,
             annotations: annotations.unwrap_or_default(),
+            parts,
         };
         names::check(manifest.layers.iter().filter_map(|layer| layer.file.as_ref()))?;
         manifest.check_sizes()?;
@@ -184,6 +216,11 @@ impl Manifest {
     pub fn files(&self) -> BTreeMap<FileName, Digest> {
         let raw = self.layers.iter().filter(|layer| !layer.is_archive);
         raw.filter_map(|layer| Some((layer.file.clone()?, layer.digest))).collect()
+    }
+
+    /// Returns whether it describes a packed folder.
+    pub const fn is_packed(&self) -> bool {
+        !self.parts.is_empty()
     }
 
     /// Returns the configuration and the layers, each blob once, with its size.
@@ -203,6 +240,24 @@ impl Manifest {
 }
 
 impl Received {
+    fn parts(&self) -> Result<Vec<Part>, ManifestError> {
+        let mut parts = Vec::new();
+        if self.artifact_type.as_deref() != Some(FOLDER) {
+            return Ok(parts);
+        }
+        for layer in self.layers.iter().flatten() {
+            let blob = Blob { digest: layer.digest, size: layer.size };
+            match layer.annotations.as_ref().and_then(|annotations| annotations.get(FOLDER_PATH)) {
+                Some(name) => parts.push(Part::File(name.parse()?, blob)),
+                None => parts.push(Part::Archive(blob)),
+            }
+        }
+        if parts.len() > MAX_PARTS {
+            return Err(ManifestError::TooManyParts(parts.len()));
+        }
+        Ok(parts)
+    }
+
     fn kind(&self) -> Result<Kind, ManifestError> {
         let unsupported = |reason: &str| Err(ManifestError::Unsupported(reason.to_owned()));
         let is_index = match self.media_type.as_deref() {

@@ -30,7 +30,7 @@ pub(crate) fn read(folders: &Folders) -> Result<State, StoreError> {
     let mut state = State::default();
     let by_inode = read_blobs(&folders.blobs, &mut state).during("read the library's blobs", &folders.blobs)?;
     read_partial(&folders.partial, &mut state).during("read the unfinished transfers", &folders.partial)?;
-    read_trees(&folders.files, &by_inode, &mut state).during("read the library's files", &folders.files)?;
+    read_trees(folders, &by_inode, &mut state).during("read the library's files", &folders.files)?;
     Ok(state)
 }
 
@@ -83,29 +83,38 @@ fn read_partial(folder: &Path, state: &mut State) -> io::Result<()> {
     notes.into_iter().filter(is_orphan).try_for_each(|note| durable::atomic::remove(&note))
 }
 
-fn read_trees(folder: &Path, by_inode: &ByInode, state: &mut State) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+fn read_trees(folders: &Folders, by_inode: &ByInode, state: &mut State) -> io::Result<()> {
+    for entry in fs::read_dir(&folders.files)? {
         let entry = entry?;
         let Some(digest) = digest(&entry).filter(|_| entry.path().is_dir()) else { continue };
-        let mut tree = Tree::default();
-        let mut open = vec![entry.path()];
-        while let Some(folder) = open.pop() {
-            for entry in fs::read_dir(folder)? {
-                let entry = entry?;
-                let metadata = entry.metadata()?;
-                if metadata.is_dir() {
-                    open.push(entry.path());
-                } else if let Some(blob) = by_inode.get(&metadata.ino()) {
-                    tree.blobs.insert(*blob);
-                } else {
-                    tree.other_bytes = tree.other_bytes.saturating_add(metadata.len());
-                }
-            }
-        }
+        let note = fs::read(folders.tree_note(digest)).unwrap_or_default();
+        let tree = match serde_json::from_slice::<Tree>(&note) {
+            Ok(tree) if tree.blobs.iter().all(|blob| state.blobs.contains_key(blob)) => tree,
+            Ok(_) | Err(_) => measure_tree(entry.path(), by_inode)?,
+        };
         state.used = state.used.saturating_add(tree.other_bytes);
         state.trees.insert(digest, tree);
     }
     Ok(())
+}
+
+fn measure_tree(root: PathBuf, by_inode: &ByInode) -> io::Result<Tree> {
+    let mut tree = Tree::default();
+    let mut open = vec![root];
+    while let Some(folder) = open.pop() {
+        for entry in fs::read_dir(folder)? {
+            let entry = entry?;
+            let metadata = entry.metadata()?;
+            if metadata.is_dir() {
+                open.push(entry.path());
+            } else if let Some(blob) = by_inode.get(&metadata.ino()) {
+                tree.blobs.insert(*blob);
+            } else {
+                tree.other_bytes = tree.other_bytes.saturating_add(metadata.len());
+            }
+        }
+    }
+    Ok(tree)
 }
 
 /// Returns the digest that names an entry, in the spelling that the store uses.

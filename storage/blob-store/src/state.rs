@@ -8,6 +8,7 @@ use std::{
 
 use kernel::{Digest, Span, Time};
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
 use crate::{
     StoreError, UploadId,
@@ -68,11 +69,11 @@ pub(crate) struct KnownUpload {
 }
 
 /// A folder of files in `files/`.
-#[derive(Default)]
+#[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Tree {
     /// The blobs that are linked here, and take no further space.
     pub(crate) blobs: BTreeSet<Digest>,
-    /// The size of files whose blob is gone.
+    /// The size of the files that were unpacked, or whose blob is gone.
     pub(crate) other_bytes: u64,
 }
 

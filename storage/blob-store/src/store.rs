@@ -118,6 +118,12 @@ impl Store {
         self.state.lock().free()
     }
 
+    /// Returns the free bytes and the size of the store's disk, if they can be measured.
+    pub fn disk(&self) -> Option<(u64, u64)> {
+        let disk = rustix::fs::statvfs(&self.folders.blobs).ok()?;
+        Some((disk.f_bavail.saturating_mul(disk.f_frsize), disk.f_blocks.saturating_mul(disk.f_frsize)))
+    }
+
     /// Stores the content of a reader, such as a local file or the bytes of a manifest.
     pub fn add(&self, content: impl Read, now: Time) -> Result<Blob, StoreError> {
         let id = self.begin_upload(now)?;

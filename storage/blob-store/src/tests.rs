@@ -5,6 +5,7 @@ mod copies;
 mod damage;
 mod kill;
 mod random;
+mod unpacking;
 mod uploads;
 
 use std::{collections::BTreeSet, fs, io::Read as _, path::PathBuf};

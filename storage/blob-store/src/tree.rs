@@ -64,6 +64,11 @@ impl Store {
         self.state.lock().trees.keys().copied().collect()
     }
 
+    /// Returns the bytes that the folder of a manifest takes besides its blobs; `None` if it has no folder.
+    pub fn unpacked_size(&self, manifest: Digest) -> Option<u64> {
+        self.state.lock().trees.get(&manifest).map(|tree| tree.other_bytes)
+    }
+
     /// Removes the folder with the files of a manifest. A missing one is fine. Workloads must not use it any more.
     pub fn remove_tree(&self, manifest: Digest) -> Result<(), StoreError> {
         let path = self.folders.tree(manifest);
@@ -78,13 +83,15 @@ impl Store {
                 }
             }
         }
+        // Under the lock, because the next folder for this manifest uses the same name. Most folders have no note.
+        let _ = fs::remove_file(self.folders.tree_note(manifest));
         drop(state);
         taken.map_or(Ok(()), |taken| durable::atomic::remove(&taken).during("remove the files of a manifest", &taken))
     }
 }
 
 /// Makes a file a link to a blob, unless it is one.
-fn relink(blob: &Path, file: &Path) -> io::Result<()> {
+pub(crate) fn relink(blob: &Path, file: &Path) -> io::Result<()> {
     let inode = fs::metadata(blob)?.ino();
     if fs::symlink_metadata(file).is_ok_and(|found| found.ino() == inode) {
         return Ok(());
@@ -100,7 +107,7 @@ fn link(blob: &Path, file: &Path) -> io::Result<()> {
     fs::hard_link(blob, file)
 }
 
-fn create_folder(path: &Path) -> io::Result<()> {
+pub(crate) fn create_folder(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }

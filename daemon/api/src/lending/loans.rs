@@ -25,6 +25,7 @@ use tokio::time::{sleep, timeout};
 use crate::{
     State,
     answer::{Answer, operate, unexpected, unexpected_result},
+    library::folders,
     partners::{invitations, zones},
     schema::{EndLoanBody, Flavour, Lent, Loan, LoanBody, LoanEnded, LoanLimit, Reconnection},
     tables::resolve,
@@ -145,9 +146,16 @@ pub(crate) async fn limit(
 /// Ends a loan, and the borrower's contracts on the machine.
 pub(crate) async fn end(state: State, Json(body): Json<EndLoanBody>) -> Answer<LoanEnded> {
     let (node, zone) = machine(&state, body.node.as_deref()).await?;
-    let doomed = match (body.delete_data, &body.to) {
-        (false, _) => Vec::new(),
-        (true, Some(to)) if node == state.0.id => sales(&state, to, &zone).await?,
+    let mut doomed_keys = BTreeSet::new();
+    let has_data = match (body.delete_data, &body.to) {
+        (false, _) => false,
+        (true, Some(to)) if node == state.0.id => {
+            let borrower = to.clone();
+            doomed_keys = state.0.agent.read(move |managers, _| keys_of(managers, &borrower)).await?;
+            let kept = state.library()?.folders().await;
+            kept.iter().any(|folder| folders::belongs_to(folder, &doomed_keys))
+                || !sales(&state, to, &zone).await?.is_empty()
+        }
         (true, _) => {
             return Err(Problem::malformed(
                 "`deleteData` requires the borrower's name in `to`, and only works for a loan of this node's own \
@@ -164,7 +172,7 @@ pub(crate) async fn end(state: State, Json(body): Json<EndLoanBody>) -> Answer<L
         Ok(CommandResponse::Operated(CommandResult::Plan(left))) => left,
         Ok(other) => return Err(unexpected(&other)),
         // Only the data of an earlier loan is left.
-        Err(refusal) if refusal.code() == Code::NotFound && !doomed.is_empty() => Vec::new(),
+        Err(refusal) if refusal.code() == Code::NotFound && has_data => Vec::new(),
         Err(refusal) => return Err(refusal.into()),
     };
     let left = left.into_iter().filter_map(|obstacle| {
@@ -186,6 +194,12 @@ pub(crate) async fn end(state: State, Json(body): Json<EndLoanBody>) -> Answer<L
     }
     let doomed = if body.delete_data { sales(&state, &to, &zone).await? } else { Vec::new() };
     try_join_all(doomed.iter().map(|id| delete_data(&state, *id))).await?;
+    let mut deleted = doomed.len();
+    if body.delete_data {
+        let library = state.library()?;
+        deleted += library.delete_folders(|folder| folders::belongs_to(folder, &doomed_keys)).await.folders;
+        library.remove_leftovers().await;
+    }
     let borrower = to.clone();
     let count = move |managers: &Managers, _: Time| {
         let keys = keys_of(managers, &borrower);
@@ -211,7 +225,7 @@ pub(crate) async fn end(state: State, Json(body): Json<EndLoanBody>) -> Answer<L
         is_pool: false,
         contracts,
         kept,
-        deleted: doomed.len(),
+        deleted,
         other_zones,
     }))
 }

@@ -14,6 +14,7 @@ use serde::Deserialize;
 use crate::{
     State,
     answer::{Answer, MAX_WAIT},
+    library::folders,
     schema::{self, DeleteQuery, Submitted},
     tables::resolve,
 };
@@ -58,7 +59,11 @@ pub(crate) async fn show(
     // Read before the intents: a change in between is then reported again instead of missed.
     let version = state.0.seen.of(&id);
     let intents = state.0.reader.intents().await?;
-    intents.shown(&id, version).map(axum::Json).ok_or_else(|| Problem::not_found(format!("there is no workload {id}")))
+    let Some(mut intent) = intents.shown(&id, version) else {
+        return Err(Problem::not_found(format!("there is no workload {id}")));
+    };
+    intent.sending = state.0.library.as_ref().and_then(|library| library.sending(id));
+    Ok(axum::Json(intent))
 }
 
 pub(crate) async fn events(state: State, Path(id): Path<String>) -> Answer<Vec<schema::IntentEvent>> {
@@ -72,8 +77,13 @@ pub(crate) async fn delete(
     UrlQuery(query): UrlQuery<DeleteQuery>,
 ) -> Answer<Submitted> {
     let id = resolve::intent(&state, &id).await?;
-    let command = if query.delete_data { Command::DeleteWithData(id) } else { Command::Delete(id) };
-    state.0.agent.command(command).await?;
+    if query.delete_data {
+        let mounted = folders::of_intent(&state, id).await?;
+        state.0.agent.command(Command::DeleteWithData(id)).await?;
+        folders::delete_own(&state, &mounted).await;
+    } else {
+        state.0.agent.command(Command::Delete(id)).await?;
+    }
     Ok(axum::Json(Submitted { id }))
 }
 

@@ -1,8 +1,9 @@
 //! Settings for running workloads.
 
-use std::path::PathBuf;
+use std::{collections::BTreeMap, path::PathBuf};
 
 use kernel::Span;
+use rear_proto::library::Reference;
 use serde::{Deserialize, Serialize};
 
 kernel::settings! {
@@ -43,6 +44,9 @@ kernel::settings! {
         /// Local images that workloads of other domains may also use, as "name:tag". None by default, since an image
         /// may be private.
         pub shared_images: Vec<String>,
+        /// Folders of this machine that any workload may mount read-only, each written as "NAME=/absolute/path". A
+        /// workload can copy whatever it can read. None by default.
+        pub data_sets: Vec<String>,
         /// The OCI runtime for other domains' containers, as Docker or Podman names it, such as "runsc" for gVisor. If
         /// empty, the container engine's default is used. On Kubernetes, give the name of a RuntimeClass.
         pub oci_runtime: String,
@@ -137,6 +141,39 @@ kernel::settings! {
     }
 }
 
+/// The most data sets of a node. Each takes one of the 64 words among an offer's runtimes.
+const MAX_DATA_SETS: usize = 32;
+
+impl Runtime {
+    /// Returns the folders of the data sets by name.
+    ///
+    /// # Errors
+    /// A sentence about an invalid entry.
+    pub fn data_set_folders(&self) -> Result<BTreeMap<String, PathBuf>, String> {
+        if self.data_sets.len() > MAX_DATA_SETS {
+            return Err(format!(
+                "runtime.data-sets has more than {MAX_DATA_SETS} entries: offer a common parent folder"
+            ));
+        }
+        if !self.data_sets.is_empty() && self.containers == ContainerEngine::Kubernetes {
+            return Err(
+                "runtime.data-sets: a cluster's pods can't mount folders of this machine, so publish the files \
+                        with `tombolo library publish` instead"
+                    .to_owned(),
+            );
+        }
+        let mut folders = BTreeMap::new();
+        for entry in &self.data_sets {
+            let Some((name, folder)) = entry.split_once('=').filter(|(_, folder)| folder.starts_with('/')) else {
+                return Err(format!("runtime.data-sets: write '{entry}' as NAME=/absolute/path"));
+            };
+            Reference::of_data_set(name).map_err(|refusal| format!("runtime.data-sets: {}", refusal.text()))?;
+            folders.insert(name.to_owned(), PathBuf::from(folder));
+        }
+        Ok(folders)
+    }
+}
+
 /// A program that runs containers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -163,6 +200,7 @@ impl Default for Runtime {
             scratch: false,
             registries: registries.map(str::to_owned).into(),
             shared_images: Vec::new(),
+            data_sets: Vec::new(),
             oci_runtime: String::new(),
             sudo: false,
             containers: ContainerEngine::default(),

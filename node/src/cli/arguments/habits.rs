@@ -74,8 +74,8 @@ const ARGUMENTS: [(&str, &str, &str); 18] = [
     (
         "job run",
         "--volume",
-        "a job has no volumes: send files with `--in PATH`, and fetch results with `--out PATH`. For a container with \
-         a volume, use `tombolo submit --image`",
+        "a job has no volumes: send files with `--in PATH` or `--mount /DIR=PATH`, and fetch results with `--out PATH`. \
+         For a container with a volume, use `tombolo submit --image`",
     ),
     ("job run", "-p --publish", "write `--port PORT`"),
     ("job run", "-i -t --interactive --tty", "a job has no terminal: leave this out, or send input with `--stdin`"),

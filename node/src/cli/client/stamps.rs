@@ -25,20 +25,26 @@ pub(crate) enum Links {
     Followed,
 }
 
-#[derive(Debug, PartialEq, Eq)]
-struct Stamp {
-    inode: (u64, u64),
-    size: u64,
-    modified: (i64, i64),
+/// The state of a regular file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Stamp {
+    /// The device, and the inode's number there.
+    pub(crate) inode: (u64, u64),
+    pub(crate) size: u64,
+    /// In seconds and nanoseconds.
+    pub(crate) modified: (i64, i64),
     /// The `ctime`, which also reveals an edit by a program that restores the modification time.
-    changed: (i64, i64),
+    pub(crate) changed: (i64, i64),
 }
 
 impl Stamps {
-    /// Leaves out the files that receive this command's own output, which is often redirected into the folder that it sends.
     pub(crate) fn take<'a>(paths: impl IntoIterator<Item = &'a PathBuf>, links: Links) -> Self {
+        Self::of(paths.into_iter().map(|path| (path.clone(), Stamp::of(path, links))), links)
+    }
+
+    /// Leaves out the files that receive this command's own output, which is often redirected into the folder that it sends.
+    pub(crate) fn of(stamped: impl Iterator<Item = (PathBuf, Option<Stamp>)>, links: Links) -> Self {
         let own = [inode_of(io::stdout()), inode_of(io::stderr())];
-        let stamped = paths.into_iter().map(|path| (path.clone(), Stamp::of(path, links)));
         let files = stamped.filter(|(_, stamp)| stamp.as_ref().is_none_or(|stamp| !own.contains(&Some(stamp.inode))));
         Self { links, files: files.collect() }
     }
@@ -51,13 +57,19 @@ impl Stamps {
 }
 
 impl Stamp {
-    /// Returns `None` for anything but a regular file. A folder's times also change with files that aren't sent.
     fn of(path: &Path, links: Links) -> Option<Self> {
         let found = match links {
             Links::Kept => fs::symlink_metadata(path),
             Links::Followed => fs::metadata(path),
         };
-        let found = found.ok().filter(Metadata::is_file)?;
+        Self::read(&found.ok()?)
+    }
+
+    /// Returns `None` for anything but a regular file. A folder's times also change with files that aren't sent.
+    pub(crate) fn read(found: &Metadata) -> Option<Self> {
+        if !found.is_file() {
+            return None;
+        }
         let modified = (found.mtime(), found.mtime_nsec());
         let changed = (found.ctime(), found.ctime_nsec());
         Some(Self { inode: (found.dev(), found.ino()), size: found.len(), modified, changed })

@@ -60,11 +60,11 @@ pub(crate) struct LendArgs {
     #[arg(long, default_value = "1d", value_name = "SPAN")]
     ttl: Span,
     /// Lend another node of your domain instead of this one; only works on a supernode
-    #[arg(long, value_name = "NODE", add = complete::members(), conflicts_with_all = ["price", "reach", "registry"])]
+    #[arg(long, value_name = "NODE", add = complete::members(), conflicts_with_all = ["price", "reach", "registry", "data_sets"])]
     node: Option<String>,
     /// End the loan: withdraw its invitation, and stop the borrower's workloads. With --pool and --to, only withdraw an
     /// unused invitation
-    #[arg(long, conflicts_with_all = ["limit", "cpu", "memory", "gpu", "storage", "ttl", "price", "reach", "registry", "address", "domain", "listen"])]
+    #[arg(long, conflicts_with_all = ["limit", "cpu", "memory", "gpu", "storage", "ttl", "price", "reach", "registry", "data_sets", "address", "domain", "listen"])]
     stop: bool,
     /// With --stop, also delete the borrower's data on this machine, even if the loan has already ended
     #[arg(long, requires_all = ["stop", "to"], conflicts_with_all = ["node", "pool"])]
@@ -132,6 +132,9 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     Box::pin(prepare(&mut node, &args, offers && (!args.replace || args.has_terms()))).await?;
     if is_lent && args.machine.has_terms() && args.names_no_loan() && limit::is_ambiguous(&node.client()?).await {
         setup::print_fact("applies", "to all borrowers of this machine: `tombolo loans` lists them");
+        if let Some(text) = node.settings()?.and_then(|settings| terms::data_sets(&settings.config.runtime)) {
+            setup::print_fact("data", &text);
+        }
         return if global.json() { terminal::print_json(&node.status.lending) } else { Ok(()) };
     }
     let response = node.client()?.post("/v1/loans", &body).await?;
@@ -245,7 +248,7 @@ async fn prepare(node: &mut ReadyNode<'_>, args: &LendArgs, offers: bool) -> any
                 // The terms describe the file, so the daemon must use it.
                 settings.needs_restart = background::has_newer_config(data) == Some(true);
             }
-            args.machine.apply(settings)?;
+            args.machine.apply(settings, data)?;
             if node.can_be_supernode() {
                 settings.promote(&node.status)?;
             }

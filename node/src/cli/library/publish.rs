@@ -3,9 +3,9 @@
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use daemon::api::schema::{CheckRevisionBody, LibraryFile, PublishBody, Revision, Uploaded};
+use daemon::api::schema::{CheckRevisionBody, FolderParts, LibraryFile, PublishBody, Revision, Uploaded};
 use kernel::Digest;
-use rear_proto::library::MAX_BLOBS;
+use rear_proto::{folders::MAX_FILES, library::MAX_BLOBS};
 
 use super::{PublishArgs, release_body};
 use crate::cli::{
@@ -17,11 +17,16 @@ use crate::cli::{
         response::{print_confirmation, read},
         stamps::{Links, Stamps},
     },
+    packing::{
+        listing::File,
+        parts::{self, MAX_PLAIN_FILES},
+        upload,
+    },
     terminal,
 };
 
-/// The most files of a revision, which also has a manifest and its configuration.
-const MAX_FILES: usize = MAX_BLOBS - 2;
+/// The most parts of a revision, which also has a manifest and its configuration.
+const MAX_PARTS: usize = MAX_BLOBS - 2;
 
 pub(super) async fn publish(global: &Global, client: &Client, args: PublishArgs) -> anyhow::Result<()> {
     let PublishArgs { revision, paths, release, about } = args;
@@ -34,12 +39,6 @@ pub(super) async fn publish(global: &Global, client: &Client, args: PublishArgs)
     if found.is_empty() {
         bail!("there are no files in {}", paths[0].display());
     }
-    if found.len() > MAX_FILES {
-        bail!(
-            "too many files ({}): a revision can have at most {MAX_FILES}, so pack them into an archive",
-            found.len()
-        );
-    }
     if let [first, others @ ..] = &hidden[..] {
         let others = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
         terminal::eprint_line(&format!(
@@ -47,18 +46,27 @@ pub(super) async fn publish(global: &Global, client: &Client, args: PublishArgs)
             first.display()
         ));
     }
-    let stamps = Stamps::take(found.iter().map(|(path, _)| path), Links::Followed);
-    let names = found.iter().map(|(_, name)| name.clone()).collect();
+    let files = count(found.len(), "file");
+    let is_packed = found.len() > MAX_PLAIN_FILES;
+    // The names in archives needn't follow the rules of manifests.
+    let names = found.iter().take(if is_packed { 1 } else { MAX_PLAIN_FILES }).map(|(_, name)| name.clone()).collect();
     let body = CheckRevisionBody { item: revision.item.clone(), revision: revision.revision.clone(), files: names };
     client.post("/v1/library/check", &body).await?;
-    let files = store_all(client, found, stamps).await?;
-    let body = PublishBody { item: revision.item.clone(), revision: revision.revision.clone(), files };
+
+    // A release can't be corrected, so nothing is published if a file changes meanwhile.
+    let stamps = Stamps::take(found.iter().map(|(path, _)| path), Links::Followed);
+    let stored = if is_packed { store_packed(client, found).await } else { store_each(client, found).await };
+    // A change of size also fails the upload, but with a less helpful reason.
+    let changed = stamps.changed();
+    ensure!(changed.is_empty(), changed_meanwhile(&changed));
+    let FolderParts { files: singles, archives } = stored?;
+    let body =
+        PublishBody { item: revision.item.clone(), revision: revision.revision.clone(), files: singles, archives };
     let mut response = client.post("/v1/library/revisions", &body).await?;
     if release {
         response = client.post("/v1/library/release", &release_body(&revision, about)).await?;
     }
     let state = if release { "released" } else { "stored as a draft" };
-    let files = count(body.files.len(), "file");
     // The size in the list includes the manifest, and counts equal files once.
     let listed: Vec<Revision> = client.read("/v1/library").await?;
     let stored = listed.iter().find(|other| other.item == revision.item && other.revision == revision.revision);
@@ -66,20 +74,31 @@ pub(super) async fn publish(global: &Global, client: &Client, args: PublishArgs)
     print_confirmation(global, &response, &format!("{revision} {state}: {files}{size}"))
 }
 
-/// Stores the files of a revision. Fails if any of them changes meanwhile, because a release can't be corrected.
-async fn store_all(client: &Client, found: Vec<(PathBuf, String)>, stamps: Stamps) -> anyhow::Result<Vec<LibraryFile>> {
+/// Stores each file as a blob of its own, as container tools and Hugging Face's clients expect.
+async fn store_each(client: &Client, found: Vec<(PathBuf, String)>) -> anyhow::Result<FolderParts> {
+    let mut parts = FolderParts::default();
+    for (path, name) in found {
+        parts.files.push(LibraryFile { name, digest: store(client, &path).await? });
+    }
+    Ok(parts)
+}
+
+/// Stores the files as a packed folder.
+async fn store_packed(client: &Client, found: Vec<(PathBuf, String)>) -> anyhow::Result<FolderParts> {
     let mut files = Vec::new();
-    let stored = async {
-        for (path, name) in found {
-            files.push(LibraryFile { name, digest: store(client, &path).await? });
+    for (mut path, name) in found {
+        let cannot = format!("cannot read {}", path.display());
+        if path.is_symlink() {
+            path = path.canonicalize().context(cannot.clone())?;
         }
-        anyhow::Ok(())
-    };
-    let stored = stored.await;
-    // A change of size also fails the upload, but with a less helpful reason.
-    let changed = stamps.changed();
-    ensure!(changed.is_empty(), changed_meanwhile(&changed));
-    stored.map(|()| files)
+        let metadata = path.metadata().context(cannot)?;
+        files.push(File::new(path, name.into(), &metadata));
+    }
+    files.sort_by(|one, other| one.name.cmp(&other.name));
+    if let Some([file, _]) = files.array_windows().find(|[one, next]| next.name.starts_with(&one.name)) {
+        bail!("two files would be at '{}': publish a folder that contains both", file.name.display());
+    }
+    upload::upload_folder(client, &parts::of_folder(&files, MAX_PARTS), "packing").await
 }
 
 fn changed_meanwhile(paths: &[PathBuf]) -> anyhow::Error {
@@ -143,6 +162,10 @@ fn find_files(
         });
         let name = parts.collect::<anyhow::Result<Vec<_>>>()?.join("/");
         found.push((path.to_owned(), name));
+        ensure!(
+            found.len() <= MAX_FILES,
+            "a revision can have at most {MAX_FILES} files: publish its subfolders separately"
+        );
         return Ok(());
     }
     let mut entries = std::fs::read_dir(path).with_context(cannot)?.collect::<Result<Vec<_>, _>>()?;

@@ -6,7 +6,7 @@ use daemon::api::schema::{Intent, Phase, ReplicaStatus, Tasks};
 use kernel::Span;
 
 use crate::cli::{
-    cells::{Cell, full_name, problem, short_node_id, silence, waiting},
+    cells::{Cell, full_name, problem, short_node_id, silence, size, waiting},
     names,
 };
 
@@ -29,6 +29,9 @@ pub(crate) fn state(job: &Intent) -> String {
     let remaining = tasks.remaining_ms.map(Span).filter(|left| *left >= Span::secs(1) && tasks.count > 1);
     parts.extend(remaining.map(|left| format!("about {} left", left.rounded())));
     parts.extend(obstacle(job, tasks));
+    parts.extend(
+        job.sending.map(|sending| format!("sent {} of {}", size(sending.done_bytes), size(sending.total_bytes))),
+    );
     parts.join(", ")
 }
 

@@ -22,7 +22,7 @@ use serde_json::Value;
 pub(crate) use self::{
     evictions::EVICTIONS,
     intents::{INTENTS, JOBS},
-    library::{LIBRARY, LIBRARY_SUBSCRIPTIONS},
+    library::{KEPT_FOLDERS, LIBRARY, LIBRARY_SUBSCRIPTIONS},
     loans::LOANS,
     market::{ALLOCATIONS, CANDIDATES, CONTRACTS, FLAVOURS, RATINGS, RESERVATIONS, ROUTERS},
     nodes::{MEMBERS, PEERS, STATUS, TOKENS},

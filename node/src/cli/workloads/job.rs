@@ -8,7 +8,7 @@
 //! | `retry.rs`, `preview.rs` | runs tasks again; shows what a job would run |
 //! | `amounts.rs`, `columns.rs`, `stdin.rs` | reads sizes and durations; tables of values; standard input |
 //! | `follow.rs`, `progress.rs`, `interrupts.rs` | follows a job to its end; tells the user about it; Ctrl-C |
-//! | `digest_cache.rs` | recognises unchanged input without reading it |
+//! | `mounts.rs` | the option `--mount` |
 //! | `unpacking.rs`, `output.rs`, `results.rs`, `destinations.rs` | reads results; prints their output; writes their files; decides where these go |
 //! | `staging.rs`, `attributes.rs`, `claim.rs` | temporary files; permissions and times; keeps the results of different jobs apart |
 //! | `remarks.rs`, `table.rs`, `screen.rs` | notes on the written files; `tasks.tsv`; filters output for terminals |
@@ -21,10 +21,10 @@ mod claim;
 mod columns;
 mod defaults;
 mod destinations;
-mod digest_cache;
 mod follow;
 mod input;
 mod interrupts;
+mod mounts;
 mod output;
 mod packing;
 mod preview;

@@ -198,6 +198,10 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     for Described { intent, sent, .. } in &intents {
         images.push(Plan::of(intent, &sent.builds, folder, args.local).await?);
     }
+    let mut mounts = Vec::new();
+    for Described { sent, .. } in &mut intents {
+        mounts.push(compose::list_large_mounts(sent)?);
+    }
     if args.dry_run {
         return intents.iter().zip(&images).try_for_each(|(described, images)| plan::show(global, described, images));
     }
@@ -220,6 +224,13 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         images.apply(global, &client, intent, args.replaces(origin)).await?;
         args.logins.attach(&client, intent).await;
         adapt_to_earlier_daemon(&client, intent).await?;
+    }
+    for (Described { intent, .. }, mounts) in intents.iter_mut().zip(mounts) {
+        for mount in mounts {
+            if let Some(warning) = mount.store_for(&client, intent).await? {
+                terminal::eprint_line(&warning.cell());
+            }
+        }
     }
     for bytes in components.into_values() {
         client.upload("/v1/modules", bytes).await?;

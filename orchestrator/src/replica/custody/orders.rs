@@ -184,6 +184,7 @@ pub(in crate::replica) fn order_nothing(
             options,
             origin,
             trace,
+            preferences: Box::default(),
         },
     }));
     request

@@ -572,6 +572,7 @@ impl Part {
                 options,
                 origin,
                 trace,
+                preferences: Box::default(),
             }
         };
         cx.emit(Effect::Rear(order));

@@ -6,7 +6,7 @@
 //!
 //! The time is counted in checks, so that a night in which this node sleeps only counts as one check.
 
-use kernel::Span;
+use kernel::{RequestId, Span};
 use manager_messages::{Program, ToRear, ToVfabric};
 use rear_proto::{
     local::Placement,
@@ -70,6 +70,19 @@ impl ReplicaSet {
             replica.unprepared += 1;
         }
         Some(cx.config.start_within.divided(CHECKS).times(allowed_checks))
+    }
+
+    /// Gives a replica its whole time to start again. Sending its files can take any time, and isn't the provider's
+    /// fault.
+    pub(crate) fn restart_start_checks(&mut self, of: RequestId) {
+        for index in 0..self.replicas.len() {
+            if let State::Deployed { request, run, .. } = &mut self.replicas[index].state
+                && *request == of
+                && let Some(checks) = &mut run.start_checks
+            {
+                *checks = 0;
+            }
+        }
     }
 
     /// Returns whether a replica has yet to start, and its time to do so is running.

@@ -10,7 +10,7 @@ use kernel::{
     RequestId, Span, Time,
     planted::{self, Bug},
 };
-use manager_messages::{DataPlace, Keep, SearchOptions, Site, ToRear, ToVfabric};
+use manager_messages::{DataPlace, Keep, Preferences, SearchOptions, Site, ToRear, ToVfabric};
 use rear_proto::{Action, Code, Mode, Refusal, local::Placement, price::Rate, workload::Status};
 
 use crate::{
@@ -104,6 +104,7 @@ impl ReplicaSet {
             Some(DataPlace::Local(_)) | None => None,
         };
         let selector = self.selector(index);
+        let preferences = Box::new(self.preferences(index));
 
         let replica = &mut self.replicas[index];
         replica.state = State::Acquiring { request, stage: Stage::Discovering };
@@ -119,10 +120,18 @@ impl ReplicaSet {
             data,
             ceiling,
             options,
+            preferences,
             origin: replica.origin,
             trace: trace(request),
         }));
         cx.changed = true;
+    }
+
+    fn preferences(&self, index: usize) -> Preferences {
+        let Some(component) = self.intent.component(&self.replicas[index].component) else {
+            return Preferences::default();
+        };
+        Preferences { near_files: component.workload.image_needs.near_files.clone() }
     }
 
     /// Returns the highest price that a replica may pay; `None` if there is no limit.

@@ -50,7 +50,8 @@ impl Sellers {
         if search.data.is_some() {
             return self.paths_to_data(offers, search, candidates);
         }
-        let ranked = self.rank(offers, &search.selector, candidates);
+        let mut ranked = self.rank(offers, &search.selector, candidates);
+        rank::prefer(&mut ranked, |offer| search.preferences.near_files.iter().position(|near| *near == offer.id));
         ranked.into_iter().map(|Ranked { candidate, fit, .. }| (candidate, fit)).collect()
     }
 

@@ -67,7 +67,10 @@ fn digest(
         VolumeSource::Empty { memory: true, size } => json!(memory_of(spec, size)),
         VolumeSource::Empty { memory: false, .. } | VolumeSource::Kept { .. } => json!("disk"),
         VolumeSource::Files { .. } if written_files(pod).contains(&*volume.name) => json!("file"),
-        VolumeSource::Files { .. } => json!("files"),
+        VolumeSource::Files { .. } => match pod.original_of(&volume.name) {
+            Some(original) => json!(libraries.get(original)),
+            None => json!("files"),
+        },
         VolumeSource::Library { .. } => {
             json!(libraries.get(&volume.name).and_then(|path| Some(path.canonicalize().ok()?.display().to_string())))
         }

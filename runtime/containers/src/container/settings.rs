@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use bollard::errors::Error;
 use bollard::models::{
-    ContainerCreateBody, HostConfig, HostConfigLogConfig, Mount, MountType, MountVolumeOptions, ResourcesUlimits,
+    ContainerCreateBody, HostConfig, HostConfigLogConfig, Mount, MountBindOptions, MountType, MountVolumeOptions,
+    ResourcesUlimits,
 };
 use bollard::query_parameters::CreateImageOptionsBuilder;
 use driver::data::{DataOptions, Lifetimes};
@@ -27,7 +28,7 @@ use crate::engine::labels::{DEFINITION, IMAGE, KEPT, SETTINGS};
 use crate::gpu::assignment;
 use crate::images::Image;
 use crate::namespace::program::Program;
-use crate::namespace::{NAME_SERVER, VOLUMES};
+use crate::namespace::{NAME_SERVER, ORIGINALS, VOLUMES};
 use crate::network::names::NAME_FILES;
 use crate::volumes::{PlannedMount, Source};
 
@@ -166,6 +167,7 @@ impl Engine {
                     mounted.push(if frozen.contains(number) { Mount { read_only: Some(true), ..made } } else { made });
                 }
                 Source::Here(path) => files.push((path.clone(), mount.path.clone())),
+                Source::DataSet(path) => mounted.push(data_set_at(path, mount.path.clone())),
             }
         }
         let (command, args) = if container.worker {
@@ -304,6 +306,17 @@ pub(crate) fn volume_at(name: &str, target: String) -> Mount {
         volume_options: Some(MountVolumeOptions { no_copy: Some(true), ..MountVolumeOptions::default() }),
         ..Mount::default()
     }
+}
+
+/// Returns the mount of a folder whose files the helper copies into the volume with this number.
+pub(crate) fn original_of(volume: usize, folder: &Path) -> Mount {
+    bound(&folder.to_string_lossy(), format!("{ORIGINALS}/{volume}"), true)
+}
+
+/// Returns the mount of a data set. It leaves out other file systems below it, which the engine wouldn't make read-only.
+fn data_set_at(folder: &Path, target: String) -> Mount {
+    let options = MountBindOptions { non_recursive: Some(true), ..MountBindOptions::default() };
+    Mount { bind_options: Some(options), ..bound(&folder.to_string_lossy(), target, true) }
 }
 
 fn mounts_of(program: &Program) -> impl Iterator<Item = Mount> {

@@ -1,8 +1,8 @@
 //! Applies the decisions of `budgets.rs` to one pod. Unused images give way before anything is refused or stopped.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
-use driver::library::Folders;
 use driver::lifecycle::Ended;
 use driver::{Cause, Reason};
 use kernel::Quantity;
@@ -47,19 +47,24 @@ impl Workload {
         Ok(())
     }
 
-    /// Counts the pod's library files, and the images that were fetched for it, which are given as ids with sizes.
+    /// Counts the pod's library files, and the images that were fetched for it, which are given as ids with sizes. Folders
+    /// without a size are measured.
     ///
     /// # Errors
     /// If they don't fit. That is final, because each attempt would download them again.
     pub(crate) async fn charge_inputs(
         &self,
         images: BTreeMap<String, u64>,
-        folders: Folders,
+        folders: Vec<(PathBuf, Option<u64>)>,
         arrival: Arrival,
     ) -> Result<(), Ended> {
         let Self { spec, engine, .. } = self;
         let mut inputs = Inputs { images, ..Inputs::default() };
-        for folder in folders.into_values() {
+        for (folder, size) in folders {
+            if let Some(size) = size {
+                inputs.folders.insert(folder, size);
+                continue;
+            }
             let measuring = tokio::task::spawn_blocking(move || (folder.clone(), measure(vec![folder])));
             inputs.folders.extend(measuring.await.ok().filter(|(_, bytes)| *bytes < u64::MAX));
         }

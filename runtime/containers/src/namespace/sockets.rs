@@ -33,6 +33,8 @@ const MAX_REQUEST: u32 = 64 << 20;
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest time until the response to a request that reads or writes many files.
 const FILES_TIMEOUT: Duration = Duration::from_secs(60);
+/// The same for copying a folder of any size.
+const FOLDER_TIMEOUT: Duration = Duration::from_hours(6);
 /// How long the program in a new namespace may take until it serves, and the pause between two requests.
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 const START_PAUSE: Duration = Duration::from_millis(1);
@@ -154,8 +156,12 @@ fn request(folder: &Path, command: &Command, passed: Option<OwnedFd>) -> io::Res
     // Paths of Unix sockets are limited to about 100 bytes; this one is short for any folder.
     let folder = File::open(folder)?;
     let mut line = UnixStream::connect(format!("/proc/self/fd/{}/{SOCKET}", folder.as_raw_fd()))?;
-    let waits = matches!(command, Command::Prepare(_) | Command::Measure(_) | Command::Seed(_));
-    line.set_read_timeout(Some(if waits { FILES_TIMEOUT } else { TIMEOUT }))?;
+    let timeout = match command {
+        Command::Seed(Seed { original: Some(_), .. }) => FOLDER_TIMEOUT,
+        Command::Prepare(_) | Command::Measure(_) | Command::Seed(_) => FILES_TIMEOUT,
+        _ => TIMEOUT,
+    };
+    line.set_read_timeout(Some(timeout))?;
     line.set_write_timeout(Some(TIMEOUT))?;
     let body = codec::encode(command);
     let length = u32::try_from(body.len()).ok().filter(|length| *length <= MAX_REQUEST);

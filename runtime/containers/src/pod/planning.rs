@@ -150,7 +150,11 @@ impl Planner<'_> {
                 mounts,
             }));
         }
-        self.workload.charge_inputs(fetched, folders, arrival).await?;
+        let mut sizes = Vec::new();
+        for (name, reference) in library::references(&spec.pod) {
+            sizes.push((folders[name].clone(), self.library.folder_size(reference).await));
+        }
+        self.workload.charge_inputs(fetched, sizes, arrival).await?;
         volumes.separate(engine, &spec.id, &parts).map_err(Ended::Final)?;
         let _ = self.workload.volumes.set(volumes);
         let containers = members.split_off(spec.pod.init_containers.len());

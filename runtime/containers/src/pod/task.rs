@@ -493,8 +493,10 @@ impl PodTask {
                 engine.remove(name).await?;
             }
         }
+        let gpus = claims.of(&spec.id).await;
         let server = settings::server(program, &self.serve_args, folder, &self.workload.volume_names(|_| true));
-        let mut settings = engine.namespace_settings(spec, &claims.of(&spec.id).await, server);
+        let mut settings = engine.namespace_settings(spec, &gpus, server);
+        self.workload.mount_originals(&mut settings);
         settings.labels.get_or_insert_default().extend(self.workload.name_labels());
         let has_stayed = self.workload.remove_outdated(parts, &members.all(), &settings).await?;
         Ok((!has_stayed).then_some(settings))

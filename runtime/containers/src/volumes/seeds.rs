@@ -1,6 +1,6 @@
 //! Brings the submitted files of a pod into its writable volumes before it starts. The engine itself copies those of images.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bollard::errors::Error;
 use bollard::models::{ContainerCreateBody, HostConfig};
@@ -11,9 +11,10 @@ use pod_files::Owner;
 use pod_files::merge::{Seed, describe, record_of};
 
 use super::{PlannedSeed, PlannedVolume};
+use crate::container::settings;
 use crate::engine::Engine;
 use crate::engine::errors::lost;
-use crate::namespace::sockets;
+use crate::namespace::{ORIGINALS, sockets};
 use crate::pod::Workload;
 
 /// The file in the pod's folder that keeps the warnings about conflicts across restarts of the node, one in each line.
@@ -30,6 +31,7 @@ impl Workload {
                 volume: number,
                 owner: self.engine.owner_of(&self.spec.id, planned).await.map_err(lost)?,
                 files: planned.files.clone(),
+                original: planned.original.as_ref().map(|_| Path::new(ORIGINALS).join(number.to_string())),
                 earlier: serde_json::from_slice(&earlier).unwrap_or_default(),
             };
             let conflicts = sockets::seed(&self.folder, seed).await.map_err(|error| {
@@ -46,6 +48,16 @@ impl Workload {
         let _ = tokio::fs::write(self.folder.join(CONFLICTS), warnings.join("\n")).await;
         self.data.note_conflicts(warnings);
         Ok(())
+    }
+
+    /// Lets the pod's helper read the folders that it copies into volumes.
+    pub(crate) fn mount_originals(&self, helper: &mut ContainerCreateBody) {
+        let mounts = helper.host_config.get_or_insert_default().mounts.get_or_insert_default();
+        for (number, volume) in self.planned().iter().enumerate() {
+            if let Some(PlannedSeed { original: Some(folder), .. }) = &volume.seed {
+                mounts.push(settings::original_of(number, folder));
+            }
+        }
     }
 
     /// Takes over the volumes of a running pod. If version 0.3 has filled them, only its specification tells what was submitted.

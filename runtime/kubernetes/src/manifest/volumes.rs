@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{
     Container as ContainerObject, EmptyDirVolumeSource, KeyToPath, PersistentVolumeClaimVolumeSource,
     PodSpec as PodObjectSpec, Secret, SecretVolumeSource, Volume as VolumeObject, VolumeMount,
 };
-use pod_files::keys::{SINGLE_FILE, file_key};
+use pod_files::keys::{SINGLE_FILE, file_key, written_files};
 use rear_proto::pod::{Bundle, Mount, Volume, VolumeSource};
 
 use super::{Objects, quantity, secret};
@@ -84,6 +84,7 @@ pub(super) fn mount_claims(pod: &mut PodObjectSpec, spec: &PodSpec, layout: &Lay
         .filter(|volume| layout.plain_files(spec, volume).is_some())
         .map(|volume| &volume.name)
         .collect();
+    let written = written_files(&spec.pod);
     for container in pod.init_containers.iter_mut().flatten().chain(&mut pod.containers) {
         // They stand in for Secrets, which are always read-only.
         for mount in container.volume_mounts.iter_mut().flatten().filter(|mount| plain.contains(&&mount.name)) {
@@ -102,6 +103,15 @@ pub(super) fn mount_claims(pod: &mut PodObjectSpec, spec: &PodSpec, layout: &Lay
                     mounts.len() - 1
                 });
                 (mounts[index].name, mounts[index].sub_path) = (layout.source_of(volume), sub_path.clone());
+            }
+        }
+        // A large file that has no claim for its copy is read from the library's volume.
+        for mount in container.volume_mounts.iter_mut().flatten().filter(|mount| mount.sub_path.is_some()) {
+            if written.contains(&*mount.name)
+                && let Some(original) = spec.pod.original_of(&mount.name)
+            {
+                original.clone_into(&mut mount.name);
+                mount.read_only = Some(true);
             }
         }
     }

@@ -3,19 +3,26 @@
 //!
 //! ```text
 //! this node ── attach of the API server ── init container of this program ── emptyDir ── containers
-//!   for each file: length of its path (u32), path, length (u64), bytes; at the end a path without letters
 //! ```
+//!
+//! Each entry of the stream has its [`Kind`] (u8), the length of its path (u24), the path, the length of its content (u64) and the
+//! content. A path without letters ends the stream.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, BufWriter, Read, Write};
+use std::os::unix::ffi::OsStringExt as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use archive::{Destination, Details, Entry};
 use driver::library::Folders;
 use k8s_openapi::api::core::v1::{Container, Pod};
 use kube::api::AttachParams;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
+use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use crate::cluster::Cluster;
@@ -23,17 +30,27 @@ use crate::cluster::errors::message;
 use crate::cluster::own_pods::Key;
 
 /// Name of the init container.
-pub(super) const RECEIVER: &str = "tombolo-files";
+pub(crate) const RECEIVER: &str = "tombolo-files";
 /// The folder in which it sees the volumes.
 pub(crate) const FOLDER: &str = "/tombolo-files";
 /// The command with which this program calls [`receive_files`].
 const COMMAND: &str = "receive-files";
 /// Longest path of a file.
-const MAX_PATH: u32 = 4096;
+const MAX_PATH: u64 = 4096;
 /// Bytes that are sent at once.
 const BLOCK: usize = 64 << 10;
 /// Pause before the next attempt after a failed one.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// What an entry is. Earlier versions only know the first kind.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    File = 0,
+    Program = 1,
+    EmptyFolder = 2,
+    /// Its content is its target.
+    Link = 3,
+}
 
 /// Returns the command of the init container.
 pub(crate) fn command() -> Vec<String> {
@@ -88,27 +105,68 @@ async fn send(cluster: &Cluster, (namespace, name): &Key, folders: &Folders) -> 
 
 /// Writes the files of all folders, each below the name of its volume.
 async fn write_all(to: &mut (impl AsyncWrite + Unpin), folders: &Folders) -> io::Result<()> {
+    let (sender, mut blocks) = mpsc::channel(16);
+    let folders = folders.clone();
+    let reading =
+        tokio::task::spawn_blocking(move || write_entries(BufWriter::with_capacity(BLOCK, Blocks(sender)), &folders));
+    while let Some(block) = blocks.recv().await {
+        to.write_all(&block).await?;
+    }
+    reading.await??;
+    to.flush().await
+}
+
+/// Passes bytes from a blocking thread to a task.
+struct Blocks(mpsc::Sender<Vec<u8>>);
+
+impl Write for Blocks {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.blocking_send(bytes.to_vec()).map_err(|_| io::ErrorKind::BrokenPipe)?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Links are sent as links. A customer has chosen their targets, so this node must never follow them.
+fn write_entries(mut to: impl Write, folders: &Folders) -> io::Result<()> {
     for (volume, folder) in folders {
         let mut rest = vec![(folder.clone(), PathBuf::from(volume))];
-        while let Some((path, name)) = rest.pop() {
-            if path.is_dir() {
-                for entry in fs::read_dir(&path)? {
-                    let entry = entry?;
-                    rest.push((entry.path(), name.join(entry.file_name())));
-                }
-                continue;
+        while let Some((folder, folder_name)) = rest.pop() {
+            let entries = fs::read_dir(&folder)?.collect::<Result<Vec<_>, _>>()?;
+            if entries.is_empty() {
+                write_header(&mut to, Kind::EmptyFolder, &folder_name, 0)?;
             }
-            let file = tokio::fs::File::open(&path).await?;
-            let name = name.to_string_lossy().into_owned();
-            let length = file.metadata().await?.len();
-            to.write_u32(u32::try_from(name.len()).map_err(io::Error::other)?).await?;
-            to.write_all(name.as_bytes()).await?;
-            to.write_u64(length).await?;
-            tokio::io::copy_buf(&mut tokio::io::BufReader::with_capacity(BLOCK, file), to).await?;
+            for entry in entries {
+                let name = folder_name.join(entry.file_name());
+                let metadata = entry.metadata()?;
+                if metadata.is_dir() {
+                    rest.push((entry.path(), name));
+                } else if metadata.is_symlink() {
+                    let target = fs::read_link(entry.path())?.into_os_string().into_vec();
+                    write_header(&mut to, Kind::Link, &name, target.len() as u64)?;
+                    to.write_all(&target)?;
+                } else {
+                    let kind = if metadata.mode() & 0o100 == 0 { Kind::File } else { Kind::Program };
+                    write_header(&mut to, kind, &name, metadata.len())?;
+                    archive::copy_contents(File::open(entry.path())?.take(metadata.len()), &mut to)?;
+                }
+            }
         }
     }
-    to.write_u32(0).await?;
-    to.flush().await
+    to.write_all(&[0; 4])?;
+    to.flush()
+}
+
+fn write_header(to: &mut impl Write, kind: Kind, path: &Path, size: u64) -> io::Result<()> {
+    let path = path.as_os_str().as_encoded_bytes();
+    let mut start = u32::try_from(path.len()).map_err(io::Error::other)?.to_be_bytes();
+    start[0] = kind as u8;
+    to.write_all(&start)?;
+    to.write_all(path)?;
+    to.write_all(&size.to_be_bytes())
 }
 
 /// The program in the init container: writes the files that arrive below a folder. It succeeds only if all have arrived.
@@ -116,32 +174,62 @@ async fn write_all(to: &mut (impl AsyncWrite + Unpin), folders: &Folders) -> io:
 /// # Errors
 /// If the stream ends early, or a file can't be written.
 pub fn receive_files(mut from: impl Read, folder: &Path) -> io::Result<()> {
+    fs::create_dir_all(folder)?;
+    let mut destination = Destination::open(folder)?;
     loop {
-        let mut length = [0; 4];
-        from.read_exact(&mut length)?;
-        let length = u32::from_be_bytes(length);
+        let mut start = [0; 4];
+        from.read_exact(&mut start)?;
+        let code = std::mem::take(&mut start[0]);
+        let length = u32::from_be_bytes(start);
         if length == 0 {
             return Ok(());
         }
-        if length > MAX_PATH {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "a path is too long"));
-        }
-        let mut name = String::new();
-        (&mut from).take(length.into()).read_to_string(&mut name)?;
-        let Some(name) = archive::inside(Path::new(&name)) else {
+        let Some(path) = archive::inside(&read_path(&mut from, length.into())?) else {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "a file's path points outside its folder"));
         };
         let mut size = [0; 8];
         from.read_exact(&mut size)?;
         let size = u64::from_be_bytes(size);
-        let path = folder.join(name);
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        // An interrupted run may have left a part.
-        let written = io::copy(&mut (&mut from).take(size), &mut File::create(path)?)?;
-        if written < size {
+        let mut content = (&mut from).take(size);
+
+        let known = [Kind::File, Kind::Program, Kind::EmptyFolder, Kind::Link];
+        let (kind, mode) = match known.into_iter().find(|kind| *kind as u8 == code) {
+            Some(Kind::File) => (archive::Kind::File, 0o644),
+            Some(Kind::Program) => (archive::Kind::File, 0o755),
+            Some(Kind::EmptyFolder) => (archive::Kind::Folder, 0o755),
+            Some(Kind::Link) => (archive::Kind::Symlink(read_path(&mut content, size)?), 0),
+            None => {
+                return Err(io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    "the node is newer than its runtime.kube-image",
+                ));
+            }
+        };
+        let details = Details::default();
+        let extents = Vec::new();
+        destination.write(Entry {
+            path,
+            kind,
+            mode: Some(mode),
+            modified: None,
+            details,
+            size,
+            extents,
+            content: &mut content,
+        })?;
+        if content.limit() > 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
     }
+}
+
+fn read_path(from: &mut impl Read, length: u64) -> io::Result<PathBuf> {
+    if length > MAX_PATH {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "a path is too long"));
+    }
+    let mut bytes = vec![0; length as usize];
+    from.read_exact(&mut bytes)?;
+    Ok(OsString::from_vec(bytes).into())
 }
 
 /// Returns the init container, with the security and the limits of the pod's own containers.
@@ -167,6 +255,8 @@ pub(crate) fn receiver(
 mod tests {
     #![allow(clippy::unwrap_used)]
 
+    use std::os::unix::fs::{PermissionsExt as _, symlink};
+
     use super::*;
 
     #[tokio::test]
@@ -176,11 +266,17 @@ mod tests {
         fs::create_dir(from.path().join("data")).unwrap();
         fs::write(from.path().join("data/schema.json"), "{}").unwrap();
         fs::write(from.path().join("weights"), [7; 100_000]).unwrap();
+        fs::create_dir(from.path().join("empty")).unwrap();
+        fs::set_permissions(from.path().join("weights"), fs::Permissions::from_mode(0o755)).unwrap();
+        symlink("/etc/hostname", from.path().join("link")).unwrap();
         let mut sent = Vec::new();
         write_all(&mut sent, &Folders::from([("heart".to_owned(), from.path().to_owned())])).await.unwrap();
         assert!(receive_files(&sent[..sent.len() - 4], to.path()).is_err());
         receive_files(&sent[..], to.path()).unwrap();
         assert_eq!(fs::read_to_string(to.path().join("heart/data/schema.json")).unwrap(), "{}");
         assert_eq!(fs::read(to.path().join("heart/weights")).unwrap(), [7; 100_000]);
+        assert_eq!(fs::metadata(to.path().join("heart/weights")).unwrap().mode() & 0o777, 0o755);
+        assert_eq!(fs::read_link(to.path().join("heart/link")).unwrap(), Path::new("/etc/hostname"));
+        assert!(to.path().join("heart/empty").is_dir());
     }
 }

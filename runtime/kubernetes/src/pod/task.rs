@@ -149,7 +149,13 @@ impl PodTask {
             || cluster.pods.find(key).is_some_and(|pod| Cluster::is_same(&pod, spec) && !status::has_ended(&pod));
         let mut configs = configs.or_else(|ended| if runs() { Ok(ImageConfigs::default()) } else { Err(ended) })?;
         configs.inspected.clone_from(&self.image_volumes.lock());
-        cluster.allowances.grant(key, spec, &data.options());
+        // The pod's copies of the folders count towards its disk limit.
+        let mut options = data.options();
+        for (_, reference) in library::references(&spec.pod) {
+            let size = self.library.folder_size(reference).await.unwrap_or(0);
+            options.allowance = options.allowance.saturating_add(size);
+        }
+        cluster.allowances.grant(key, spec, &options);
         let created = cluster.create_contract(&key.0, contract_of(&spec.id), &spec.within, &spec.place).await;
         created.map_err(|error| self.refusal(&error))?;
         let owner = cluster.create_owner(key).await.map_err(|error| self.refusal(&error))?;

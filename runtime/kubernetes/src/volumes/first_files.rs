@@ -19,7 +19,7 @@ use super::inside::preparing::{Action, INSTRUCTIONS, Step};
 use super::inside::{CLAIMS, COMMAND, PREPARE};
 use super::layout::{Layout, MAX_SECRET, Origin, PlannedVolume};
 use crate::images::image_config::ImageConfigs;
-use crate::pod::program;
+use crate::pod::{library_files, program};
 
 /// The start of the names of the init containers, and the name of the volume with their instructions.
 const PREPARER: &str = "tombolo-volumes";
@@ -68,8 +68,15 @@ pub(crate) fn add(
                 preparers.len() - 1
             });
             let mount_path = format!("{CLAIMS}/{source}");
-            instructions[number].push(Step { folder: format!("{mount_path}/{}", step.folder), ..step });
             let mounts = preparers[number].volume_mounts.get_or_insert_default();
+            if let Action::MergeFolder { original, .. } = &step.action
+                && mounts.iter().all(|mount| mount.mount_path != *original)
+            {
+                let name = original.rsplit('/').next().unwrap_or_default().to_owned();
+                let mount_path = original.clone();
+                mounts.push(VolumeMount { name, mount_path, read_only: Some(true), ..VolumeMount::default() });
+            }
+            instructions[number].push(Step { folder: format!("{mount_path}/{}", step.folder), ..step });
             if mounts.iter().all(|mount| mount.name != source) {
                 mounts.push(VolumeMount { name: source, mount_path, ..VolumeMount::default() });
             }
@@ -80,7 +87,10 @@ pub(crate) fn add(
     }
     // The pod has the program now, so it can also measure the volumes and copy files.
     pod.containers.iter_mut().for_each(program::mount);
-    pod.init_containers.get_or_insert_default().splice(0..0, preparers);
+    // They may read the files that the receiver has written.
+    let init = pod.init_containers.get_or_insert_default();
+    let position = init.iter().take_while(|container| container.name == library_files::RECEIVER).count();
+    init.splice(position..position, preparers);
     let bytes = codec::encode(&instructions);
     let part = |(number, part): (usize, &[u8])| (format!("{name}.files-{number}"), number.to_string(), part.to_vec());
     let parts: Vec<_> = bytes.chunks(MAX_SECRET).enumerate().map(part).collect();
@@ -104,13 +114,14 @@ fn action(
     let Some(position) = volume.paths.iter().position(|(name, _)| *name == container.name) else { return Ok(None) };
     let path = volume.paths[position].1.clone();
     let has_folders = layout.claim_of(volume).contents.has_folders;
-    let merge = |files: &[File], is_single_file| {
-        Ok::<_, String>(Action::Merge {
-            user: user(container).or_else(|| Some(images.of(container)?.user.clone())).unwrap_or_default(),
-            files: read(spec, files)?,
-            mount: (container.name.clone(), path.clone()),
-            is_single_file,
-        })
+    let merge = |name: &str, files: &[File], is_single_file| {
+        let user = user(container).or_else(|| Some(images.of(container)?.user.clone())).unwrap_or_default();
+        let mount = (container.name.clone(), path.clone());
+        if let Some(original) = spec.pod.original_of(name) {
+            let original = format!("{}/{original}", library_files::FOLDER);
+            return Ok(Action::MergeFolder { user, original, mount, is_single_file });
+        }
+        Ok::<_, String>(Action::Merge { user, files: read(spec, files)?, mount, is_single_file })
     };
     let seed = match &volume.origin {
         Origin::Declared(name) => spec.pod.seed(name),
@@ -118,12 +129,12 @@ fn action(
         Origin::File(name) => {
             let source = spec.pod.volumes.iter().find(|volume| volume.name == *name).map(|volume| &volume.source);
             let Some(VolumeSource::Files { files }) = source.filter(|_| position == 0) else { return Ok(None) };
-            return merge(files, true).map(Some);
+            return merge(name, files, true).map(Some);
         }
     };
     Ok(match seed {
         Some(SeedSource::Image) => has_folders.then(|| Action::CopyFromImage(path.clone())),
-        Some(SeedSource::Files(files)) if position == 0 => Some(merge(files, false)?),
+        Some(SeedSource::Files(files)) if position == 0 => Some(merge(&volume.key, files, false)?),
         None if position == 0 && has_folders => Some(Action::Open),
         Some(SeedSource::Files(_)) | None => None,
     })

@@ -101,6 +101,9 @@ impl Layout {
     /// of symbolic links and hidden copies.
     pub(crate) fn plain_files<'a>(&self, spec: &PodSpec, volume: &'a Volume) -> Option<&'a [File]> {
         let VolumeSource::Files { files } = &volume.source else { return None };
+        if spec.pod.original_of(&volume.name).is_some() {
+            return None;
+        }
         let bytes = || {
             files.iter().filter_map(|file| content(spec, &file.content).ok()).map(|bytes| bytes.len()).sum::<usize>()
         };
@@ -152,7 +155,9 @@ impl Planner<'_> {
                     let key = file_key(name);
                     let path = Some((container, &mount.path));
                     let claim = self.own_claim(&key);
-                    self.add(&mut layout, key, Origin::File(name.clone()), FILE_BYTES, path, || claim);
+                    // A file from the library may have any size.
+                    let room = if pod.original_of(name).is_some() { self.options.allowance / 2 } else { 0 };
+                    self.add(&mut layout, key, Origin::File(name.clone()), room.max(FILE_BYTES), path, || claim);
                 }
             }
         }

@@ -1,14 +1,15 @@
 //! Merges into a temporary folder.
 #![allow(clippy::unwrap_used)]
 
-use std::os::unix::fs::symlink;
+use std::fs::Permissions;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 
 use super::*;
 
 fn seed(root: &Path, files: &[(&str, &str)]) -> Seed {
     let own = fs::metadata(root).unwrap();
     let files = files.iter().map(|(path, text)| ((*path).to_owned(), text.as_bytes().to_vec(), 0o4640)).collect();
-    Seed { volume: 0, owner: Owner(own.uid(), own.gid()), files, earlier: Record::new() }
+    Seed { volume: 0, owner: Owner(own.uid(), own.gid()), files, original: None, earlier: Record::new() }
 }
 
 fn submit(root: &Path, files: &[(&str, &str)]) -> Vec<String> {
@@ -85,4 +86,34 @@ fn nothing_outside_of_the_volume_changes() {
     let conflicts = Seed { earlier, ..seed(&root, &[("link", "2"), ("up/b", "2")]) }.merge(&root).unwrap();
     assert_eq!(conflicts, ["../a", "up/a", "link", "up/b"]);
     assert_eq!(fs::read_to_string(outside.path().join("a")).unwrap(), "1");
+}
+
+#[test]
+fn a_large_folder_is_merged_by_the_same_rules_with_its_links_and_empty_folders() {
+    let original = tempfile::tempdir().unwrap();
+    let root = tempfile::tempdir().unwrap();
+    let [from, to] = [original.path(), root.path()];
+    // The folder has grown out of the files that used to travel with the pod.
+    submit(to, &[("src/0", "0"), ("removed", "")]);
+    fs::create_dir_all(from.join("src/empty")).unwrap();
+    (0..100).for_each(|number| fs::write(from.join(format!("src/{number}")), number.to_string()).unwrap());
+    fs::write(from.join("dump"), vec![7; MAX_BUNDLE + 1]).unwrap();
+    symlink("src/1", from.join("link")).unwrap();
+    let merge = || Seed { original: Some(from.to_owned()), ..seed(to, &[]) }.merge(to).unwrap();
+
+    assert!(merge().is_empty());
+    assert_eq!(fs::read_to_string(to.join("link")).unwrap(), "1");
+    assert!(to.join("src/empty").is_dir());
+    assert!(!to.join("removed").exists());
+
+    fs::write(to.join("src/2"), "theirs").unwrap();
+    fs::write(to.join("src/3"), "theirs").unwrap();
+    fs::write(from.join("src/3"), "ours").unwrap();
+    fs::write(from.join("dump"), "small").unwrap();
+    fs::remove_file(from.join("link")).unwrap();
+    symlink("src/2", from.join("link")).unwrap();
+    assert_eq!(merge(), ["src/3"]);
+    let texts = ["link", "src/3", "dump"].map(|path| fs::read_to_string(to.join(path)).unwrap());
+    assert_eq!(texts, ["theirs", "theirs", "small"]);
+    assert!(!to.join(STAGED).exists());
 }

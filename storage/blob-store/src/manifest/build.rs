@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::{COMPONENT, COMPONENT_CONFIG, FileName, MANIFEST, ManifestError, TITLE, digest_text, names};
+use super::{
+    COMPONENT, COMPONENT_CONFIG, FOLDER, FOLDER_PATH, FileName, MANIFEST, MAX_FILES, MAX_PARTS, ManifestError, TITLE,
+    digest_text, names,
+};
 use crate::Blob;
 
 /// The type that ORAS gives to artifacts without one of their own.
@@ -12,6 +15,7 @@ const ARTIFACT: &str = "application/vnd.unknown.artifact.v1";
 /// The type and the content of a configuration that says nothing.
 const EMPTY_CONFIG: (&str, &[u8]) = ("application/vnd.oci.empty.v1+json", b"{}");
 const FILE: &str = "application/octet-stream";
+const ARCHIVE: &str = "application/vnd.oci.image.layer.v1.tar";
 /// Clients insist on a time in a component's configuration. A real one would change the digest.
 const NO_TIME: &str = "1970-01-01T00:00:00Z";
 
@@ -80,6 +84,25 @@ pub fn for_files(
     });
     let (media_type, config) = EMPTY_CONFIG;
     build(Some(ARTIFACT), media_type, config.to_vec(), layers.collect(), annotations)
+}
+
+/// Builds the manifest of a folder that consists of single files and archives. It is only a packed folder if [`for_files`] can't
+/// describe it, because earlier versions and other tools only know that layout.
+pub fn for_folder(files: &BTreeMap<FileName, Blob>, archives: &[Blob]) -> Result<Built, ManifestError> {
+    let annotations = BTreeMap::new();
+    if archives.is_empty() && files.len() <= MAX_FILES {
+        return for_files(files, &annotations);
+    }
+    if files.len() + archives.len() > MAX_PARTS {
+        return Err(ManifestError::TooManyParts(files.len() + archives.len()));
+    }
+    let mut layers: Vec<_> = archives.iter().map(|blob| Descriptor::new(ARCHIVE, *blob)).collect();
+    for (name, blob) in files {
+        let annotations = BTreeMap::from([(FOLDER_PATH, name.as_str())]);
+        layers.push(Descriptor { annotations, ..Descriptor::new(FILE, *blob) });
+    }
+    let (media_type, config) = EMPTY_CONFIG;
+    build(Some(FOLDER), media_type, config.to_vec(), layers, &annotations)
 }
 
 /// Builds the manifest of a WebAssembly component.

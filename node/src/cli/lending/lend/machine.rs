@@ -1,16 +1,17 @@
 //! The changes that `lend` makes to the configuration of its node.
 
-use std::net::IpAddr;
+use std::{net::IpAddr, path::Path};
 
+use anyhow::{Context as _, ensure};
 use clap::Args;
 use daemon::{
     api::schema::Flavour,
-    config::{ContainerEngine, RUNTIME, runs_containers, with_containers, with_offers, with_setting},
-    data_dir::DataDir,
+    config::{Config, ContainerEngine, RUNTIME, runs_containers, with_containers, with_offers, with_setting},
+    data_dir::{DataDir, home},
     measure,
     overrides::Setting,
 };
-use rear_proto::{Kind, price::Rate};
+use rear_proto::{Kind, library::Reference, price::Rate};
 
 use crate::cli::{client::Client, exit::WrongUsage, lending::setup, process::settings::Settings, terminal};
 
@@ -36,6 +37,10 @@ pub(super) struct MachineArgs {
     /// allowed before
     #[arg(long, value_name = "HOST", value_parser = host)]
     registry: Vec<String>,
+    /// Offer a folder of this machine as a data set, which jobs mount read-only with `--mount /DIR=data:NAME`; may be
+    /// repeated. A borrower can copy everything in it. NAME=none stops offering it
+    #[arg(long = "data", value_name = "NAME=FOLDER", value_parser = data_set)]
+    data_sets: Vec<DataSet>,
     /// The name or address at which other networks reach this node, if a router forwards its port, or 'none'
     #[arg(long, value_name = "HOST[:PORT]", value_parser = external_addresses)]
     address: Option<Addresses>,
@@ -45,20 +50,27 @@ pub(super) struct MachineArgs {
 #[derive(Debug, Clone)]
 struct Addresses(Vec<String>);
 
+#[derive(Debug, Clone)]
+struct DataSet {
+    name: String,
+    /// An absolute path without links; `None` to stop offering it.
+    folder: Option<String>,
+}
+
 impl MachineArgs {
     pub(super) const fn is_empty(&self) -> bool {
         !self.has_terms() && self.address.is_none()
     }
 
     pub(super) const fn has_terms(&self) -> bool {
-        self.price.is_some() || !self.reach.is_empty() || !self.registry.is_empty()
+        self.price.is_some() || !self.reach.is_empty() || !self.registry.is_empty() || !self.data_sets.is_empty()
     }
 
     pub(super) const fn has_address(&self) -> bool {
         self.address.is_some()
     }
 
-    pub(super) fn apply(&self, settings: &mut Settings) -> anyhow::Result<()> {
+    pub(super) fn apply(&self, settings: &mut Settings, data: &DataDir) -> anyhow::Result<()> {
         let config = &settings.config;
         let list = |known, new: &[String]| (!new.is_empty()).then(|| extended(known, new));
         // The chart's node only has a TCP port.
@@ -70,9 +82,31 @@ impl MachineArgs {
             self.price.map(Setting::Price),
             list(&config.runtime.reach, &self.reach).map(Setting::Reach),
             list(&config.runtime.registries, &self.registry).map(Setting::Registries),
+            self.changed_data_sets(config, data)?.map(Setting::DataSets),
             self.address.as_ref().map(usable).map(Setting::ExternalAddresses),
         ];
         chosen.into_iter().flatten().try_for_each(|setting| settings.choose(setting))
+    }
+
+    /// Returns the new value of `runtime.data-sets`, if the options change it.
+    fn changed_data_sets(&self, config: &Config, data: &DataDir) -> anyhow::Result<Option<Vec<String>>> {
+        if self.data_sets.is_empty() {
+            return Ok(None);
+        }
+        let mut runtime = config.runtime.clone();
+        for DataSet { name, folder } in &self.data_sets {
+            runtime.data_sets.retain(|entry| entry.split_once('=').is_none_or(|(known, _)| known != name));
+            let Some(folder) = folder else { continue };
+            let private = data.path().canonicalize()?;
+            ensure!(
+                !private.starts_with(folder) && !Path::new(folder).starts_with(&private),
+                "{folder} would show borrowers this node's keys or other borrowers' files in {}: offer another folder",
+                private.display()
+            );
+            runtime.data_sets.push(format!("{name}={folder}"));
+        }
+        runtime.data_set_folders().map_err(anyhow::Error::msg)?;
+        Ok(Some(runtime.data_sets))
     }
 
     /// Refuses these options for a node whose configuration this command doesn't change.
@@ -80,7 +114,7 @@ impl MachineArgs {
         if self.is_empty() {
             return Ok(());
         }
-        let text = "--price, --reach, --registry and --address only work if your user owns the node: edit the \
+        let text = "--price, --reach, --registry, --data and --address only work if your user owns the node: edit the \
             config.toml of this node instead, and restart the node";
         Err(WrongUsage(text.to_owned()))
     }
@@ -138,6 +172,21 @@ fn host(text: &str) -> Result<String, &'static str> {
     is_host
         .then(|| text.to_owned())
         .ok_or("specify a single host without a scheme or a path, like example.org or example.org:8443")
+}
+
+/// Parses `NAME=FOLDER`.
+fn data_set(text: &str) -> anyhow::Result<DataSet> {
+    let (name, written) = text.split_once('=').context("write NAME=FOLDER, as in imagenet=/data/imagenet")?;
+    Reference::of_data_set(name).map_err(|refusal| anyhow::anyhow!("{}", refusal.text()))?;
+    let name = name.to_owned();
+    if written == NONE {
+        return Ok(DataSet { name, folder: None });
+    }
+    let Some(folder) = home::expand(Path::new(written)).canonicalize().ok().filter(|folder| folder.is_dir()) else {
+        anyhow::bail!("{written} is not a folder on this machine");
+    };
+    let folder = folder.to_str().context("the folder's path is not valid UTF-8: rename it")?.to_owned();
+    Ok(DataSet { name, folder: Some(folder) })
 }
 
 /// Parses a host with an optional port.

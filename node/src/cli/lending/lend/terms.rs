@@ -80,6 +80,7 @@ pub(super) fn describe(
         facts.extend(cluster.and(runtime).map(|runtime| ("isolates", pods(runtime))));
     }
     facts.push(("reaches", hosts(runtime)));
+    facts.extend(runtime.and_then(data_sets).map(|text| ("data", text)));
     facts.extend(settings.and_then(Settings::describe_overrides).map(|names| ("ignores", names)));
     facts.extend(availability(status.and_then(|status| status.lending.as_ref()), &lent.offers));
     let to = match (loan.is_pool, is_named || !others.is_empty()) {
@@ -166,6 +167,17 @@ fn hosts(runtime: Option<&Runtime>) -> String {
     }
     let hosts = runtime.reach.iter().map(|host| if host == "*" { "the whole web" } else { host.as_str() });
     format!("{}, and no other host", hosts.collect::<Vec<_>>().join(", ").cell())
+}
+
+/// Names the folders that workloads can mount, if there are any.
+pub(super) fn data_sets(runtime: &Runtime) -> Option<String> {
+    let folders = runtime.data_set_folders().ok()?;
+    let first = folders.keys().next()?;
+    let names: Vec<_> = folders.iter().map(|(name, folder)| format!("{name} ({})", folder.display())).collect();
+    Some(format!(
+        "{}, read-only, as in `--mount /data=data:{first}`\nany borrower of this machine can copy everything in there",
+        names.join(", ").cell()
+    ))
 }
 
 fn ceiling(limits: &Limits) -> Resources {

@@ -1,6 +1,9 @@
 //! The tables of the library.
 
-use daemon::api::schema::{LibrarySubscription, Revision};
+use daemon::{
+    api::schema::{KeptFolder, LibrarySubscription, Revision},
+    clock,
+};
 
 use super::{
     Table,
@@ -8,6 +11,7 @@ use super::{
 };
 use crate::{
     cells::{Cell, ago, size},
+    names,
     terminal::Narrowing::{Cut, Hide, Shorten},
 };
 
@@ -31,6 +35,30 @@ pub(crate) const LIBRARY: Table<Revision> = Table {
     narrowings: &[Cut("REVISION", 12), Hide("LICENCE"), Cut("ITEM", 16), Cut("SHARED WITH", 12)],
     ..Table::PLAIN
 };
+
+pub(crate) const KEPT_FOLDERS: Table<KeptFolder> = Table {
+    path: "/v1/library/folders",
+    empty: EmptyTable { text: "this node keeps no mounted folders", remedy: None, kept: EntriesAt::Everywhere },
+    columns: &[
+        ("FOLDER", |folder| folder.name.cell()),
+        ("BORROWER", |folder| folder.borrower.as_ref().map(|name| names::in_text(name)).cell()),
+        ("SIZE HERE", |folder| size(folder.bytes)),
+        ("PROVIDERS", |folder| Some(folder.copies).filter(|copies| *copies > 0).cell()),
+        ("LAST USED", |folder| ago(Some(clock::wall().since(folder.used_at).as_secs()))),
+        ("STATE", |folder| folder_state(folder).to_owned()),
+    ],
+    optional: &["BORROWER", "PROVIDERS"],
+    narrowings: &[Hide("LAST USED"), Cut("BORROWER", 12)],
+    ..Table::PLAIN
+};
+
+const fn folder_state(folder: &KeptFolder) -> &'static str {
+    match (folder.deleted, folder.in_use) {
+        (true, _) => "being deleted",
+        (false, true) => "in use",
+        (false, false) => "kept",
+    }
+}
 
 pub(crate) const LIBRARY_SUBSCRIPTIONS: Table<LibrarySubscription> = Table {
     path: "/v1/library/subscriptions",

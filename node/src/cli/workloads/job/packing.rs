@@ -1,45 +1,34 @@
 //! Uploads the input of a job: its working folder as archives, the values of its tasks and their standard input.
-//!
-//! The names of the files decide where an archive ends. So a changed file changes one archive, and the node and its providers
-//! have the others from the run before.
 
 use std::{
-    io::{self, Write},
+    io,
     path::{Path, PathBuf},
 };
 
 use daemon::api::schema::{InputBody, JobInput, LibraryFile, Uploaded};
-use futures::{StreamExt as _, stream};
-use kernel::{Digest, Quantity};
+use kernel::Quantity;
 use orchestrator::{
     intent::{Intent, Worker},
     parse::JobFiles,
 };
 use tokio::task::spawn_blocking;
-use worker::{
-    archive,
-    values::{ARCHIVE_ENDING, STDIN_FILE, VALUES_FILE, Values},
-};
+use worker::values::{ARCHIVE_ENDING, STDIN_FILE, VALUES_FILE, Values};
 
-use super::{
-    digest_cache::{self, Entry, Recall},
-    input::{File, Listing, Sources},
-    preview, scattering, stdin, values,
-};
+use super::{input::Sources, preview, scattering, stdin, values};
 use crate::cli::{
-    cells::{count, listed_paths, size},
-    client::{Client, Unresponsive, api_path::ApiPath, blob_writer, response::read},
-    terminal,
+    cells::{listed_paths, size},
+    client::{Client, response::read},
+    packing::{
+        listing::{File, Listing, stamps_of},
+        parts::{self, Part},
+        upload::{upload, upload_written},
+    },
 };
 
-/// The mean size of an archive, unless that would make too many.
-const ARCHIVE_BYTES: u64 = 16 << 20;
+/// The steps in which a job's storage grows with its input.
+const STORAGE_STEP: u64 = 16 << 20;
 /// The most archives: a manifest has 256 files.
 const MAX_ARCHIVES: usize = 250;
-/// The archives that are packed at once. The node hashes each one on a single core.
-const UPLOADS: usize = 3;
-/// The bytes that a file takes in an archive besides its content, at least.
-const ENTRY_BYTES: u64 = 512;
 
 /// The input of a job, before its upload.
 #[derive(Default)]
@@ -117,7 +106,7 @@ impl Input {
         }
         if needs_storage {
             // In whole steps, so that jobs with small folders have the same need, and wait in one queue.
-            let bytes = bytes / ARCHIVE_BYTES * ARCHIVE_BYTES;
+            let bytes = bytes / STORAGE_STEP * STORAGE_STEP;
             let storage = &mut component.workload.resources.storage;
             *storage = Quantity::bytes(storage.to_units().saturating_add(bytes));
         }
@@ -127,7 +116,7 @@ impl Input {
     /// Returns the notes, after a line about the files that starts with `verb`.
     pub(super) fn summary(&self, verb: &str) -> Vec<String> {
         let describe = |listing: &Listing| {
-            [format!("{verb} {}", contents(listing, &self.scattered))].into_iter().chain(listing.notes.clone())
+            [format!("{verb} {}", listing.describe(&self.scattered))].into_iter().chain(listing.notes.clone())
         };
         self.listing.iter().flat_map(describe).chain(self.notes.clone()).collect()
     }
@@ -151,28 +140,19 @@ impl Input {
             files.push(LibraryFile { name: STDIN_FILE.to_owned(), digest });
         }
         if let Some(listing) = listing {
-            let cache = digest_cache::open();
-            let bar = terminal::transfer("packing", listing.bytes() + bytes_of(&scattered));
-            let own = if scattered.is_empty() { Vec::new() } else { parts(&scattered, MAX_ARCHIVES / 2) };
-            let common = parts(&listing.files, MAX_ARCHIVES - own.len());
-            let mut uploads = Vec::new();
-            for (parts, ending) in [(common, ARCHIVE_ENDING), (own, Worker::SCATTERED)] {
-                for (number, part) in parts.into_iter().enumerate() {
-                    let cache = cache.clone();
-                    let bar = &bar;
-                    uploads.push(async move {
-                        let digest = upload_archive(client, part, cache).await?;
-                        bar.inc(bytes_of(part));
-                        anyhow::Ok(LibraryFile { name: format!("{number:03}{ending}"), digest })
-                    });
+            let own = if scattered.is_empty() { Vec::new() } else { parts::divide(&scattered, MAX_ARCHIVES / 2) };
+            let common = parts::divide(&listing.files, MAX_ARCHIVES - own.len());
+            let mut names = Vec::new();
+            let mut archives = Vec::new();
+            for (groups, ending) in [(common, ARCHIVE_ENDING), (own, Worker::SCATTERED)] {
+                for (number, group) in groups.into_iter().enumerate() {
+                    names.push(format!("{number:03}{ending}"));
+                    archives.push(Part::Archive(group));
                 }
             }
-            let mut uploads = stream::iter(uploads).buffer_unordered(UPLOADS);
-            while let Some(file) = uploads.next().await {
-                files.push(file.map_err(explain_removal)?);
-            }
-            bar.finish_and_clear();
-            let stamps = listing.stamps;
+            let digests = upload(client, &archives, "packing").await?;
+            files.extend(names.into_iter().zip(digests).map(|(name, digest)| LibraryFile { name, digest }));
+            let stamps = stamps_of(listing.files.iter().chain(&scattered));
             warn_of_changes(job, &spawn_blocking(move || stamps.changed()).await?);
         }
         if !values.lists.is_empty() {
@@ -188,14 +168,6 @@ impl Input {
     }
 }
 
-fn contents(listing: &Listing, scattered: &[File]) -> String {
-    let files = listing.files.iter().chain(scattered).filter(|file| !file.is_folder).count();
-    let part = if scattered.is_empty() { String::new() } else { format!(" ({} scattered)", scattered.len()) };
-    let names = listed_paths(&listing.left_out);
-    let left_out = if names.is_empty() { names } else { format!("; left out: {names}") };
-    format!("{}{part}, {}{left_out}", count(files, "file"), size(listing.bytes() + bytes_of(scattered)))
-}
-
 /// This isn't an error, because a project's folder often has a growing log that the job never reads.
 fn warn_of_changes(job: &str, changed: &[PathBuf]) {
     if !changed.is_empty() {
@@ -205,121 +177,5 @@ fn warn_of_changes(job: &str, changed: &[PathBuf]) {
             listed_paths(changed)
         );
         preview::note(job, &warning);
-    }
-}
-
-fn explain_removal(error: anyhow::Error) -> anyhow::Error {
-    if error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::NotFound) {
-        anyhow::anyhow!(
-            "{error}; it was removed while the input was being packed: try again when no program is writing to the input"
-        )
-    } else {
-        error
-    }
-}
-
-fn bytes_of(files: &[File]) -> u64 {
-    files.iter().map(|file| file.size).sum()
-}
-
-/// Divides the files among up to `most` archives. An empty folder has one, too.
-fn parts(files: &[File], most: usize) -> Vec<&[File]> {
-    let mut mean = ARCHIVE_BYTES;
-    loop {
-        // The chance that an archive ends with a file grows with its size; a large one has an archive of its own.
-        let ends = |file: &File| {
-            let Digest([a, b, c, d, e, f, ..]) = Digest::of(file.name.as_os_str().as_encoded_bytes());
-            u64::from_le_bytes([a, b, c, d, e, f, 0, 0]) % mean < file.size + ENTRY_BYTES
-        };
-        let parts: Vec<_> = files.chunk_by(|one, next| !ends(one) && next.size < mean).collect();
-        if parts.len() <= most {
-            return if parts.is_empty() { vec![files] } else { parts };
-        }
-        mean *= 2;
-    }
-}
-
-/// Uploads an archive of these files, unless the node has it.
-async fn upload_archive(client: &Client, files: &[File], cache: Option<PathBuf>) -> anyhow::Result<Digest> {
-    let listed = files.to_vec();
-    let entry = spawn_blocking(move || Entry::of(&cache?, &listed)).await?;
-    let digest = match entry.as_ref().map_or(Recall::Unsure, Entry::recall) {
-        Recall::Unchanged(digest) => send_if_missing(client, files, digest).await?,
-        Recall::Unsure => send_if_missing(client, files, digest_of(files).await?).await?,
-        Recall::New => match send(client, files).await {
-            // The node may have it already, and no room for a second copy.
-            Err(error) if !error.is::<Unresponsive>() => {
-                let digest = digest_of(files).await?;
-                has(client, digest).await.unwrap_or_default().then_some(digest).ok_or(error)?
-            }
-            sent => sent?,
-        },
-    };
-    entry.inspect(|entry| entry.store(digest));
-    Ok(digest)
-}
-
-/// Returns the digest of what the node has, which differs if a file has changed since.
-async fn send_if_missing(client: &Client, files: &[File], digest: Digest) -> anyhow::Result<Digest> {
-    if has(client, digest).await? { Ok(digest) } else { send(client, files).await }
-}
-
-async fn has(client: &Client, digest: Digest) -> anyhow::Result<bool> {
-    client.has(ApiPath::from("/v1/library/blobs").push_name("digest", &digest.to_string())?).await
-}
-
-async fn digest_of(files: &[File]) -> anyhow::Result<Digest> {
-    let paths = paths(files);
-    let mut hashing = archive::Hashing::new(io::sink());
-    Ok(spawn_blocking(move || archive::write(paths, &mut hashing).and_then(|()| hashing.finish())).await??.digest)
-}
-
-async fn send(client: &Client, files: &[File]) -> anyhow::Result<Digest> {
-    let paths = paths(files);
-    upload_written(client, move |to| archive::write(paths, to)).await
-}
-
-fn paths(files: &[File]) -> Vec<(PathBuf, PathBuf)> {
-    files.iter().map(|file| (file.path.clone(), file.name.clone())).collect()
-}
-
-/// Uploads the bytes that a blocking function writes.
-async fn upload_written(
-    client: &Client,
-    write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
-) -> anyhow::Result<Digest> {
-    let client = client.clone();
-    Ok(spawn_blocking(move || blob_writer::upload(&client, write)).await??.digest)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use super::*;
-
-    #[test]
-    fn new_file_changes_at_most_two_archives_and_their_number_is_limited() {
-        let file = |number: u32, size| File {
-            path: "".into(),
-            name: format!("data/{number:05}").into(),
-            size,
-            is_folder: false,
-        };
-        let names = |files: &[File]| -> BTreeSet<Vec<_>> {
-            parts(files, MAX_ARCHIVES)
-                .into_iter()
-                .map(|part| part.iter().map(|file| file.name.clone()).collect())
-                .collect()
-        };
-        let mut files: Vec<_> = (0..10_000).map(|number| file(2 * number, 100_000)).collect();
-        let before = names(&files);
-        files.insert(5001, file(10_001, 3_000_000));
-        assert!(before.len() > 30);
-        assert!(names(&files).difference(&before).count() <= 2);
-        assert!(
-            parts(&(0..3000).map(|number| file(number, 1 << 30)).collect::<Vec<_>>(), MAX_ARCHIVES).len()
-                <= MAX_ARCHIVES
-        );
     }
 }

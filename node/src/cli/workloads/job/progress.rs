@@ -21,7 +21,7 @@ use crate::cli::{
         job_state::{obstacle, state},
         port_address,
     },
-    terminal,
+    terminal::{self, ReportedTransfer},
 };
 
 /// A single task that starts within this time needs no word.
@@ -33,6 +33,7 @@ const KILLED: u8 = 137;
 /// The line about a job on standard error.
 pub(super) struct Progress {
     bar: Option<ProgressBar>,
+    sending: ReportedTransfer,
     watch: Stopwatch,
     printed: Printed,
     addresses: BTreeSet<String>,
@@ -45,6 +46,7 @@ impl Progress {
     pub(super) fn new() -> Self {
         Self {
             bar: None,
+            sending: ReportedTransfer::default(),
             watch: Stopwatch::start(),
             printed: Printed::default(),
             addresses: BTreeSet::new(),
@@ -56,6 +58,7 @@ impl Progress {
     /// Removes the line, so that other output can follow.
     pub(super) fn clear(&mut self) {
         self.bar.take().inspect(|bar| bar.finish_and_clear());
+        self.sending.clear();
     }
 
     pub(super) fn note(&mut self, job: &Intent, text: &str) {
@@ -90,6 +93,11 @@ impl Progress {
             }
         }
         let Some(tasks) = job.tasks.as_ref().filter(|tasks| !tasks.ended) else { return };
+        if let Some(sending) = job.sending.filter(|_| tasks.running.is_empty() && io::stderr().is_terminal()) {
+            self.bar.take().inspect(|bar| bar.finish_and_clear());
+            return self.sending.show(&format!("{}: sending", job.name), sending.done_bytes, sending.total_bytes);
+        }
+        self.sending.clear();
         let obstacle = obstacle(job, tasks);
         let is_quiet = self.watch.elapsed() < QUIET;
         let tenth = (tasks.succeeded + tasks.failed) * 10 / tasks.count.max(1);

@@ -10,10 +10,16 @@ use orchestrator::intent::{
     Component, DEFAULT_SLOTS, Image, Intent, MAX_SLOTS, Out, Port, Priority, TASK_CPU, TASK_MEMORY, Tasks,
     WORKER_STORAGE, Worker, Workload,
 };
-use rear_proto::{Rate, Selector, library::Reference, tasks::MAX_TASKS};
+use rear_proto::{Rate, Selector, tasks::MAX_TASKS};
 
 use super::{
-    Selection, amounts, defaults, follow::Follow, input::Sources, interrupts::Interrupt, packing::Input, preview, stdin,
+    Selection, amounts, defaults,
+    follow::Follow,
+    input::Sources,
+    interrupts::Interrupt,
+    mounts::{self, MountArg, Mounts},
+    packing::Input,
+    preview, stdin,
 };
 use crate::cli::{
     Global,
@@ -66,9 +72,11 @@ pub(crate) struct RunArgs {
     /// A file to copy back from the working folder, given as an exact name rather than a pattern
     #[arg(long, value_name = "NAME", value_parser = Out::file, allow_hyphen_values = true)]
     out_file: Vec<Out>,
-    /// Mount an item from the library at DIR in the container, such as /models=library.internal/smollm2:1
-    #[arg(long, value_name = "DIR=REFERENCE", value_parser = mount)]
-    mount: Vec<(String, String)>,
+    /// Mount files read-only at DIR in the container: a local folder or file (/data=./images), which providers keep for
+    /// later jobs, a provider's data set (/data=data:imagenet), or an item of the library
+    /// (/models=library.internal/smollm2:1)
+    #[arg(long, value_name = "DIR=SOURCE", value_parser = mounts::parse)]
+    mount: Vec<MountArg>,
     /// Run a task for each line of a file, each file of --in that matches a pattern, or each value of a list; repeat
     /// the option to run every combination. If the command contains a column name as {NAME}, a CSV or TSV file is read
     /// as a table, with one task per row
@@ -163,7 +171,9 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
         }
         (None, None) => defaults::name(&args.command, &[]),
     };
-    let (workload, component) = args.workload(&name)?;
+    let (mut workload, component) = args.workload(&name)?;
+    let mounts = Mounts::list(&args.mount, args.sources.follow_links)?;
+    mounts.add_to(&mut workload)?;
     ensure!(
         !args.stdin || component.is_none(),
         "--stdin needs a container: for a WebAssembly component, pass the data with --mount"
@@ -178,6 +188,7 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
         None => Plan::default(),
     };
     let Some(client) = client else {
+        input.notes.extend(mounts.summary("would mount"));
         input.notes.extend(images.preview());
         return preview::show(global, &intent, &input.values, &input.summary("would send"));
     };
@@ -186,6 +197,7 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
     if let Some(bytes) = component {
         client.upload("/v1/modules", bytes).await?;
     }
+    mounts.store_for(&client, &mut intent).await?;
     input.upload_for(&client, &mut intent).await?;
     let body = SubmitBody { intent: serde_json::to_value(intent)?, contract: None };
     let path = ApiPath::from("/v1/intents").with_query("uniqueName", &args.name.is_none().to_string())?;
@@ -200,14 +212,6 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
     let interrupt = Interrupt::Stops;
     let all = Follow::of(Selection::all(id.to_string()));
     Follow { prints: true, writes: true, waits: true, removes: args.rm, keep_order, interrupt, ..all }.run(global).await
-}
-
-fn mount(text: &str) -> anyhow::Result<(String, String)> {
-    let usage = "write DIR=REFERENCE for an item of the library, or use --in and --out for the files of this machine";
-    // Docker's form is a list, such as type=bind,source=.,target=/app.
-    let (folder, reference) = text.split_once('=').filter(|(_, rest)| !rest.contains(',')).context(usage)?;
-    reference.parse::<Reference>().map_err(|refusal| anyhow::anyhow!("{}", refusal.text()))?;
-    Ok((folder.to_owned(), reference.to_owned()))
 }
 
 impl RunArgs {
@@ -271,9 +275,6 @@ impl RunArgs {
     }
 
     fn intent(&self, name: &str, mut workload: Workload) -> anyhow::Result<Intent> {
-        if !self.mount.is_empty() {
-            workload.mount(self.mount.iter().cloned().collect());
-        }
         let out = [&*self.out, &self.out_file].concat();
         let has_files =
             !self.sources.paths.is_empty() || !self.each.is_empty() || !out.is_empty() || self.setup.is_some();

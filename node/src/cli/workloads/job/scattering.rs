@@ -12,8 +12,11 @@ use worker::{
     values::{List, Values, as_path},
 };
 
-use super::input::{File, Listing};
-use crate::cli::{client::Client, workloads::intents};
+use crate::cli::{
+    client::Client,
+    packing::listing::{File, Listing},
+    workloads::intents,
+};
 
 /// Removes and returns the files at or below these paths, sorted by name. Their folders stay.
 pub(super) fn take(listing: &mut Listing, paths: &BTreeSet<PathBuf>) -> anyhow::Result<Vec<File>> {

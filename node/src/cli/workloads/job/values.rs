@@ -14,8 +14,9 @@ use orchestrator::intent::table::Table;
 use rear_proto::tasks::MAX_TASKS;
 use worker::values::{List, Values};
 
-use super::{columns, input::File, preview::is_name};
+use super::{columns, preview::is_name};
 use crate::cells;
+use crate::cli::packing::listing::File;
 
 /// The most bytes of a value, and of a file with values.
 const MAX_VALUE: usize = 4 << 10;

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::bail;
 use clap::Args;
-use compose::{Building, Found, Kind, Machine, Project, Sent};
+use compose::{Building, Found, Kind, LargeMount, Machine, Project, Sent};
 use daemon::{
     documents::{self, Described, Source},
     text,
@@ -17,7 +17,11 @@ use daemon::{
 use super::MAX_FILE;
 use crate::{
     cells::{self, Cell},
-    cli::{library::local_images::LocalImageArgs, paths},
+    cli::{
+        library::local_images::LocalImageArgs,
+        packing::{listing::Purpose, mount::LocalMount},
+        paths,
+    },
     terminal::{self, DIM},
 };
 
@@ -123,6 +127,26 @@ fn located(file: &Path) -> Option<PathBuf> {
     Some(folder.join(path.file_name()?))
 }
 
+/// Lists the files of the mounts that travel through the library, and adds their sizes to what is sent.
+pub(super) fn list_large_mounts(sent: &mut Sent) -> anyhow::Result<Vec<LocalMount>> {
+    let mut mounts = Vec::new();
+    for LargeMount { path, shown, volume_size } in sent.large_mounts.values() {
+        let mount = LocalMount::list(path, shown.clone(), Purpose::BindMount, false)?;
+        let bytes = mount.listing.bytes();
+        if let Some(room) = volume_size.filter(|room| bytes > *room) {
+            bail!(
+                "{shown} has {}, but its writable copy only gets a volume of {}: mount it with ':ro', or set a larger \
+                 size with 'x-tombolo: {{ size: … }}' or --volume-size",
+                cells::size(bytes),
+                cells::size(room)
+            );
+        }
+        sent.files.insert(shown.clone(), bytes);
+        mounts.push(mount);
+    }
+    Ok(mounts)
+}
+
 /// Prints each file and each variable of the shell that would go to providers.
 pub(super) fn print_sent(Sent { files, variables, .. }: &Sent) -> anyhow::Result<()> {
     for (path, size) in files {
@@ -134,9 +158,16 @@ pub(super) fn print_sent(Sent { files, variables, .. }: &Sent) -> anyhow::Result
 }
 
 /// Prints one line on the files and variables that go to providers, if any do.
-pub(super) fn note_sent(Sent { files, variables, .. }: &Sent) {
-    let files = (!files.is_empty()).then(|| cells::count(files.len(), "file"));
-    let parts: Vec<_> = files.into_iter().chain(variables.iter().map(|name| format!("${name}"))).collect();
+pub(super) fn note_sent(Sent { files, variables, large_mounts, .. }: &Sent) {
+    let mut parts = Vec::new();
+    for LargeMount { shown, .. } in large_mounts.values() {
+        parts.push(format!("all of {shown} ({})", cells::size(files.get(shown).copied().unwrap_or(0))));
+    }
+    let small = files.len().saturating_sub(large_mounts.len());
+    if small > 0 {
+        parts.push(cells::count(small, "file"));
+    }
+    parts.extend(variables.iter().map(|name| format!("${name}")));
     if !parts.is_empty() {
         terminal::eprint_line(&format!(
             "note: providers will receive {}; `--dry-run` lists what is sent",

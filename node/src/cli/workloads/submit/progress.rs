@@ -18,13 +18,16 @@ use crate::{
         client::{Client, response::read},
         workloads::intents::{print_addresses, print_step, wait_for_change},
     },
-    terminal::{self, BAD, DIM, GOOD},
+    terminal::{self, BAD, DIM, GOOD, ReportedTransfer},
 };
 
 /// Time for which a started server has to run before it counts as running: most that can't run end at once.
 const SETTLING: Duration = Duration::from_millis(500);
 /// The same for a server that has just crashed, and may merely be on its way to the next crash.
 const SETTLING_AFTER_CRASH: Duration = Duration::from_secs(5);
+
+/// How often the command looks at a starting workload. The progress of its files doesn't count as a change.
+const SENDING_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long a workload is queued before the command says how to stop waiting. Many are only queued for a moment.
 const HINT_DELAY: Duration = Duration::from_secs(3);
@@ -35,7 +38,7 @@ pub(crate) struct Patience {
     pub(crate) timeout: Span,
     /// The longest time after its first failure, if it is restarting then.
     pub(crate) restarting: Option<Span>,
-    /// Whether the timeout only begins when the capacity that the intent expects has arrived.
+    /// Whether the timeout only begins when the capacity that the intent expects has arrived, and its files have been sent.
     pub(crate) awaits_capacity: bool,
     pub(crate) queued: Queued,
 }
@@ -87,18 +90,26 @@ pub(crate) async fn wait_until_running(
     let mut was_excused = false;
     // A shorter limit than `deadline`, which only applies while the intent is queued.
     let mut queue_limit: Option<Duration> = None;
+    let mut sending = ReportedTransfer::default();
     loop {
         let limit = queue_limit.map_or(deadline, |limit| limit.min(deadline));
         let remaining = limit.saturating_sub(watch.elapsed());
         let settling = if first_failure.is_some() { SETTLING_AFTER_CRASH } else { SETTLING };
-        let wait = running.map_or(remaining, |since| (since + settling).saturating_sub(watch.elapsed()));
+        let wait =
+            running.map_or(remaining.min(SENDING_INTERVAL), |since| (since + settling).saturating_sub(watch.elapsed()));
         let response = wait_for_change(client, id, version, wait).await?;
         let intent: Intent = read(&response)?;
+        if intent.sending.is_none() || intent.version != Some(version) {
+            sending.clear();
+        }
         version = intent.version.unwrap_or(0);
         printed.add(global, &intent)?;
+        if let Some(progress) = intent.sending {
+            sending.show("sending files", progress.done_bytes, progress.total_bytes);
+        }
 
         let is_queued = intent.position.is_some() && intent.queue_deadline.is_some();
-        let is_excused = (patience.awaits_capacity && intent.expects_capacity)
+        let is_excused = (patience.awaits_capacity && (intent.expects_capacity || intent.sending.is_some()))
             || (patience.queued == Queued::KeepsWaiting && is_queued);
         let is_extended = was_excused || is_excused;
         was_excused = is_excused;

@@ -39,6 +39,8 @@ pub(crate) enum Action {
         mount: (String, String),
         is_single_file: bool,
     },
+    /// Does the same with the files of a folder from the library, which the container has at this path.
+    MergeFolder { user: String, original: String, mount: (String, String), is_single_file: bool },
 }
 
 /// Carries out the steps of the init container with this number, and returns the warnings.
@@ -78,16 +80,34 @@ impl Action {
                     fs::set_permissions(path, Permissions::from_mode(mode & 0o777))?;
                 }
             }
-            Self::Merge { user, files, mount: (container, path), is_single_file } => {
-                let owner = Owner::of(&user, &fs::read_to_string("/etc/passwd").unwrap_or_default());
-                let conflicts = Seed { volume: 0, owner, files, earlier: Record::new() }.merge(folder)?;
-                let mut texts = merge::describe((&container, &path), is_single_file, &conflicts).into_iter();
-                let more = if texts.len() > 1 { format!(" ({} files in all)", conflicts.len()) } else { String::new() };
-                return Ok(texts.next().map(|text| text + &more));
+            Self::Merge { user, files, mount, is_single_file } => {
+                return merge_into(folder, Seed { files, ..empty_seed(&user) }, &mount, is_single_file);
+            }
+            Self::MergeFolder { user, original, mount, is_single_file } => {
+                let seed = Seed { original: Some(original.into()), ..empty_seed(&user) };
+                return merge_into(folder, seed, &mount, is_single_file);
             }
         }
         Ok(None)
     }
+}
+
+fn empty_seed(user: &str) -> Seed {
+    let owner = Owner::of(user, &fs::read_to_string("/etc/passwd").unwrap_or_default());
+    Seed { volume: 0, owner, files: Files::new(), original: None, earlier: Record::new() }
+}
+
+/// Returns a warning if there are conflicts.
+fn merge_into(
+    folder: &Path,
+    seed: Seed,
+    (container, path): &(String, String),
+    is_single_file: bool,
+) -> io::Result<Option<String>> {
+    let conflicts = seed.merge(folder)?;
+    let mut texts = merge::describe((container, path), is_single_file, &conflicts).into_iter();
+    let more = if texts.len() > 1 { format!(" ({} files in all)", conflicts.len()) } else { String::new() };
+    Ok(texts.next().map(|text| text + &more))
 }
 
 /// Makes a folder equal to another, and waits for the disk.

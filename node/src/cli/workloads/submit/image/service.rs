@@ -107,7 +107,6 @@ pub(super) fn read(
 fn for_options(message: Note, service: &str) -> Note {
     // There is no other service that could run without this one.
     let text = message.text.replace(&format!(", or add '--without {service}'"), "");
-    let text = text.replace("'type: image'", "'--mount type=image,source=library.internal/NAME:1,target=PATH'");
     match option_of(&message.path) {
         Some(option) => note(option, text),
         None => Note { text, ..message },

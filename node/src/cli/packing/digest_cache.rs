@@ -1,10 +1,10 @@
-//! Remembers the digests of input archives, so that unchanged files aren't read again.
+//! Remembers the digests of parts, so that unchanged files aren't read again.
 //!
 //! A file only counts as unchanged if it has the same inode and `ctime`, which no program can set. In any doubt, it is read.
 
 use std::{
-    fs::{self, Metadata},
-    os::unix::fs::MetadataExt as _,
+    fs,
+    os::unix::{ffi::OsStrExt as _, fs::MetadataExt as _},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -12,7 +12,11 @@ use std::{
 use daemon::clock;
 use kernel::Digest;
 
-use super::input::File;
+use super::{
+    listing::{File, bytes_of},
+    parts::Part,
+};
+use crate::cli::client::stamps::Stamp;
 
 /// Reading fewer bytes takes no noticeable time.
 const LARGE: u64 = 1 << 20;
@@ -20,20 +24,20 @@ const LARGE: u64 = 1 << 20;
 const TICK: Duration = Duration::from_millis(50);
 /// Linux has written a change to the disk after this time. Until then, a program can change the page again through `mmap` unnoticed.
 const WRITEBACK: Duration = Duration::from_mins(2);
-/// A node doesn't keep an unused input for longer.
+/// Older entries are removed. Their files are then read once more.
 const MAX_AGE: Duration = Duration::from_hours(30 * 24);
 
-/// What is known about an archive without reading its files.
+/// What is known about a part without reading its files.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Recall {
     Unchanged(Digest),
     /// Only the contents can tell whether the node has it.
     Unsure,
-    /// No earlier archive had files with these names, sizes and times.
+    /// No earlier part had files with these names, sizes and times.
     New,
 }
 
-/// The place of an archive in the cache.
+/// The place of a part in the cache.
 pub(super) struct Entry {
     path: PathBuf,
     /// The state of the files before they are read; `None` if it might not show a change.
@@ -45,7 +49,7 @@ pub(super) fn open() -> Option<PathBuf> {
     let chosen = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     let folder = chosen.or_else(|| Some(std::env::home_dir()?.join(".cache")))?.join("tombolo/inputs");
     for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {
-        if entry.metadata().is_ok_and(|found| age(&found) > MAX_AGE) {
+        if entry.metadata().is_ok_and(|found| age((found.ctime(), 0)) > MAX_AGE) {
             let _ = fs::remove_file(entry.path());
         }
     }
@@ -53,24 +57,29 @@ pub(super) fn open() -> Option<PathBuf> {
 }
 
 impl Entry {
-    /// Returns `None` for a small archive, or if the cache can't be used.
-    pub(super) fn of(cache: &Path, files: &[File]) -> Option<Self> {
-        if files.iter().map(|file| file.size).sum::<u64>() < LARGE {
+    /// Returns `None` for a small part, or if the cache can't be used.
+    pub(super) fn of(cache: &Path, part: Part<'_>) -> Option<Self> {
+        let files = part.files();
+        if bytes_of(files) < LARGE {
             return None;
         }
         fs::create_dir_all(cache).ok()?;
-        let mut headers = Vec::new();
-        let mut states = Some(String::new());
+
+        let mut headers = vec![u8::from(matches!(part, Part::Single(_)))];
         for file in files {
-            let found = fs::symlink_metadata(&file.path).ok()?;
-            let contents = found.is_file().then(|| (found.len(), found.mtime()));
-            headers.push((&file.name, found.mode(), contents, fs::read_link(&file.path).ok()));
-            if found.is_file() {
-                states = states.and_then(|others| Some(others + &state(&file.path, &found)?));
+            headers.extend(file.name.as_os_str().as_bytes());
+            headers.push(0);
+            headers.extend(file.mode.to_le_bytes());
+            match file.stamp {
+                Some(stamp) => {
+                    headers.extend([stamp.size.to_le_bytes(), stamp.modified.0.to_le_bytes()].as_flattened())
+                }
+                None if file.is_folder => {}
+                None => headers.extend(fs::read_link(&file.path).ok()?.as_os_str().as_bytes()),
             }
+            headers.push(0);
         }
-        let name = Digest::of(format!("{headers:?}").as_bytes()).to_string();
-        Some(Self { path: cache.join(name), state: states.map(|all| Digest::of(all.as_bytes())) })
+        Some(Self { path: cache.join(Digest::of(&headers).to_string()), state: state(files) })
     }
 
     pub(super) fn recall(&self) -> Recall {
@@ -88,22 +97,35 @@ impl Entry {
     }
 }
 
-/// Returns the state of a file, once any further change is certain to alter it.
-fn state(path: &Path, found: &Metadata) -> Option<String> {
-    let file = fs::File::open(path).ok().filter(system::files::has_reliable_times)?;
-    if age(found) < WRITEBACK {
-        // Syncing a small file takes longer than reading it. Some old file systems only store whole seconds.
-        if found.len() < LARGE || found.ctime_nsec() == 0 {
+/// Returns the state of some files, once any further change is certain to alter it.
+fn state(files: &[File]) -> Option<Digest> {
+    let mut states = Vec::new();
+    let mut reliable_device = None;
+    for file in files {
+        let Some(Stamp { inode: (device, inode), changed: (seconds, nanoseconds), .. }) = file.stamp else { continue };
+        if reliable_device != Some(device) && !system::files::has_reliable_times(&fs::File::open(&file.path).ok()?) {
             return None;
         }
-        std::thread::sleep(TICK.saturating_sub(age(found)));
-        file.sync_data().ok()?;
+        reliable_device = Some(device);
+
+        let age = age((seconds, nanoseconds));
+        if age < WRITEBACK {
+            // Syncing a small file takes longer than reading it. Some old file systems only store whole seconds.
+            if file.size < LARGE || nanoseconds == 0 {
+                return None;
+            }
+            std::thread::sleep(TICK.saturating_sub(age));
+            fs::File::open(&file.path).ok()?.sync_data().ok()?;
+        }
+        let state = [device.to_le_bytes(), inode.to_le_bytes(), seconds.to_le_bytes(), nanoseconds.to_le_bytes()];
+        states.extend(state.as_flattened());
     }
-    Some(format!("{:?}", (found.dev(), found.ino(), found.ctime(), found.ctime_nsec())))
+    Some(Digest::of(&states))
 }
 
-fn age(found: &Metadata) -> Duration {
-    let changed = found.ctime().saturating_mul(1000).saturating_add(found.ctime_nsec() / 1_000_000);
+/// Returns the time since a `ctime`.
+fn age((seconds, nanoseconds): (i64, i64)) -> Duration {
+    let changed = seconds.saturating_mul(1000).saturating_add(nanoseconds / 1_000_000);
     Duration::from_millis(clock::wall().0.saturating_sub(changed.unsigned_abs()))
 }
 
@@ -116,10 +138,13 @@ mod tests {
     #[test]
     fn an_edit_is_noticed_although_the_size_and_the_time_stay_the_same() {
         let folder = tempfile::tempdir().unwrap();
-        let files = [File { path: folder.path().join("data"), name: "data".into(), size: LARGE, is_folder: false }];
-        let data = fs::File::create(&files[0].path).unwrap();
+        let path = folder.path().join("data");
+        let data = fs::File::create(&path).unwrap();
         data.set_len(LARGE).unwrap();
-        let entry = || Entry::of(&folder.path().join("cache"), &files).unwrap();
+        let entry = || {
+            let file = File::new(path.clone(), "data".into(), &data.metadata().unwrap());
+            Entry::of(&folder.path().join("cache"), Part::Single(&file)).unwrap()
+        };
         let digest = Digest::of(b"archive");
         assert_eq!(entry().recall(), Recall::New);
         entry().store(digest);

@@ -1,0 +1,115 @@
+//! Shows the folders that this node keeps or has sent, and deletes them on request.
+
+use std::collections::BTreeMap;
+
+use blob_store::Store;
+use kernel::{Digest, Time};
+use rear_proto::library::ItemName;
+
+use super::{Folder, Lodger, kept::Kept};
+use crate::Library;
+
+/// A folder that is kept on this machine, at its providers, or both.
+#[derive(Debug, Clone)]
+pub struct FolderView {
+    pub name: String,
+    pub item: ItemName,
+    pub manifest: Digest,
+    /// `None` for this node's own folders.
+    pub lodger: Option<Lodger>,
+    /// The disk space that it takes here.
+    pub bytes: u64,
+    pub used: Time,
+    /// Whether a workload or an intent of this node refers to it.
+    pub is_in_use: bool,
+    /// Whether it has been deleted, but is still in use or at a provider.
+    pub is_deleted: bool,
+    /// The number of providers that may have a copy.
+    pub copies: usize,
+}
+
+/// The result of a deletion.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Deleted {
+    pub folders: usize,
+    /// The number of these that stay on this machine until their workloads are gone.
+    pub in_use: usize,
+    /// The copies at providers that are gone, and those whose providers haven't responded.
+    pub confirmed_copies: usize,
+    pub pending_copies: usize,
+}
+
+impl Library {
+    /// Returns all folders: first this node's own, then those of its borrowers.
+    pub async fn folders(&self) -> Vec<FolderView> {
+        let in_use = self.manifests_in_use().await.unwrap_or_default();
+        let mut own = BTreeMap::new();
+        let mut lodged = Vec::new();
+        for Kept { folder, borrower, bytes, used, is_deleted } in self.0.folders.kept.all().into_values() {
+            let lodger = borrower.map(|borrower| borrower.lodger);
+            let view = FolderView { lodger, bytes, is_deleted, ..FolderView::new(&folder, used) };
+            match lodger {
+                Some(_) => lodged.push(view),
+                None => drop(own.insert(folder.identity(), view)),
+            }
+        }
+        for sent in self.0.folders.sent.all().into_values() {
+            let gone = FolderView { is_deleted: true, ..FolderView::new(&sent.folder, sent.used) };
+            let view = own.entry(sent.folder.identity()).or_insert(gone);
+            view.is_deleted &= sent.deletion.is_some();
+            view.used = view.used.max(sent.used);
+            view.copies += sent.offers.len();
+        }
+
+        lodged.sort_by(|one, other| one.name.cmp(&other.name));
+        let mut all: Vec<_> = own.into_values().chain(lodged).collect();
+        for view in &mut all {
+            view.is_in_use = in_use.contains(&view.manifest);
+        }
+        all
+    }
+
+    /// Deletes the folders that `is_meant` selects from this machine, and this node's own from its providers too.
+    pub async fn delete_folders(&self, is_meant: impl Fn(&FolderView) -> bool) -> Deleted {
+        let mut meant = self.folders().await;
+        meant.retain(is_meant);
+        self.delete_kept(|kept| {
+            let lodger = kept.borrower.as_ref().map(|borrower| borrower.lodger);
+            meant.iter().any(|view| view.shows(&kept.folder, lodger))
+        })
+        .await;
+        let reach = self.delete_sent(|folder| meant.iter().any(|view| view.shows(folder, None))).await;
+        Deleted {
+            folders: meant.len(),
+            in_use: meant.iter().filter(|view| view.is_in_use).count(),
+            confirmed_copies: reach.confirmed,
+            pending_copies: reach.pending,
+        }
+    }
+
+    /// Removes the images and inputs that borrowers' ended workloads have left, without waiting for their hour to pass.
+    pub async fn remove_leftovers(&self) {
+        self.remove_unused(Store::make_room).await;
+    }
+}
+
+impl FolderView {
+    fn new(folder: &Folder, used: Time) -> Self {
+        Self {
+            name: folder.name().to_owned(),
+            item: folder.item.clone(),
+            manifest: folder.manifest,
+            lodger: None,
+            bytes: 0,
+            used,
+            is_in_use: false,
+            is_deleted: false,
+            copies: 0,
+        }
+    }
+
+    fn shows(&self, folder: &Folder, lodger: Option<Lodger>) -> bool {
+        let shown = Folder { item: self.item.clone(), manifest: self.manifest };
+        self.lodger == lodger && shown.identity() == folder.identity()
+    }
+}

@@ -1,0 +1,55 @@
+//! `tombolo library forget`: deletes the folders that this node and its providers keep.
+
+use std::path::Path;
+
+use clap::Args;
+use daemon::api::schema::{DeleteFoldersBody, FoldersDeleted, KeptFolder};
+use orchestrator::intent::local_folder;
+
+use crate::cli::{
+    Global,
+    cells::count,
+    client::{Client, complete, response::print_response},
+};
+
+#[derive(Debug, Args)]
+pub(crate) struct ForgetArgs {
+    /// A name from `tombolo library folders`, or the path of a local folder that you have mounted
+    #[arg(value_name = "FOLDER", required_unless_present_any = ["borrower", "all"])]
+    folders: Vec<String>,
+    /// Only delete folders of this borrower; without a FOLDER, all of them
+    #[arg(long, value_name = "NAME", add = complete::partners())]
+    borrower: Option<String>,
+    /// Delete all kept folders: your own, and those of your borrowers
+    #[arg(long, conflicts_with_all = ["folders", "borrower"])]
+    all: bool,
+}
+
+pub(super) async fn forget(global: &Global, client: &Client, args: ForgetArgs) -> anyhow::Result<()> {
+    let known: Vec<KeptFolder> = client.read("/v1/library/folders").await?;
+    let mut names = Vec::new();
+    for written in args.folders {
+        let is_name = known.iter().any(|folder| folder.name == written);
+        match Path::new(&written).canonicalize() {
+            Ok(path) if !is_name => names.push(local_folder::name(&path)),
+            Ok(_) | Err(_) => names.push(written),
+        }
+    }
+    let body = DeleteFoldersBody { names, borrower: args.borrower, all: args.all };
+    print_response(global, &client.post("/v1/library/folders/delete", &body).await?, describe)
+}
+
+fn describe(FoldersDeleted { folders, in_use, deleted_copies, pending_copies }: FoldersDeleted) -> String {
+    let mut text = format!("deleted {}", count(folders, "folder"));
+    if deleted_copies > 0 {
+        text += &format!(", also at {}", count(deleted_copies, "provider"));
+    }
+    if in_use > 0 {
+        text += "\nfiles that a workload or a finished job still refers to stay on this machine until that is deleted";
+    }
+    if pending_copies > 0 {
+        let providers = count(pending_copies, "provider");
+        text += &format!("\nno confirmation from {providers} yet: this node will ask again for 30 days");
+    }
+    text
+}

@@ -1,0 +1,17 @@
+//! Stores local files in the library, for the input of a job, a mount or a published revision.
+//!
+//! The files are divided into *parts*, each of which is one blob. A changed file changes one part, and the node and its providers
+//! have the others from before.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `listing.rs` | finds the files |
+//! | `parts.rs` | divides them |
+//! | `upload.rs`, `digest_cache.rs` | uploads the parts that the node lacks; recognises unchanged ones without reading them |
+//! | `mount.rs` | stores a folder or a file that a workload mounts |
+
+mod digest_cache;
+pub(crate) mod listing;
+pub(crate) mod mount;
+pub(crate) mod parts;
+pub(crate) mod upload;

@@ -1,0 +1,191 @@
+//! Uploads the parts that the node's library lacks. Several are read, sent, hashed and stored at once.
+
+use std::{
+    fs,
+    io::{self, Read as _, Write},
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use daemon::api::schema::{FolderParts, LibraryFile};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use indicatif::ProgressBar;
+use kernel::Digest;
+use tokio::task::spawn_blocking;
+use worker::archive::Hashing;
+
+use super::{
+    digest_cache::{self, Entry, Recall},
+    listing::{File, bytes_of},
+    parts::Part,
+};
+use crate::cli::{
+    client::{Client, Unresponsive, api_path::ApiPath, blob_writer},
+    terminal,
+};
+
+/// The parts that are uploaded at once. The node hashes each one on a single core, and waits for the disk after each.
+const UPLOADS: usize = 4;
+
+/// A part that a blocking thread can read.
+#[derive(Clone)]
+struct OwnedPart {
+    files: Arc<[File]>,
+    is_archive: bool,
+    progress: Progress,
+}
+
+/// Advances a bar by the size of one part, however often that is read.
+#[derive(Clone)]
+struct Progress {
+    whole: ProgressBar,
+    /// The bytes that it has added to the bar.
+    counted: Arc<AtomicU64>,
+    size: u64,
+}
+
+/// Uploads parts, and returns their digests in the same order. A terminal shows a bar with this name.
+pub(crate) async fn upload(client: &Client, parts: &[Part<'_>], name: &str) -> anyhow::Result<Vec<Digest>> {
+    let cache = digest_cache::open();
+    let bar = terminal::transfer(name, parts.iter().map(|part| bytes_of(part.files())).sum());
+    let uploads = stream::iter(parts.iter().enumerate()).map(async |(index, part)| {
+        let digest = upload_part(client, OwnedPart::new(*part, &bar), cache.clone()).await?;
+        anyhow::Ok((index, digest))
+    });
+    let uploaded = uploads.buffer_unordered(UPLOADS).try_collect::<Vec<_>>().await;
+    bar.finish_and_clear();
+    let mut uploaded = uploaded.map_err(explain_removal)?;
+    uploaded.sort_by_key(|(index, _)| *index);
+    Ok(uploaded.into_iter().map(|(_, digest)| digest).collect())
+}
+
+/// Uploads the parts of a mount or a revision.
+pub(crate) async fn upload_folder(client: &Client, parts: &[Part<'_>], name: &str) -> anyhow::Result<FolderParts> {
+    let mut uploaded = FolderParts::default();
+    for (part, digest) in parts.iter().zip(upload(client, parts, name).await?) {
+        match part {
+            Part::Archive(_) => uploaded.archives.push(digest),
+            Part::Single(file) => uploaded.files.push(LibraryFile { name: file.name.display().to_string(), digest }),
+        }
+    }
+    Ok(uploaded)
+}
+
+/// Uploads the bytes that a blocking function writes.
+pub(crate) async fn upload_written(
+    client: &Client,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
+) -> anyhow::Result<Digest> {
+    let client = client.clone();
+    Ok(spawn_blocking(move || blob_writer::upload(&client, write)).await??.digest)
+}
+
+async fn upload_part(client: &Client, part: OwnedPart, cache: Option<PathBuf>) -> anyhow::Result<Digest> {
+    let listed = part.clone();
+    let entry = spawn_blocking(move || Entry::of(&cache?, listed.borrowed())).await?;
+    let digest = match entry.as_ref().map_or(Recall::Unsure, Entry::recall) {
+        Recall::Unchanged(digest) => send_if_missing(client, &part, digest).await?,
+        Recall::Unsure => send_if_missing(client, &part, digest_of(&part).await?).await?,
+        Recall::New => match send(client, &part).await {
+            // The node may have it already, and no room for a second copy.
+            Err(error) if !error.is::<Unresponsive>() => {
+                let digest = digest_of(&part).await?;
+                has(client, digest).await.unwrap_or_default().then_some(digest).ok_or(error)?
+            }
+            sent => sent?,
+        },
+    };
+    entry.inspect(|entry| entry.store(digest));
+    part.progress.advance_to(u64::MAX);
+    Ok(digest)
+}
+
+/// Returns the digest of what the node has, which differs if a file has changed since.
+async fn send_if_missing(client: &Client, part: &OwnedPart, digest: Digest) -> anyhow::Result<Digest> {
+    if has(client, digest).await? { Ok(digest) } else { send(client, part).await }
+}
+
+async fn has(client: &Client, digest: Digest) -> anyhow::Result<bool> {
+    client.has(ApiPath::from("/v1/library/blobs").push_name("digest", &digest.to_string())?).await
+}
+
+async fn digest_of(part: &OwnedPart) -> anyhow::Result<Digest> {
+    let part = part.clone();
+    let mut hashing = Hashing::new(io::sink());
+    Ok(spawn_blocking(move || part.write(&mut hashing).and_then(|()| hashing.finish())).await??.digest)
+}
+
+async fn send(client: &Client, part: &OwnedPart) -> anyhow::Result<Digest> {
+    let part = part.clone();
+    upload_written(client, move |to| part.write(to)).await
+}
+
+fn explain_removal(error: anyhow::Error) -> anyhow::Error {
+    if error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::NotFound) {
+        anyhow::anyhow!(
+            "{error}; it was removed while the files were being packed: try again when no program is writing to them"
+        )
+    } else {
+        error
+    }
+}
+
+impl OwnedPart {
+    fn new(part: Part<'_>, bar: &ProgressBar) -> Self {
+        let progress = Progress { whole: bar.clone(), counted: Arc::default(), size: bytes_of(part.files()) };
+        Self { files: part.files().into(), is_archive: matches!(part, Part::Archive(_)), progress }
+    }
+
+    fn borrowed(&self) -> Part<'_> {
+        match &*self.files {
+            [file] if !self.is_archive => Part::Single(file),
+            files => Part::Archive(files),
+        }
+    }
+
+    fn write(&self, to: &mut dyn Write) -> io::Result<()> {
+        let mut to = Counting { to, written: 0, progress: &self.progress };
+        match self.borrowed() {
+            Part::Archive(files) => worker::archive::write(files.iter().map(|file| (&file.path, &file.name)), to),
+            Part::Single(file) => {
+                let copied = fs::File::open(&file.path).and_then(|content| {
+                    let size = content.metadata()?.len();
+                    let mut buffered = io::BufWriter::with_capacity(256 << 10, &mut to);
+                    archive::copy_contents(content.take(size), &mut buffered)?;
+                    buffered.flush()
+                });
+                copied.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", file.path.display())))
+            }
+        }
+    }
+}
+
+impl Progress {
+    fn advance_to(&self, position: u64) {
+        let position = position.min(self.size);
+        let before = self.counted.fetch_max(position, Ordering::Relaxed);
+        self.whole.inc(position.saturating_sub(before));
+    }
+}
+
+struct Counting<'a> {
+    to: &'a mut dyn Write,
+    written: u64,
+    progress: &'a Progress,
+}
+
+impl Write for Counting<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let length = self.to.write(bytes)?;
+        self.written += length as u64;
+        self.progress.advance_to(self.written);
+        Ok(length)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.to.flush()
+    }
+}

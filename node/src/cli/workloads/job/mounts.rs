@@ -1,0 +1,114 @@
+//! `job run --mount`: items of the library, providers' data sets, and folders of this machine.
+
+use std::{collections::BTreeMap, path::Path};
+
+use anyhow::{Context as _, bail, ensure};
+use compose::SINGLE_FILE;
+use daemon::data_dir::home;
+use orchestrator::intent::{Image, Intent, Workload};
+use rear_proto::{folders::DATA_SET, library::Reference};
+
+use super::preview;
+use crate::cli::{
+    client::Client,
+    packing::{listing::Purpose, mount::LocalMount},
+};
+
+/// One `DIR=SOURCE`.
+#[derive(Debug, Clone)]
+pub(super) struct MountArg {
+    target: String,
+    source: Source,
+}
+
+#[derive(Debug, Clone)]
+enum Source {
+    Reference(Reference),
+    /// A path on this machine, as the user has written it.
+    Local(String),
+}
+
+/// The mounts of a job.
+#[derive(Default)]
+pub(super) struct Mounts {
+    /// The reference at each path in the container.
+    references: BTreeMap<String, String>,
+    local: Vec<(String, LocalMount)>,
+}
+
+pub(super) fn parse(text: &str) -> anyhow::Result<MountArg> {
+    // Docker's form is a list that starts with a key, such as type=bind,source=.,target=/app.
+    let Some((target, source)) = text.split_once('=').filter(|(target, _)| target.starts_with('/')) else {
+        bail!("write the absolute path in the container first, and then its source, as in /data=./images");
+    };
+    let source = if Reference::is_one(source) || source.starts_with(DATA_SET) {
+        Source::Reference(Reference::of_mount(source).map_err(|refusal| anyhow::anyhow!("{}", refusal.text()))?)
+    } else {
+        Source::Local(source.to_owned())
+    };
+    Ok(MountArg { target: target.to_owned(), source })
+}
+
+impl Mounts {
+    /// Lists the files of the local mounts.
+    pub(super) fn list(args: &[MountArg], follows_links: bool) -> anyhow::Result<Self> {
+        let mut mounts = Self::default();
+        for MountArg { target, source } in args {
+            let reference = match source {
+                Source::Reference(reference) => reference.to_string(),
+                Source::Local(written) => {
+                    let path = home::expand(Path::new(written));
+                    ensure!(
+                        path.exists(),
+                        "--mount: there is no '{written}' on this machine. For a provider's data set, write \
+                         {DATA_SET}NAME, and for an item of the library, library.internal/NAME:REVISION"
+                    );
+                    let mount = LocalMount::list(&path, written.clone(), Purpose::Mount, follows_links)
+                        .with_context(|| format!("cannot mount {written}"))?;
+                    let reference = mount.reference.clone();
+                    mounts.local.push((target.clone(), mount));
+                    reference
+                }
+            };
+            mounts.references.insert(target.clone(), reference);
+        }
+        Ok(mounts)
+    }
+
+    pub(super) fn add_to(&self, workload: &mut Workload) -> anyhow::Result<()> {
+        if !self.references.is_empty() {
+            workload.mount(self.references.clone());
+        }
+        for (target, file) in self.local.iter().filter(|(_, mount)| mount.is_file) {
+            let Image::Pod(pod) = &mut workload.image else {
+                bail!("a WebAssembly component can only mount folders: mount the one that contains {}", file.shown);
+            };
+            let mounts = pod.containers.iter_mut().flat_map(|container| &mut container.mounts);
+            for mount in mounts.filter(|mount| mount.path == *target) {
+                mount.sub_path = Some(SINGLE_FILE.to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a line about each local mount that starts with `verb`, with its notes.
+    pub(super) fn summary(&self, verb: &str) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (target, mount) in &self.local {
+            lines.push(format!("{verb} {} at {target}: {}", mount.shown, mount.listing.describe(&[])));
+            lines.extend(mount.listing.notes.iter().cloned());
+        }
+        lines
+    }
+
+    /// Stores the local mounts, and makes the job refer to them.
+    pub(super) async fn store_for(&self, client: &Client, job: &mut Intent) -> anyhow::Result<()> {
+        self.summary("mounting").iter().for_each(|line| preview::note(&job.name, line));
+        for (_, mount) in &self.local {
+            if let Some(warning) = mount.store_for(client, job).await? {
+                preview::note(&job.name, &warning);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,170 @@
+//! Folders that workloads mount: how they travel, how long providers keep them, and who can delete them. The workloads are
+//! components; `.ci/conformance` has the same with containers.
+
+use std::{
+    fs,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
+};
+
+use serde_json::Value;
+use tombolo::sandbox::{Node, Output, Sandbox};
+
+use crate::support::{BATCH, FAST, Pair, borders::TwoDomains, offer, refused, released, rows, text};
+
+/// Creates a folder with too many files for a plain manifest. Each has its own name as its content, padded to a size.
+fn pictures(sandbox: &Sandbox, name: &str, bytes: usize) -> PathBuf {
+    let folder = sandbox.path().join(name);
+    fs::create_dir_all(folder.join("cats")).unwrap();
+    for number in 0..300 {
+        fs::write(folder.join(format!("cats/{number}")), format!("{:bytes$}\n", format!("{name} {number}"))).unwrap();
+    }
+    folder
+}
+
+/// Runs a job that prints a file of a mount.
+async fn try_reading(sandbox: &Sandbox, node: &Node, source: &str, file: &str) -> Output {
+    let program = sandbox.path().join("batch.wasm");
+    fs::write(&program, BATCH).unwrap();
+    let mount = format!("--mount=/data={source}");
+    let input = format!("--env=INPUT=/data/{file}");
+    let options = ["job", "run", "--rm", "--cpu=100m", "--memory=64Mi", "--wait=20s"];
+    node.command(&[&options[..], &[&mount, &input, "--", program.to_str().unwrap()]].concat()).await.unwrap()
+}
+
+async fn read(sandbox: &Sandbox, node: &Node, source: impl AsRef<Path>, file: &str) -> String {
+    let output = try_reading(sandbox, node, source.as_ref().to_str().unwrap(), file).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    output.stdout.lines().nth(1).unwrap_or_default().trim().to_owned()
+}
+
+/// Returns the names of a node's folders, without the hashes of their paths.
+async fn kept(node: &Node) -> Vec<String> {
+    let folders = node.get("/v1/library/folders").await.unwrap();
+    rows(&folders).iter().map(|folder| text(folder, "name").split('-').next().unwrap().to_owned()).collect()
+}
+
+fn library_bytes(node: &Node) -> u64 {
+    let blobs = fs::read_dir(node.dir().join("library/blobs")).unwrap();
+    blobs.filter_map(|blob| Some(blob.ok()?.metadata().ok()?.len())).sum()
+}
+
+async fn until_idle(provider: &Node) {
+    released(provider).await;
+    let is_idle = |folders: &Value| rows(folders).iter().all(|folder| folder["inUse"] == false);
+    provider.until("/v1/library/folders", is_idle).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_provider_in_another_domain_keeps_a_folder_until_its_owner_deletes_it() {
+    let mut domains = TwoDomains::new(&offer("4", "4Gi", 8), FAST).await;
+    let folder = pictures(&domains.sandbox, "pictures", 1000);
+    fs::write(folder.join(".zarray"), "hidden\n").unwrap();
+    symlink("cats/7", folder.join("latest")).unwrap();
+    assert_eq!(read(&domains.sandbox, &domains.c, &folder, "latest").await, "pictures 7");
+    assert_eq!(read(&domains.sandbox, &domains.c, &folder, ".zarray").await, "hidden");
+
+    // A new version replaces the old one.
+    fs::write(folder.join("cats/7"), "changed\n").unwrap();
+    assert_eq!(read(&domains.sandbox, &domains.c, &folder, "latest").await, "changed");
+    assert_eq!(kept(&domains.p).await, ["pictures"]);
+
+    // The deletion waits for a provider that is offline.
+    until_idle(&domains.p).await;
+    domains.p.stop().await.unwrap();
+    let deleted = domains.c.json(&["library", "forget", folder.to_str().unwrap()]).await.unwrap();
+    assert_eq!([&deleted["deletedCopies"], &deleted["pendingCopies"]], [0, 1]);
+    domains.p.start().await.unwrap();
+    domains.c.until("/v1/library/folders", |folders| rows(folders).is_empty()).await.unwrap();
+    assert!(kept(&domains.p).await.is_empty());
+    assert_eq!(library_bytes(&domains.p), 0);
+    assert_eq!(fs::read_dir(domains.p.dir().join("library/files")).unwrap().count(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_published_folder_of_many_files_is_mounted_fetched_and_removed() {
+    let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
+    let folder = pictures(&pair.sandbox, "pictures", 10);
+    pair.consumer.expect(&["library", "publish", "pictures:1", folder.to_str().unwrap()]).await.unwrap();
+    assert_eq!(read(&pair.sandbox, &pair.consumer, "library.internal/pictures:1", "cats/299").await, "pictures 299");
+
+    let copy = pair.sandbox.path().join("copy");
+    pair.consumer.expect(&["library", "fetch", "pictures:1", "--to", copy.to_str().unwrap()]).await.unwrap();
+    assert_eq!(fs::read_dir(copy.join("cats")).unwrap().count(), 300);
+    assert_eq!(fs::read(copy.join("cats/12")).unwrap(), fs::read(folder.join("cats/12")).unwrap());
+
+    until_idle(&pair.provider).await;
+    assert_eq!(kept(&pair.provider).await, ["pictures"]);
+    pair.consumer.expect(&["library", "remove", "pictures:1"]).await.unwrap();
+    assert!(kept(&pair.provider).await.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_folder_that_was_used_longest_ago_gives_way() {
+    let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
+    let mut provider = pair.provider;
+    provider.stop().await.unwrap();
+    // Each folder takes 12 MB: once in archives, and once unpacked.
+    provider.configure("[library]\nsize = \"32Mi\"\n").unwrap();
+    provider.start().await.unwrap();
+    pair.consumer.wait_for_peer(&provider).await.unwrap();
+
+    let [first, second, third] = ["first", "second", "third"].map(|name| pictures(&pair.sandbox, name, 20_000));
+    for folder in [&first, &second, &first, &third] {
+        read(&pair.sandbox, &pair.consumer, folder, "cats/1").await;
+        until_idle(&provider).await;
+    }
+    assert_eq!(kept(&provider).await, ["first", "third"]);
+
+    provider.expect(&["library", "forget", "--all"]).await.unwrap();
+    assert_eq!(library_bytes(&provider), 0);
+    assert_eq!(read(&pair.sandbox, &pair.consumer, &third, "cats/2").await, "third 2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn knowing_the_digest_of_a_kept_folder_gives_another_customer_nothing() {
+    let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
+    let folder = pictures(&pair.sandbox, "pictures", 1000);
+    read(&pair.sandbox, &pair.consumer, &folder, "cats/1").await;
+
+    // The other customer has the manifest, but not the archive.
+    let other = pair.sandbox.join("other", &pair.provider, FAST).await.unwrap();
+    other.expect(&["library", "publish", "stolen:1", folder.to_str().unwrap()]).await.unwrap();
+    pair.consumer.expect(&["library", "publish", "stolen:1", folder.to_str().unwrap()]).await.unwrap();
+    read(&pair.sandbox, &pair.consumer, "library.internal/stolen:1", "cats/1").await;
+    for blob in fs::read_dir(other.dir().join("library/blobs")).unwrap().flatten() {
+        if blob.metadata().unwrap().len() > 100_000 {
+            fs::remove_file(blob.path()).unwrap();
+        }
+    }
+    let spec = "  workloads:
+    - name: reader
+      wasm: ./batch.wasm
+      mounts: { /data: 'library.internal/stolen:1' }
+      resources: { cpu: 100m, memory: 64Mi }
+";
+    let id = crate::support::submit(&other, &crate::support::intent(&pair.sandbox, "thief", spec)).await;
+    other.follow(&id, |intent| intent.to_string().contains("cannot get library.internal/stolen")).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_runs_where_its_data_set_is_and_links_in_it_lead_nowhere_else() {
+    let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
+    let folder = pictures(&pair.sandbox, "pictures", 10);
+    let secret = pair.sandbox.path().join("secret");
+    fs::write(&secret, "private\n").unwrap();
+    symlink(&secret, folder.join("absolute")).unwrap();
+    symlink("../secret", folder.join("relative")).unwrap();
+    let settings = format!("{FAST}[runtime]\ndata-sets = [\"cats={}\"]\n{}", folder.display(), offer("4", "4Gi", 8));
+    let lender = pair.sandbox.join("lender", &pair.provider, &settings).await.unwrap();
+
+    assert_eq!(read(&pair.sandbox, &pair.consumer, "data:cats", "cats/3").await, "pictures 3");
+    assert_eq!(library_bytes(&lender), 0);
+    for link in ["absolute", "relative"] {
+        let output = try_reading(&pair.sandbox, &pair.consumer, "data:cats", link).await;
+        assert_ne!(output.code, Some(0), "{output:?}");
+        assert!(!output.stdout.contains("private"));
+    }
+    let output = try_reading(&pair.sandbox, &pair.consumer, "./missing", "a").await;
+    refused(&output, 125, &["there is no './missing'", "data:NAME"]);
+}

@@ -1,0 +1,95 @@
+//! The files that are merged into a volume: either bytes that came with the pod, or the contents of a folder from the library.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use kernel::Digest;
+
+use super::{Files, Record};
+
+/// The mode of links, which have no permissions of their own.
+const LINK_MODE: u32 = 0o777;
+
+#[derive(Default)]
+pub(super) struct Submitted {
+    pub(super) files: Vec<SubmittedFile>,
+    pub(super) empty_folders: Vec<String>,
+}
+
+/// A file or a symbolic link.
+pub(super) struct SubmittedFile {
+    pub(super) path: String,
+    pub(super) content: Content,
+    pub(super) digest: Digest,
+    pub(super) mode: u32,
+}
+
+pub(super) enum Content {
+    Bytes(Vec<u8>),
+    /// That of the file at this path.
+    File(PathBuf),
+    /// A symbolic link with this target.
+    Link(PathBuf),
+}
+
+impl Submitted {
+    pub(super) fn of_files(files: Files) -> Self {
+        let mut submitted = Self::default();
+        for (path, bytes, mode) in files {
+            let digest = Digest::of(&bytes);
+            submitted.files.push(SubmittedFile { path, content: Content::Bytes(bytes), digest, mode });
+        }
+        submitted
+    }
+
+    /// Lists a folder that nobody changes meanwhile, without following its links.
+    pub(super) fn of_folder(root: &Path) -> io::Result<Self> {
+        let mut submitted = Self::default();
+        let mut open = vec![String::new()];
+        while let Some(folder) = open.pop() {
+            let entries = fs::read_dir(root.join(&folder))?.collect::<Result<Vec<_>, _>>()?;
+            if entries.is_empty() && !folder.is_empty() {
+                submitted.empty_folders.push(folder.clone());
+            }
+            for entry in entries {
+                let name = entry.file_name().into_string().map_err(|name| {
+                    io::Error::other(format!("the name {} is not valid UTF-8: rename it", name.display()))
+                })?;
+                let path = if folder.is_empty() { name } else { format!("{folder}/{name}") };
+                let kind = entry.file_type()?;
+                if kind.is_dir() {
+                    open.push(path);
+                } else if kind.is_symlink() {
+                    let target = fs::read_link(entry.path())?;
+                    let digest = digest_of_link(&target);
+                    submitted.files.push(SubmittedFile {
+                        path,
+                        content: Content::Link(target),
+                        digest,
+                        mode: LINK_MODE,
+                    });
+                } else {
+                    let file = File::open(entry.path())?;
+                    // The library's own copy may be read-only.
+                    let mode = (file.metadata()?.mode() & 0o777) | 0o200;
+                    let digest = Digest::of_content(file)?;
+                    submitted.files.push(SubmittedFile { path, content: Content::File(entry.path()), digest, mode });
+                }
+            }
+        }
+        submitted.files.sort_by(|one, other| one.path.cmp(&other.path));
+        Ok(submitted)
+    }
+
+    pub(super) fn record(&self) -> Record {
+        self.files.iter().map(|file| (file.path.clone(), (file.digest, file.mode))).collect()
+    }
+}
+
+/// Returns what stands for a link in a record.
+pub(super) fn digest_of_link(target: &Path) -> Digest {
+    Digest::of(&[b"\0link\0", target.as_os_str().as_bytes()].concat())
+}

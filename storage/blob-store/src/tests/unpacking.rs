@@ -1,0 +1,90 @@
+//! Packed folders.
+
+use std::{collections::BTreeMap, os::unix::fs::MetadataExt as _};
+
+use super::*;
+use crate::{
+    Blob, StoreError,
+    manifest::{self, FileName, MAX_FILES, Manifest, Part},
+};
+
+const MANIFEST: Digest = Digest([7; 32]);
+
+fn archive(store: &Store, names: &[&str]) -> Part {
+    let mut builder = tar::Builder::new(Vec::new());
+    for name in names {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(name.len() as u64);
+        builder.append_data(&mut header, name, name.as_bytes()).unwrap();
+    }
+    Part::Archive(store.add(builder.into_inner().unwrap().as_slice(), hours(0)).unwrap())
+}
+
+#[test]
+fn a_folder_is_only_packed_if_earlier_versions_could_not_mount_it() {
+    let blob = Blob { digest: Digest::of(b""), size: 0 };
+    for (count, archives, is_packed) in [(MAX_FILES, 0, false), (MAX_FILES + 1, 0, true), (1, 1, true)] {
+        let files: BTreeMap<FileName, _> =
+            (0..count).map(|number| (number.to_string().parse().unwrap(), blob)).collect();
+        let built = manifest::for_folder(&files, &vec![blob; archives]).unwrap();
+        let manifest = Manifest::parse(&built.manifest).unwrap();
+        assert_eq!(manifest.parts.len(), if is_packed { count + archives } else { 0 });
+        assert_eq!(manifest.files().len(), if is_packed { 0 } else { count });
+    }
+}
+
+#[test]
+fn unpacked_files_count_until_their_folder_is_removed_even_after_a_restart() {
+    let folder = Folder::new();
+    let store = folder.open(1 << 20);
+    let large = store.add(&b"weights"[..], hours(0)).unwrap();
+    let parts = [archive(&store, &["cats/1", "dogs/1"]), Part::File("cats/large".parse().unwrap(), large)];
+    let packed = store.used();
+
+    let unpacking = store.begin_unpacking(MANIFEST, 5).unwrap();
+    parts.iter().for_each(|part| unpacking.add(part, |_| ()).unwrap());
+    assert_eq!(store.unpacked(MANIFEST), None);
+    let path = unpacking.finish().unwrap();
+    drop(unpacking);
+
+    assert_eq!(fs::read_to_string(path.join("dogs/1")).unwrap(), "dogs/1");
+    assert_eq!(fs::metadata(path.join("cats/large")).unwrap().nlink(), 2);
+    for store in [store, folder.open(1 << 20)] {
+        assert_eq!(store.used(), packed + 4 * 4096);
+        assert_eq!(store.unpacked(MANIFEST).as_ref(), Some(&path));
+    }
+    let store = folder.open(1 << 20);
+    store.remove_tree(MANIFEST).unwrap();
+    assert_eq!(store.used(), packed);
+    assert!(folder.names("files").is_empty());
+}
+
+#[test]
+fn a_kill_leaves_no_part_of_a_folder() {
+    let folder = Folder::new();
+    let store = folder.open(1 << 20);
+    let part = archive(&store, &["a", "b"]);
+    let packed = store.used();
+    let unpacking = store.begin_unpacking(MANIFEST, 5).unwrap();
+    unpacking.add(&part, |_| ()).unwrap();
+    std::mem::forget(unpacking);
+
+    let store = folder.open(1 << 20);
+    assert_eq!(store.unpacked(MANIFEST), None);
+    assert_eq!(store.used(), packed);
+    assert!(folder.names("partial").is_empty());
+}
+
+#[test]
+fn unpacking_stops_at_the_quota_and_at_the_limit_on_files() {
+    let folder = Folder::new();
+    let store = folder.open(20_000);
+    let part = archive(&store, &["a", "b", "c", "d"]);
+    let few_files = store.begin_unpacking(MANIFEST, 1).unwrap();
+    assert!(matches!(few_files.add(&part, |_| ()), Err(StoreError::Unpackable(_))));
+
+    let asked = std::cell::Cell::new(0);
+    let unpacking = store.begin_unpacking(MANIFEST, 5).unwrap();
+    assert!(unpacking.add(&part, |bytes| asked.set(bytes)).unwrap_err().is_full());
+    assert!(asked.get() >= 4096);
+}
