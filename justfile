@@ -74,7 +74,7 @@ bench *parts:
     cargo run --release -p benchmarks -- {{ parts }}
 
 # Commands and restarts of a node with ten times the usual size (wants 16 GB of memory)
-bench-large: (bench "many-members" "many-partners" "many-contracts" "many-intents" "large-jobs")
+bench-large: (bench "many-members" "many-partners" "many-contracts" "many-intents" "large-jobs" "large-folders")
 
 # Where a daemon spends its time, such as `just flame messages sc` (wants perf and inferno)
 flame part node:

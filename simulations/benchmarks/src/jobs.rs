@@ -20,23 +20,21 @@ use crate::{
 /// The median of this many turns counts.
 const ROUNDS: usize = 3;
 /// The usual size of an input, in bytes.
-const INPUT: u64 = 300_000_000;
+pub(crate) const INPUT: u64 = 300_000_000;
 /// The arguments of BusyBox for each kind of task.
-const NOTHING: &[&str] = &["true"];
+pub(crate) const NOTHING: &[&str] = &["true"];
 const WRITE: &[&str] = &["sh", "-c", "echo {#} >out/{#}"];
-const READ: &[&str] = &["dd", "if=data", "of=/dev/null", "bs=1M"];
+pub(crate) const READ: &[&str] = &["dd", "if=data", "of=/dev/null", "bs=1M"];
 
 pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     with_image(program, async |pair| {
-        let [new, unchanged, copy, empty] = medians(async || {
-            let [new, unchanged, copy] = input(pair, INPUT).await?;
-            Ok([new, unchanged, copy, tasks(pair, 1, NOTHING).await?])
+        let [unchanged, empty] = medians(async || {
+            let [_, unchanged, _] = input(pair, INPUT).await?;
+            Ok([unchanged, tasks(pair, 1, NOTHING).await?])
         })
         .await?;
-        let mut rows = vec![
-            Row::beside("a job with 300 MB of unchanged input, beside an empty job", unchanged, empty, 2.0),
-            Row::beside("the same input for the first time, beside a local copy", new, copy, 4.0),
-        ];
+        let mut rows =
+            vec![Row::beside("a job with 300 MB of unchanged input, beside an empty job", unchanged, empty, 2.0)];
         if output(Command::new("python3").args(["-c", "import hyperqueue"])).await.is_err() {
             eprintln!("left out: the comparison with HyperQueue needs `pip install hyperqueue`");
             return Ok(rows);
@@ -83,7 +81,7 @@ pub(crate) async fn measure_growth(program: &Path) -> anyhow::Result<Vec<Row>> {
     .await
 }
 
-async fn with_image(
+pub(crate) async fn with_image(
     program: &Path,
     measure: impl AsyncFnOnce(&Pair) -> anyhow::Result<Vec<Row>>,
 ) -> anyhow::Result<Vec<Row>> {
@@ -100,7 +98,7 @@ async fn with_image(
     .await
 }
 
-async fn medians<const N: usize>(
+pub(crate) async fn medians<const N: usize>(
     round: impl AsyncFn() -> anyhow::Result<[Duration; N]>,
 ) -> anyhow::Result<[Duration; N]> {
     let mut rounds = [[Duration::ZERO; N]; ROUNDS];
@@ -113,9 +111,7 @@ async fn medians<const N: usize>(
 /// Returns the times of a job with a new input, of the same job again, and of copying and reading the input locally.
 async fn input(pair: &Pair, bytes: u64) -> anyhow::Result<[Duration; 3]> {
     let folder = empty_folder(pair)?;
-    let mut data = File::create(folder.join("data"))?;
-    io::copy(&mut File::open("/dev/urandom")?.take(bytes), &mut data)?;
-    data.sync_all()?;
+    write_random(&folder.join("data"), bytes)?;
     let run = async || job(pair, &folder, &["--in=data"], READ).await;
     let new = run().await?;
     let unchanged = run().await?;
@@ -126,7 +122,13 @@ async fn input(pair: &Pair, bytes: u64) -> anyhow::Result<[Duration; 3]> {
     Ok([new, unchanged, begun.elapsed()])
 }
 
-async fn tasks(pair: &Pair, count: usize, task: &[&str]) -> anyhow::Result<Duration> {
+pub(crate) fn write_random(path: &Path, bytes: u64) -> io::Result<()> {
+    let mut file = File::create(path)?;
+    io::copy(&mut File::open("/dev/urandom")?.take(bytes), &mut file)?;
+    file.sync_all()
+}
+
+pub(crate) async fn tasks(pair: &Pair, count: usize, task: &[&str]) -> anyhow::Result<Duration> {
     let folder = empty_folder(pair)?;
     let number = format!("--tasks={count}");
     let options: Vec<_> = [&*number].into_iter().chain((task == WRITE).then_some("--out=out:out")).collect();
@@ -135,7 +137,7 @@ async fn tasks(pair: &Pair, count: usize, task: &[&str]) -> anyhow::Result<Durat
     Ok(took)
 }
 
-async fn job(pair: &Pair, folder: &Path, options: &[&str], task: &[&str]) -> anyhow::Result<Duration> {
+pub(crate) async fn job(pair: &Pair, folder: &Path, options: &[&str], task: &[&str]) -> anyhow::Result<Duration> {
     let mut command = pair.customer.program();
     command.current_dir(folder).env("XDG_CACHE_HOME", pair.sandbox.path());
     command.args(["job", "run", "--image", IMAGE, "--at-once=2", "--wait=1m"]).args(options);
@@ -154,7 +156,7 @@ async fn hyperqueue(pair: &Pair, count: usize, task: &[&str]) -> anyhow::Result<
 }
 
 /// Returns a folder that has only the empty folder `out`.
-fn empty_folder(pair: &Pair) -> io::Result<PathBuf> {
+pub(crate) fn empty_folder(pair: &Pair) -> io::Result<PathBuf> {
     let folder = pair.sandbox.path().join("job");
     if folder.exists() {
         fs::remove_dir_all(&folder)?;

@@ -10,6 +10,7 @@
 //! | `services.rs` | PostgreSQL and Redis between two services, beside Docker Compose |
 //! | `image.rs` | a large image from the library |
 //! | `jobs.rs`, `hyperqueue_tasks.py` | large input and short tasks; these tasks with HyperQueue |
+//! | `folders.rs`, `rsync.rs` | large inputs and mounts; copying them with rsync |
 //! | `messages.rs` | LIST_FLAVOURS |
 //! | `stories.rs` | an intent whose workload runs in another domain |
 //! | `market.rs` | contracts with one provider; intents at a busy API |
@@ -29,6 +30,7 @@ mod bare;
 mod containers;
 mod distance;
 mod docker;
+mod folders;
 mod image;
 mod jobs;
 mod large;
@@ -39,6 +41,7 @@ mod members;
 mod messages;
 mod nomad;
 mod pair;
+mod rsync;
 mod services;
 mod simulator;
 mod start;
@@ -72,6 +75,7 @@ struct Args {
 enum Part {
     Services,
     Jobs,
+    Folders,
     Image,
     Messages,
     Stories,
@@ -89,13 +93,19 @@ enum Part {
     ManyContracts,
     ManyIntents,
     LargeJobs,
+    LargeFolders,
 }
 
 impl Part {
     const fn is_large(self) -> bool {
         matches!(
             self,
-            Self::ManyMembers | Self::ManyPartners | Self::ManyContracts | Self::ManyIntents | Self::LargeJobs
+            Self::ManyMembers
+                | Self::ManyPartners
+                | Self::ManyContracts
+                | Self::ManyIntents
+                | Self::LargeJobs
+                | Self::LargeFolders
         )
     }
 }
@@ -126,6 +136,8 @@ async fn main() -> anyhow::Result<()> {
         let rows = match part {
             Part::Services => services::measure(&program).await?,
             Part::Jobs => jobs::measure(&program).await?,
+            Part::Folders => folders::measure(&program).await?,
+            Part::LargeFolders => folders::measure_growth(&program).await?,
             Part::Image => image::measure(&program).await?,
             Part::LargeJobs => jobs::measure_growth(&program).await?,
             Part::Messages => messages::measure(&program).await?,

@@ -1,0 +1,143 @@
+//! The whole time of jobs with new input and with mounted folders, beside copying the same files with rsync.
+
+use std::{
+    collections::BTreeMap,
+    ffi::OsString,
+    fs::{self, File},
+    io::{self, Read as _},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use tombolo::sandbox::Node;
+
+use crate::{
+    jobs::{INPUT, NOTHING, READ, empty_folder, job, medians, tasks, with_image, write_random},
+    pair::Pair,
+    rsync::Rsync,
+    start::{memory, peak_memory, reset_peak_memory},
+    table::{Aim, Row},
+};
+
+/// The usual number of small files, their size, and how many are in each folder.
+const FILES: usize = 100_000;
+const FILE_BYTES: usize = 4000;
+const FILES_PER_FOLDER: usize = 1000;
+/// The large mount consists of this many files.
+const SHARDS: u64 = 100;
+const SHARD_BYTES: u64 = 30_000_000;
+const MOUNT: &[&str] = &["--rm", "--mount=/data=data"];
+
+pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
+    if !Rsync::is_installed().await {
+        eprintln!("left out: this part needs rsync and OpenSSH's server");
+        return Ok(Vec::new());
+    }
+    with_image(program, async |pair| {
+        let rsync = Rsync::start(pair.sandbox.path()).await?;
+        let [input, copy] = medians(async || new_input(pair, &rsync).await).await?;
+        let mut rows = vec![Row::beside("a job with 300 MB of new input, beside rsync", input, copy, 1.5)];
+
+        let [mount, copy] = medians(async || {
+            let folder = small_files(pair, FILES).await?;
+            let copy = rsync.copy(&folder.join("data")).await?;
+            Ok([mounting_job(pair, &folder).await?, copy])
+        })
+        .await?;
+        rows.push(Row::beside("a job that mounts 100,000 new files of 4 kB, beside rsync", mount, copy, 1.0));
+
+        let sent = bytes_after_change(pair).await? as f64 / 1e6;
+        rows.push(Row::new("sent after one of these files has changed", sent, "MB", Aim::AtMost(20.0)));
+
+        let [unchanged, empty] = unchanged_mount(pair).await?;
+        rows.push(Row::beside(
+            "the next job with an unchanged mount of 3 GB, beside an empty job",
+            unchanged,
+            empty,
+            2.0,
+        ));
+        Ok(rows)
+    })
+    .await
+}
+
+/// Compares a mount with one of ten times as many files.
+pub(crate) async fn measure_growth(program: &Path) -> anyhow::Result<Vec<Row>> {
+    with_image(program, async |pair| {
+        let nodes = [&pair.customer, &pair.provider];
+        let before = [memory(&pair.customer)?, memory(&pair.provider)?];
+        nodes.into_iter().try_for_each(reset_peak_memory)?;
+        let [few] = medians(async || Ok([mounting_job(pair, &small_files(pair, FILES).await?).await?])).await?;
+        let many = mounting_job(pair, &small_files(pair, 10 * FILES).await?).await?;
+
+        let mut growth = 0.0_f64;
+        for (node, before) in nodes.into_iter().zip(before) {
+            growth = growth.max(peak_memory(node)? - before);
+        }
+        Ok(vec![
+            Row::beside("a job that mounts 1,000,000 new files, beside one with 100,000", many, few, 10.0),
+            Row::new("the largest growth of a daemon's memory meanwhile", growth, "MB", Aim::AtMost(100.0)),
+        ])
+    })
+    .await
+}
+
+async fn new_input(pair: &Pair, rsync: &Rsync) -> anyhow::Result<[Duration; 2]> {
+    let folder = empty_folder(pair)?;
+    write_random(&folder.join("data"), INPUT)?;
+    let copy = rsync.copy(&folder.join("data")).await?;
+    rustix::fs::sync();
+    Ok([job(pair, &folder, &["--rm", "--in=data"], READ).await?, copy])
+}
+
+/// Runs a job that mounts the folder `data`, once the disk has finished all earlier work.
+async fn mounting_job(pair: &Pair, folder: &Path) -> anyhow::Result<Duration> {
+    rustix::fs::sync();
+    job(pair, folder, MOUNT, NOTHING).await
+}
+
+/// Deletes all earlier folders, and returns one whose subfolder `data` has this many new files.
+async fn small_files(pair: &Pair, count: usize) -> anyhow::Result<PathBuf> {
+    pair.customer.expect(&["library", "forget", "--all"]).await?;
+    let folder = empty_folder(pair)?;
+    let mut random = io::BufReader::with_capacity(1 << 20, File::open("/dev/urandom")?);
+    let mut content = [0; FILE_BYTES];
+    for number in 0..count {
+        let class = folder.join(format!("data/{}", number / FILES_PER_FOLDER));
+        if number % FILES_PER_FOLDER == 0 {
+            fs::create_dir_all(&class)?;
+        }
+        random.read_exact(&mut content)?;
+        fs::write(class.join(format!("{number}.jpg")), content)?;
+    }
+    Ok(folder)
+}
+
+/// Changes one file of the folder that the last job has mounted, and returns the bytes of the blobs that the next job sends.
+async fn bytes_after_change(pair: &Pair) -> anyhow::Result<u64> {
+    let folder = pair.sandbox.path().join("job");
+    let before = blobs(&pair.provider)?;
+    write_random(&folder.join("data/50/50000.jpg"), FILE_BYTES as u64)?;
+    mounting_job(pair, &folder).await?;
+    Ok(blobs(&pair.provider)?.into_iter().filter(|(name, _)| !before.contains_key(name)).map(|(_, size)| size).sum())
+}
+
+fn blobs(node: &Node) -> io::Result<BTreeMap<OsString, u64>> {
+    let mut sizes = BTreeMap::new();
+    for entry in fs::read_dir(node.dir().join("library/blobs"))? {
+        let entry = entry?;
+        sizes.insert(entry.file_name(), entry.metadata()?.len());
+    }
+    Ok(sizes)
+}
+
+/// Returns the times of a job whose provider has its mount already, and of an empty job.
+async fn unchanged_mount(pair: &Pair) -> anyhow::Result<[Duration; 2]> {
+    let folder = pair.sandbox.path().join("shards");
+    fs::create_dir_all(folder.join("data"))?;
+    for number in 0..SHARDS {
+        write_random(&folder.join(format!("data/{number}.tar")), SHARD_BYTES)?;
+    }
+    mounting_job(pair, &folder).await?;
+    medians(async || Ok([mounting_job(pair, &folder).await?, tasks(pair, 1, NOTHING).await?])).await
+}
