@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::Context as _;
 use daemon_files::{
-    config::{self, Config, ContainerEngine, add_data_set, add_runtimes},
+    config::{self, Config, ContainerEngine, add_data_set, add_hosts, add_runtimes},
     data_dir::DataDir,
 };
 use daemon_host::{clock::Clock, host::AgentHandle};
@@ -39,8 +39,8 @@ pub(crate) struct Environment {
     pub(crate) library: Arc<dyn Library>,
 }
 
-/// Says in the configured offers which parts of customers' libraries and which ports workloads can use on this node, and
-/// whether it starts workers.
+/// Says in the configured offers which parts of customers' libraries, which ports and which hosts workloads can use on this node,
+/// and whether it starts workers.
 pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernetes>) {
     let has_containers = config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME);
     let abilities = match cluster {
@@ -53,6 +53,7 @@ pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernete
     for offer in &mut config.offer {
         add_runtimes(offer, &abilities);
         data_sets.keys().for_each(|name| add_data_set(offer, name));
+        add_hosts(offer, &config.runtime.reach, &config.runtime.own_reach);
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a provider needs to pull and run the images of a workload, and to mount its folders.
+//! What a provider needs to pull and run the images of a workload, to mount its folders, and to reach its hosts.
 //! A change of these alone never replaces a replica.
 
 use kernel::{Digest, FlavourId};
@@ -7,7 +7,10 @@ use serde::{Deserialize, Serialize};
 use super::{Image, Intent, LocalBuild, Workload, image_source::IMPORTED};
 use rear_proto::{library::REGISTRY, pod::VolumeSource};
 
-/// What the daemon has found out about the images and folders of a workload when it was submitted.
+/// Where containers have the packages that the command line has installed for them.
+pub const PACKAGES_FOLDER: &str = "/opt/packages";
+
+/// What the daemon has found out about the images, folders and hosts of a workload when it was submitted.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ImageNeeds {
@@ -23,6 +26,9 @@ pub struct ImageNeeds {
     /// The offers through which its folders have been sent before, starting with those that have got the most.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub near_files: Vec<FlavourId>,
+    /// The entries of a job's `reach` that its provider must allow: as many as one offer allowed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub hosts: Vec<String>,
 }
 
 impl ImageNeeds {
@@ -96,6 +102,7 @@ impl Intent {
                 other.name == workload.name
                     && other.image.references() == workload.image.references()
                     && other.image.folders() == workload.image.folders()
+                    && other.reach == workload.reach
             };
             if let Some(known) = stored.all_workloads().find(is_same) {
                 workload.image_needs.clone_from(&known.image_needs);
@@ -139,6 +146,15 @@ impl Intent {
                 }
             }
         }
+    }
+
+    pub fn has_packages(&self) -> bool {
+        let pods = self.all_workloads().filter_map(|workload| match &workload.image {
+            Image::Pod(pod) => Some(pod),
+            Image::Oci(_) | Image::Wasm { .. } => None,
+        });
+        let mut mounts = pods.flat_map(|pod| &pod.containers).flat_map(|container| &container.mounts);
+        mounts.any(|mount| mount.path == PACKAGES_FOLDER)
     }
 
     pub fn has_imported_image(&self) -> bool {

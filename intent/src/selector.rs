@@ -1,7 +1,7 @@
 //! Builds the selectors of an intent's requests.
 
 use kernel::{Quantity, Resource};
-use manager_messages::Program;
+use manager_messages::{Program, hosts};
 use rear_proto::{
     Selector,
     folders::DATA_SET,
@@ -18,8 +18,12 @@ impl Intent {
         if let architectures @ [_, ..] = self.architectures(name) {
             selector.filters.push(Filter::Word(Field::Architecture, WordTest::In(architectures.to_vec())));
         }
-        if self.component(name).is_some_and(|component| component.workload.image_needs.packed_folders) {
-            selector.filters.push(Ability::PackedFolders.required());
+        if let Some(component) = self.component(name) {
+            let needs = &component.workload.image_needs;
+            if needs.packed_folders {
+                selector.filters.push(Ability::PackedFolders.required());
+            }
+            selector.filters.extend(needs.hosts.iter().map(|entry| hosts::required(entry)));
         }
         selector
     }

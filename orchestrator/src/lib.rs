@@ -67,6 +67,7 @@ mod copies;
 mod endpoints;
 mod home;
 mod intent_state;
+pub mod job_providers;
 pub mod local_images;
 mod manager;
 pub mod messages;

@@ -31,6 +31,8 @@ pub const SKIPPED_ENTRYPOINT_VARIABLE: &str = "TOMBOLO_SKIPPED_ENTRYPOINT";
 /// The variable with the memory limit, in bytes, at which a worker's container was killed. A worker that is started with it only
 /// stores the result of the task that was running, and fails if there was none.
 pub const SALVAGE_VARIABLE: &str = "TOMBOLO_SALVAGE";
+/// The name whose TXT records list the hosts that a pod's name server has refused to look up.
+pub const REFUSED_HOSTS_NAME: &str = "refused.tombolo.internal";
 /// The variable with the number of the task.
 pub const TASK_VARIABLE: &str = "TOMBOLO_TASK";
 /// The variable with the number of all tasks.

@@ -58,7 +58,7 @@ const OPERATE: &str = "
     POST   /v1/subscriptions /v1/subscriptions/{id}/run /v1/library/subscriptions /v1/library/subscriptions/{id}/run
     DELETE /v1/subscriptions/{id} /v1/library/subscriptions/{id}
     GET    /v1/library/blobs/{digest}
-    POST   /v1/library/images /v1/local-images
+    POST   /v1/library/images /v1/local-images /v1/library/parts /v1/library/folders /v1/architectures
     POST   /v1/library/blobs /v1/library/check /v1/library/revisions /v1/library/files /v1/library/fetch";
 
 /// Returns the API of a node without an agent, where permitted calls fail at once; and tokens to read and to operate.

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     runtime::{ContainerEngine, Runtime},
-    runtimes::{RUNTIME, add_data_set, add_runtimes},
+    runtimes::{RUNTIME, add_data_set, add_hosts, add_runtimes},
     text::{runs_containers, with_containers, with_offers, with_price, with_setting},
     virtual_nodes::VirtualNodes,
 };

@@ -124,9 +124,9 @@ pub use jobs::{
 };
 pub use lending::{Guest, LendingStatus, LendingTermsBody, PauseBody};
 pub use library::{
-    CheckRevisionBody, DeleteFoldersBody, Fetched, FolderBody, FolderParts, FoldersDeleted, FollowLibraryBody,
-    ImportBody, KeptFolder, LibraryFile, LibraryLogin, LibrarySubscription, LocalImages, LocalImagesBody, PublishBody,
-    Revision, RevisionBody, ShareItemBody, StoredFolder,
+    Architectures, CheckRevisionBody, DeleteFoldersBody, Fetched, FolderBody, FolderParts, FoldersDeleted,
+    FollowLibraryBody, ImportBody, KeptFolder, LibraryFile, LibraryLogin, LibrarySubscription, LocalImages,
+    LocalImagesBody, PublishBody, Revision, RevisionBody, ShareItemBody, StoredFolder,
 };
 pub use loans::{
     BorrowBody, EndLoanBody, InvitationReply, Lent, Loan, LoanBody, LoanEnded, LoanLimit, LoanStatus, Reconnection,

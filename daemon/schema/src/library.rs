@@ -161,6 +161,16 @@ pub struct LocalImagesBody {
     pub missing: Vec<String>,
 }
 
+/// The response to `POST /v1/architectures`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Architectures {
+    /// The architectures of the suitable providers that can mount packages, starting with the one that has the most cores.
+    pub architectures: Vec<String>,
+    /// Whether a suitable provider can't mount packages.
+    pub has_older_providers: bool,
+}
+
 /// The response to `POST /v1/local-images`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LocalImages {

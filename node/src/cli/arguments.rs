@@ -5,6 +5,7 @@ pub(super) mod docker_run;
 pub(super) mod global;
 pub(super) mod habits;
 pub(super) mod help;
+pub(super) mod hosts;
 #[cfg(test)]
 mod manual;
 #[cfg(test)]

@@ -15,3 +15,11 @@ pub(crate) mod listing;
 pub(crate) mod mount;
 pub(crate) mod parts;
 pub(crate) mod upload;
+
+use std::path::PathBuf;
+
+/// Returns the folder for the files that this program can create again.
+pub(crate) fn cache_folder() -> Option<PathBuf> {
+    let chosen = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+    Some(chosen.or_else(|| Some(std::env::home_dir()?.join(".cache")))?.join("tombolo"))
+}

@@ -10,7 +10,7 @@ use rear_proto::{
 
 use crate::{
     home::Home,
-    intent::{Ability, rebuild_remedy},
+    intent::{Ability, hosts, rebuild_remedy},
 };
 
 /// A condition that an offer doesn't meet, however much capacity it has free. Prints as the rest of a sentence about
@@ -44,6 +44,10 @@ impl Unmet {
             _ if let Some(name) = runtime(filter).and_then(|word| word.strip_prefix(DATA_SET)) => {
                 let problem = format!("doesn't offer the data set '{name}'");
                 return Some(Self::ability(problem, data_set_remedy(name, offer)));
+            }
+            _ if let Some(host) = runtime(filter).and_then(hosts::entry_of) => {
+                let remedy = format!("ask its operator to run `tombolo lend --reach '{host}'`");
+                return Some(Self::ability(format!("doesn't let workloads reach {host}"), remedy));
             }
             _ if let Some(word) = runtime(filter) => {
                 return Some(Self::ability(format!("can't {}", describe(word)), remedy(word, offer).to_owned()));
@@ -118,6 +122,9 @@ fn runtime(filter: &Filter) -> Option<&str> {
 fn describe(word: &str) -> String {
     if let Some(name) = word.strip_prefix(DATA_SET) {
         return format!("mount the data set '{name}'");
+    }
+    if let Some(host) = hosts::entry_of(word) {
+        return format!("reach {host}");
     }
     let known = match Ability::from_word(word) {
         Some(Ability::Containers) => "run containers",

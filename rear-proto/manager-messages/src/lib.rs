@@ -8,7 +8,7 @@
 //! - `partners.rs`: partners, with their zones and quotas
 //! - `offers.rs`: searches, and how orders are routed
 //! - `buying.rs`: orders and bought contracts
-//! - `ability.rs`: what a provider can do
+//! - `ability.rs`, `hosts.rs`: what a provider can do; the internet hosts that it allows
 //! - `deployment.rs`: what a replica runs
 //! - `data.rs`: data that outlasts a workload
 //! - `lending.rs`: guests on a lent machine
@@ -26,6 +26,7 @@ mod deployment;
 mod discovery;
 mod engine;
 mod federation;
+pub mod hosts;
 mod lending;
 mod network;
 mod offers;

@@ -24,6 +24,7 @@ mod variables;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use bollard::errors::Error;
+use driver::image::search_path;
 use driver::lifecycle::Ended;
 use driver::spec::Limits;
 use driver::{Cause, Reason};
@@ -127,7 +128,8 @@ impl Member {
     }
 
     pub(super) fn plan<'a>(&'a self, workload: &'a Workload) -> Result<ContainerPlan<'a>, String> {
-        let variables = Variables::of(&workload.spec, &self.container)?;
+        let env = search_path::resolve(&self.container, self.image.path.as_deref());
+        let variables = Variables::of(&workload.spec, &Container { env, ..self.container.clone() })?;
         let expand = |texts: &[String]| texts.iter().map(|text| variables.expand(text)).collect::<Result<_, _>>();
         let requested_ulimits = variables.get(ulimits::VARIABLE).unwrap_or_default();
         let is_docker = workload.engine.profile().is_docker;

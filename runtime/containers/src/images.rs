@@ -101,6 +101,8 @@ pub(super) struct Image {
     pub(super) volumes: BTreeSet<String>,
     pub(super) entry_point: Vec<String>,
     args: Vec<String>,
+    /// Its variable `PATH`.
+    pub(super) path: Option<String>,
 }
 
 impl Image {
@@ -524,6 +526,7 @@ impl From<ImageInspect> for Image {
                 check.probe(config.shell)
             }),
             volumes: BTreeSet::from_iter(config.volumes.unwrap_or_default()),
+            path: driver::image::search_path::of_image(&config.env.unwrap_or_default()),
             entry_point: config.entrypoint.unwrap_or_default(),
             args: config.cmd.unwrap_or_default(),
         }

@@ -35,7 +35,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, thread};
 
-use driver::dns::{self, MAX_QUERY};
+use driver::dns::{self, MAX_QUERY, MissedHosts};
 use driver::pod::POD_ADDRESS;
 use parking_lot::Mutex;
 use pod_files::merge;
@@ -303,17 +303,22 @@ fn reap() {
 
 /// Answers queries until the process is ended.
 fn serve_names(Namespace { name_server: socket, names, udp_sockets, .. }: &Namespace) {
-    let miss = |name: &str| {
-        if let Some(Ok(daemon)) = udp_sockets.lock().get(&MISSED_NAMES).map(UdpSocket::local_addr) {
-            let _ = socket.send_to(name.as_bytes(), daemon);
-        }
-    };
-    let mut query = [0; MAX_QUERY];
+    let mut missed = MissedHosts::default();
+    let mut buffer = [0; MAX_QUERY];
     loop {
         // An error is that of an earlier response.
-        let Ok((length, from)) = socket.recv_from(&mut query) else { continue };
+        let Ok((length, from)) = socket.recv_from(&mut buffer) else { continue };
+        let query = &buffer[..length];
         let address_of = |name: &str| names.lock().get(name).map(|address| (*address).into());
-        if let Some(answer) = dns::answer(&query[..length], address_of, miss) {
+        let answer = missed.answer(query).or_else(|| {
+            dns::answer(query, address_of, |name| {
+                missed.note(name);
+                if let Some(Ok(daemon)) = udp_sockets.lock().get(&MISSED_NAMES).map(UdpSocket::local_addr) {
+                    let _ = socket.send_to(name.as_bytes(), daemon);
+                }
+            })
+        });
+        if let Some(answer) = answer {
             let _ = socket.send_to(&answer, from);
         }
     }

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use hickory_proto::op::{Message, MessageType, ResponseCode};
-use hickory_proto::rr::{Name, Record, RecordType};
+use hickory_proto::rr::{Name, RData, Record, RecordType, rdata::TXT};
+use rear_proto::tasks::REFUSED_HOSTS_NAME;
 
 use crate::patterns::{covering, is_public_name};
 
@@ -30,6 +31,19 @@ impl MissedHosts {
                  in the provider's runtime.reach"
             )
         })
+    }
+
+    /// Returns the answer to a worker's question about these hosts; `None` for any other query.
+    pub fn answer(&self, query: &[u8]) -> Option<Vec<u8>> {
+        let query = Message::from_vec(query).ok()?;
+        let question = query.queries.first().filter(|question| plain(&question.name) == REFUSED_HOSTS_NAME)?;
+        let mut answer = Message::response(query.metadata.id, query.metadata.op_code);
+        for host in &self.0 {
+            let text = RData::TXT(TXT::new(vec![host.clone()]));
+            answer.add_answer(Record::from_rdata(question.name.clone(), 0, text));
+        }
+        answer.add_query(question.clone());
+        answer.to_vec().ok()
     }
 }
 

@@ -3,6 +3,7 @@
 mod config;
 mod logins;
 mod registry;
+pub mod search_path;
 
 pub use self::config::{HealthCheck, ImageConfig};
 pub use self::logins::{Login, logins};

@@ -45,6 +45,7 @@ mod parcel;
 mod pause;
 mod process;
 mod reaping;
+mod refused_hosts;
 mod result;
 mod resuming;
 mod runner;

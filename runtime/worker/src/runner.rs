@@ -23,6 +23,7 @@ use crate::{
     folder::{self, Folder},
     messages::{self, Details, Outcome, Packed, heartbeat},
     process::{Ended, Halt, Process, note},
+    refused_hosts,
     result::{self, cause_of},
     resuming,
     salvage::Unfinished,
@@ -314,6 +315,8 @@ impl Runner<'_> {
         let skipped = std::env::var(SKIPPED_ENTRYPOINT_VARIABLE).map(|entrypoint| {
             format!("the image's entrypoint ({entrypoint}) was skipped: to run it, pass --use-entrypoint")
         });
+        let has_failed = ended.failure.is_some_and(|cause| cause != Cause::Lost);
+        let refused = if has_failed { refused_hosts::explain() } else { None };
         Details {
             has_whole_output: self.shared.state.lock().saved.streams.are_whole,
             version: Some(messages::VERSION),
@@ -321,7 +324,7 @@ impl Runner<'_> {
             is_shortage: ended.is_shortage,
             checkpoint,
             peak_memory: ended.peak_memory,
-            notes: skipped.into_iter().chain(ended.notes.iter().cloned()).chain(warning).collect(),
+            notes: skipped.into_iter().chain(ended.notes.iter().cloned()).chain(warning).chain(refused).collect(),
         }
     }
 }

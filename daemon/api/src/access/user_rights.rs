@@ -34,7 +34,7 @@ const ALWAYS: &str = "
     GET    /v1/federator /v1/zones /v1/subscriptions /v1/federations /v1/federations/{which} /v1/pools
     GET    /v1/library /v1/library/subscriptions /v1/library/blobs/{digest}
     POST   /v1/intents /v1/applications /v1/manifests /v1/modules /v1/bundles /v1/inputs /v1/local-images
-    POST   /v1/library/folders /v1/library/parts
+    POST   /v1/library/folders /v1/library/parts /v1/architectures
     POST   /v1/library/blobs /v1/library/images /v1/library/files /v1/library/fetch /v1/discover /v1/sessions
     DELETE /v1/sessions";
 

@@ -1,4 +1,5 @@
-//! `POST /v1/local-images`: tells a client which of its images to import or pin before it submits an intent.
+//! Tells a client what to prepare before it submits an intent: which of its images to import or pin, and for which processor to
+//! install packages.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -9,6 +10,7 @@ use kernel::Digest;
 use orchestrator::{
     Destination, build_architectures,
     intent::LocalBuild,
+    job_providers::{PackageTargets, package_targets},
     local_images::{Route, route},
 };
 
@@ -16,7 +18,7 @@ use super::{posted_intent, survey};
 use crate::{
     State,
     answer::Answer,
-    schema::{LocalImages, LocalImagesBody},
+    schema::{Architectures, LocalImages, LocalImagesBody, SubmitBody},
 };
 
 /// Enough for a busy engine to tag an image. A hanging one must not block a submission.
@@ -62,6 +64,13 @@ pub(crate) async fn plan(state: State, Json(body): Json<LocalImagesBody>) -> Ans
         }
     }
     Ok(axum::Json(LocalImages { import, pinned, architectures }))
+}
+
+pub(crate) async fn architectures(state: State, Json(body): Json<SubmitBody>) -> Answer<Architectures> {
+    let intent = posted_intent::parsed(&state, body.intent).await?;
+    let PackageTargets { architectures, has_older_providers } =
+        package_targets(&intent, &survey::recall(&state).await?);
+    Ok(axum::Json(Architectures { architectures, has_older_providers }))
 }
 
 /// Returns the client's build of an image if this node has it, too. The node may use another engine, or a cluster.

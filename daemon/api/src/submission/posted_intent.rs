@@ -7,6 +7,7 @@ use daemon_http::problem::Problem;
 use kernel::Digest;
 use orchestrator::{
     intent::{DataRules, Image, Intent},
+    job_providers::{asks_for_hosts, require_allowed_hosts},
     parse,
 };
 use rear_proto::library::Reference;
@@ -43,6 +44,9 @@ pub(crate) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Proble
     }
     if intent.can_do_without_worker() && super::runnable::lacks_workers(state, intent).await? {
         intent.drop_worker();
+    }
+    if asks_for_hosts(intent) {
+        require_allowed_hosts(intent, &super::survey::take(state).await?);
     }
     for build in Vec::from_iter(intent.local_builds()) {
         super::local_images::keep(state, &build).await;

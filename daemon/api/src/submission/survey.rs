@@ -5,7 +5,10 @@ use std::{sync::Arc, time::Duration};
 use agent::{Command, Managers};
 use daemon_http::problem::Problem;
 use kernel::Time;
-use orchestrator::{messages::ExecutorReport, survey::Provider};
+use orchestrator::{
+    messages::ExecutorReport,
+    survey::{Access, Provider},
+};
 use rear_proto::{Selector, limits::MAX_LIST};
 use tokio::time::{sleep, timeout};
 
@@ -23,6 +26,14 @@ pub(crate) async fn take(state: &State) -> Result<Vec<Provider>, Problem> {
     let all = Command::Discover { selector: Selector::default(), k: MAX_LIST as usize, explain: true };
     state.0.agent.command(all).await?;
     Ok(state.0.agent.read(daemon_views::survey::providers).await?)
+}
+
+/// Returns the known offers. Other nodes are only asked if a provider that is online has none among them.
+pub(crate) async fn recall(state: &State) -> Result<Vec<Provider>, Problem> {
+    let known = state.0.agent.read(daemon_views::survey::providers).await?;
+    let is_unknown =
+        |provider: &Provider| !provider.is_this_node && provider.access == Access::Open && provider.offers.is_empty();
+    if known.iter().any(is_unknown) { take(state).await } else { Ok(known) }
 }
 
 /// Runs until it is aborted.

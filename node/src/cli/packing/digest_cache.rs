@@ -46,8 +46,7 @@ pub(super) struct Entry {
 
 /// Returns the user's cache, after removing its old entries.
 pub(super) fn open() -> Option<PathBuf> {
-    let chosen = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-    let folder = chosen.or_else(|| Some(std::env::home_dir()?.join(".cache")))?.join("tombolo/inputs");
+    let folder = super::cache_folder()?.join("inputs");
     for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {
         if entry.metadata().is_ok_and(|found| age((found.ctime(), 0)) > MAX_AGE) {
             let _ = fs::remove_file(entry.path());

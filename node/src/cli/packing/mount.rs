@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow, ensure};
 use compose::SINGLE_FILE;
-use daemon::api::schema::{FolderBody, StoredFolder};
+use daemon::api::schema::{FolderBody, FolderParts, StoredFolder};
 use orchestrator::intent::{Intent, local_folder};
 use tokio::task::spawn_blocking;
 
@@ -47,15 +47,18 @@ impl LocalMount {
         Ok(Self { path, shown, reference, is_file, listing: walk.finish()? })
     }
 
+    pub(crate) async fn upload(&self, client: &Client) -> anyhow::Result<FolderParts> {
+        let parts = parts::of_folder(&self.listing.files, MAX_PARTS);
+        upload::upload_folder(client, &parts, &format!("packing {}", self.shown)).await
+    }
+
     /// Stores the files, and makes an intent refer to them. Returns a warning if they have changed meanwhile.
     pub(crate) async fn store_for(&self, client: &Client, intent: &mut Intent) -> anyhow::Result<Option<String>> {
-        let parts = parts::of_folder(&self.listing.files, MAX_PARTS);
-        let parts = upload::upload_folder(client, &parts, &format!("packing {}", self.shown)).await?;
+        let parts = self.upload(client).await?;
         let stamps = stamps_of(&self.listing.files);
         let changed = spawn_blocking(move || stamps.changed());
 
-        let body = FolderBody { name: local_folder::name(&self.path), parts };
-        let StoredFolder { reference } = read(&client.post("/v1/library/folders", &body).await?)?;
+        let reference = store_parts(client, &self.path, parts).await?;
         intent.replace_folder(&self.reference, &reference);
 
         let changed = changed.await?;
@@ -68,4 +71,11 @@ impl LocalMount {
             self.shown
         )))
     }
+}
+
+/// Makes uploaded parts the current version of the folder at a path, and returns its reference.
+pub(crate) async fn store_parts(client: &Client, path: &Path, parts: FolderParts) -> anyhow::Result<String> {
+    let body = FolderBody { name: local_folder::name(path), parts };
+    let StoredFolder { reference } = read(&client.post("/v1/library/folders", &body).await?)?;
+    Ok(reference)
 }

@@ -26,6 +26,7 @@ mod input;
 mod interrupts;
 mod mounts;
 mod output;
+mod packages;
 mod packing;
 mod preview;
 mod progress;

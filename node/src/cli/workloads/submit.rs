@@ -187,6 +187,11 @@ type Components = BTreeMap<Digest, Vec<u8>>;
 pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result<()> {
     // Read all files before sending anything: a mistake in the last file must not leave the others submitted.
     let files = files(&args.paths())?;
+    let packages = args.image.packages()?;
+    if let Some(packages) = packages.as_ref().filter(|_| args.dry_run) {
+        let file = packages.source.shown.cell();
+        terminal::eprint_line(&format!("note: would also bring the packages of {file}, which only --packages can do"));
+    }
     let (mut intents, components) = match args.container()? {
         Some(container) if args.dry_run && global.json() => return container.print(),
         Some(container) => (vec![container.described], Components::new()),
@@ -219,6 +224,11 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         for Described { intent, .. } in &intents {
             confirm_empty_start(&client, &intent.name).await?;
         }
+    }
+    if let (Some(packages), [Described { intent, .. }]) = (packages, &mut *intents)
+        && let Some(environment) = packages.prepare(&client, intent, |text| terminal::eprint_line(&text.cell())).await?
+    {
+        environment.add_to(intent)?;
     }
     for (Described { intent, origin, .. }, images) in intents.iter_mut().zip(images) {
         images.apply(global, &client, intent, args.replaces(origin)).await?;

@@ -23,6 +23,8 @@ pub struct ImageConfig {
     pub volumes: BTreeSet<String>,
     /// Its `HEALTHCHECK`.
     pub check: Option<Probe>,
+    /// Its variable `PATH`.
+    pub path: Option<String>,
 }
 
 /// The `HEALTHCHECK` of an image, as the image stores it.
@@ -54,6 +56,7 @@ struct Settings {
     volumes: Option<BTreeMap<String, IgnoredAny>>,
     healthcheck: Option<HealthCheck>,
     shell: Option<Vec<String>>,
+    env: Option<Vec<String>>,
 }
 
 impl ImageConfig {
@@ -69,6 +72,7 @@ impl ImageConfig {
             user: settings.user.unwrap_or_default(),
             volumes: settings.volumes.unwrap_or_default().into_keys().collect(),
             check: settings.healthcheck.and_then(|check| check.probe(settings.shell)),
+            path: super::search_path::of_image(&settings.env.unwrap_or_default()),
         })
     }
 }

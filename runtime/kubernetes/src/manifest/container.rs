@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use driver::image::ImageConfig;
+use driver::image::{ImageConfig, search_path};
 use driver::pod::{PodSpec, Pull, capabilities, limits};
 use k8s_openapi::api::core::v1::{
     Capabilities, Container as ContainerObject, EnvVar, EnvVarSource, ExecAction, GRPCAction, HTTPGetAction,
@@ -26,7 +26,7 @@ pub(super) fn container(
     values: &mut BTreeMap<String, Vec<u8>>,
 ) -> Result<ContainerObject, String> {
     let mut env = Vec::new();
-    for variable in &container.env {
+    for variable in &search_path::resolve(container, image.and_then(|image| image.path.as_deref())) {
         let mut made = EnvVar { name: variable.name.clone(), ..EnvVar::default() };
         match &variable.value {
             Value::Text(text) => made.value = Some(text.clone()),

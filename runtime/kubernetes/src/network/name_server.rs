@@ -65,6 +65,11 @@ impl NameServer {
         if !is_from(self.cluster.origin(from), &mut self.pod.clone()).await {
             return;
         }
+        let about_missed_hosts = noted.lock().hosts.answer(&query);
+        if let Some(answer) = about_missed_hosts {
+            let _ = self.socket.send_to(&answer, from).await;
+            return;
+        }
         let direct = match self.neighbours.look_up(&asked).await {
             Lookup::Other => None,
             Lookup::Found(addresses) => Some(addresses),

@@ -14,6 +14,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use driver::data::Lifetimes;
+use driver::image::search_path;
 use driver::library::{self, Library};
 use driver::lifecycle::{Backoff, Ended, Restarts, backing_off};
 use driver::network::Network;
@@ -141,7 +142,7 @@ impl PodTask {
         let images = PodImages::new(spec, &*self.library, self.images.as_ref()).await?;
         let keeps_files = data.options().lifetimes == Lifetimes::Docker;
         let configs = ImageConfigs::read(spec, &*self.library, |container| {
-            keeps_files || container.worker || container.image_check
+            keeps_files || container.worker || container.image_check || search_path::is_extended(container)
         })
         .await;
         // A pod from before a restart of this node runs on without its registry.

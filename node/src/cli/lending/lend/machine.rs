@@ -13,7 +13,10 @@ use daemon::{
 };
 use rear_proto::{Kind, library::Reference, price::Rate};
 
-use crate::cli::{client::Client, exit::WrongUsage, lending::setup, process::settings::Settings, terminal};
+use crate::cli::{
+    arguments::hosts::with_package_hosts, client::Client, exit::WrongUsage, lending::setup,
+    process::settings::Settings, terminal,
+};
 
 /// The port of an address without one.
 const USUAL_PORT: u16 = 7401;
@@ -29,8 +32,8 @@ pub(super) struct MachineArgs {
     /// In a cluster, the price of one core with 1 GiB of memory [default: unchanged, initially 0]
     #[arg(long, value_name = "RATE")]
     price: Option<Rate>,
-    /// Let workloads reach this host, such as pypi.org or '*.hf.co', or '*' for the whole web; may be repeated.
-    /// 'none' removes the hosts that were allowed before
+    /// Let workloads reach this host, such as example.org or '*.hf.co'; may be repeated. 'packages' stands for the usual
+    /// package indexes and model hubs, and '*' for the whole web. 'none' removes the hosts that were allowed before
     #[arg(long, value_name = "HOST", value_parser = host)]
     reach: Vec<String>,
     /// Also allow borrowers to pull images from this registry; may be repeated. 'none' removes the registries that were
@@ -80,7 +83,7 @@ impl MachineArgs {
         };
         let chosen = [
             self.price.map(Setting::Price),
-            list(&config.runtime.reach, &self.reach).map(Setting::Reach),
+            list(&config.runtime.reach, &with_package_hosts(&self.reach)).map(Setting::Reach),
             list(&config.runtime.registries, &self.registry).map(Setting::Registries),
             self.changed_data_sets(config, data)?.map(Setting::DataSets),
             self.address.as_ref().map(usable).map(Setting::ExternalAddresses),

@@ -9,6 +9,25 @@ const MAX_STEM: usize = 32;
 /// The endings of files that an interpreter runs.
 const SCRIPTS: [&str; 8] = ["py", "r", "js", "mjs", "sh", "jl", "pl", "rb"];
 
+pub(super) const PLAIN_IMAGE: &str = "debian:stable-slim";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Interpreter {
+    Python,
+    R,
+    Node,
+}
+
+impl Interpreter {
+    pub(super) const fn program(self) -> &'static str {
+        match self {
+            Self::Python => "python",
+            Self::R => "Rscript",
+            Self::Node => "node",
+        }
+    }
+}
+
 /// Returns the words of a command, which may be a single script for `sh`.
 fn words(command: &[String]) -> impl Iterator<Item = &Path> {
     command.iter().flat_map(|word| word.split_whitespace()).map(Path::new)
@@ -23,15 +42,30 @@ pub(super) fn local_program(command: &[String]) -> Option<&Path> {
     words(command).find(|word| word.is_relative() && (is_script(word) || word.starts_with(".")) && word.is_file())
 }
 
-/// Returns a small image that has the program of a command.
-pub(super) fn image(command: &[String]) -> &'static str {
-    let program = words(command).next().unwrap_or(Path::new(""));
+/// Returns the Python script that the command seems to run.
+pub(super) fn python_script(command: &[String]) -> Option<&Path> {
+    words(command).find(|word| is_script(word)).filter(|script| script.extension().is_some_and(|ending| ending == "py"))
+}
+
+/// Returns the interpreter that a command needs, if it is one with an image of its own.
+pub(super) fn interpreter(command: &[String]) -> Option<Interpreter> {
+    let program = words(command).next()?;
     let ending = program.extension().and_then(|ending| ending.to_str());
     match (program.to_str().unwrap_or_default(), ending) {
-        ("python" | "python3" | "pip" | "pip3", _) | (_, Some("py")) => "python:3.13-slim",
-        ("Rscript" | "R", _) | (_, Some("R")) => "r-base",
-        ("node" | "npm" | "npx", _) | (_, Some("js" | "mjs")) => "node:22-slim",
-        _ => "debian:stable-slim",
+        ("python" | "python3" | "pip" | "pip3", _) | (_, Some("py")) => Some(Interpreter::Python),
+        ("Rscript" | "R", _) | (_, Some("R")) => Some(Interpreter::R),
+        ("node" | "npm" | "npx", _) | (_, Some("js" | "mjs")) => Some(Interpreter::Node),
+        _ => None,
+    }
+}
+
+/// Returns a small image that has the program of a command.
+pub(super) fn image(command: &[String]) -> &'static str {
+    match interpreter(command) {
+        Some(Interpreter::Python) => "python:3.13-slim",
+        Some(Interpreter::R) => "r-base",
+        Some(Interpreter::Node) => "node:22-slim",
+        None => PLAIN_IMAGE,
     }
 }
 

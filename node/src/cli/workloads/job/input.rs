@@ -14,6 +14,7 @@ use orchestrator::intent::Out;
 
 use super::destinations::result_folders;
 use crate::cli::{
+    packages::SentFolder,
     packing::listing::{Listing, Purpose, Source, Walk},
     paths,
 };
@@ -40,6 +41,18 @@ impl Sources {
             walk.add_source(&read_source(base, written, out)?)?;
         }
         walk.finish().map(Some)
+    }
+
+    /// Returns the sources that are folders.
+    pub(super) fn folders(&self) -> anyhow::Result<Vec<SentFolder>> {
+        let mut folders = Vec::new();
+        for written in &self.paths {
+            let Source { root, name, .. } = read_source(Path::new(""), written, &[])?;
+            if root.is_dir() {
+                folders.push(SentFolder { root, name });
+            }
+        }
+        Ok(folders)
     }
 }
 

@@ -1,4 +1,4 @@
-//! `job run --mount`: items of the library, providers' data sets, and folders of this machine.
+//! `job run --mount`: items of the library, providers' data sets, packages, and folders of this machine.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -11,6 +11,7 @@ use rear_proto::{folders::DATA_SET, library::Reference};
 use super::preview;
 use crate::cli::{
     client::Client,
+    packages::Packages,
     packing::{listing::Purpose, mount::LocalMount},
 };
 
@@ -26,6 +27,8 @@ enum Source {
     Reference(Reference),
     /// A path on this machine, as the user has written it.
     Local(String),
+    /// The packages of a file, which aren't activated.
+    Packages(String),
 }
 
 /// The mounts of a job.
@@ -34,6 +37,7 @@ pub(super) struct Mounts {
     /// The reference at each path in the container.
     references: BTreeMap<String, String>,
     local: Vec<(String, LocalMount)>,
+    packages: Vec<Packages>,
 }
 
 pub(super) fn parse(text: &str) -> anyhow::Result<MountArg> {
@@ -43,6 +47,8 @@ pub(super) fn parse(text: &str) -> anyhow::Result<MountArg> {
     };
     let source = if Reference::is_one(source) || source.starts_with(DATA_SET) {
         Source::Reference(Reference::of_mount(source).map_err(|refusal| anyhow::anyhow!("{}", refusal.text()))?)
+    } else if let Some(file) = source.strip_prefix("packages:") {
+        Source::Packages(file.to_owned())
     } else {
         Source::Local(source.to_owned())
     };
@@ -56,6 +62,10 @@ impl Mounts {
         for MountArg { target, source } in args {
             let reference = match source {
                 Source::Reference(reference) => reference.to_string(),
+                Source::Packages(file) => {
+                    mounts.packages.push(Packages::named(&home::expand(Path::new(file)), target, None, Vec::new())?);
+                    continue;
+                }
                 Source::Local(written) => {
                     let path = home::expand(Path::new(written));
                     ensure!(
@@ -102,11 +112,16 @@ impl Mounts {
     }
 
     /// Stores the local mounts, and makes the job refer to them.
-    pub(super) async fn store_for(&self, client: &Client, job: &mut Intent) -> anyhow::Result<()> {
+    pub(super) async fn store_for(self, client: &Client, job: &mut Intent) -> anyhow::Result<()> {
         self.summary("mounting").iter().for_each(|line| preview::note(&job.name, line));
         for (_, mount) in &self.local {
             if let Some(warning) = mount.store_for(client, job).await? {
                 preview::note(&job.name, &warning);
+            }
+        }
+        for packages in self.packages {
+            if let Some(environment) = packages.prepare(client, job, |text| preview::note(&job.name, text)).await? {
+                environment.add_to(job)?;
             }
         }
         Ok(())

@@ -103,6 +103,9 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     } else if tasks.input.is_some() {
         note(name, "retrying with the copy of the input that was sent earlier; pass --in to send changed files");
     }
+    if tasks.has_packages {
+        note(name, "retrying with the packages that were sent earlier; start a new job to use changed ones");
+    }
     if tasks.imported {
         note(name, "retrying with the copy of the image that was sent earlier; start a new job to use a rebuilt one");
     } else if tasks.images.iter().any(|image| LocalBuild::parse(image).is_some()) {

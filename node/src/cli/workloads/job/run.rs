@@ -18,11 +18,13 @@ use super::{
     input::Sources,
     interrupts::Interrupt,
     mounts::{self, MountArg, Mounts},
+    packages::{self, PackageArgs},
     packing::Input,
     preview, stdin,
 };
 use crate::cli::{
     Global,
+    arguments::hosts::with_package_hosts,
     client::{Client, api_path::ApiPath, response::read},
     library::{
         local_images::{LocalImageArgs, Plan, Replaces},
@@ -46,6 +48,8 @@ pub(crate) struct RunArgs {
     /// Pass the command to the image's entrypoint, as `docker run` does, instead of skipping the entrypoint
     #[arg(long)]
     use_entrypoint: bool,
+    #[command(flatten)]
+    packages: PackageArgs,
     /// CPU cores for each task
     #[arg(long, alias = "cpus", default_value_t = TASK_CPU, value_name = "CORES", value_parser = amounts::cores)]
     cpu: Quantity,
@@ -73,8 +77,8 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "NAME", value_parser = Out::file, allow_hyphen_values = true)]
     out_file: Vec<Out>,
     /// Mount files read-only at DIR in the container: a local folder or file (/data=./images), which providers keep for
-    /// later jobs, a provider's data set (/data=data:imagenet), or an item of the library
-    /// (/models=library.internal/smollm2:1)
+    /// later jobs, a provider's data set (/data=data:imagenet), an item of the library
+    /// (/models=library.internal/smollm2:1), or further packages, which aren't activated (/opt/tools=packages:tools.yml)
     #[arg(long, value_name = "DIR=SOURCE", value_parser = mounts::parse)]
     mount: Vec<MountArg>,
     /// Run a task for each line of a file, each file of --in that matches a pattern, or each value of a list; repeat
@@ -124,8 +128,8 @@ pub(crate) struct RunArgs {
     /// The maximum price of each of the job's containers, such as 0.5EUR/h
     #[arg(long, value_name = "PRICE")]
     max_price: Option<Rate>,
-    /// Internet hosts that the tasks may connect to, if their provider permits it [default: none on a borrowed
-    /// machine, and those in `runtime.own-reach` on your own]
+    /// Internet hosts that the tasks may connect to, if their provider permits it. 'packages' stands for the usual
+    /// package indexes and model hubs [default: none on a borrowed machine, and those in `runtime.own-reach` on your own]
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     reach: Vec<String>,
     /// A container port to make reachable on this machine
@@ -187,11 +191,24 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
         Some(_) => Plan::of(&intent, &[], Path::new(""), args.local).await?,
         None => Plan::default(),
     };
+    let is_image_default = args.image.is_none() && component.is_none();
+    let finds_packages = is_image_default && args.setup.is_none();
+    let packages = args.packages.find(&name, &args.command, &args.sources, args.image.as_deref(), finds_packages)?;
     let Some(client) = client else {
+        match &packages {
+            Some(packages) => input.notes.push(format!("would bring the packages of {}", packages.source.shown)),
+            None if is_image_default => note_image(&name, defaults::image(&args.command)),
+            None => {}
+        }
         input.notes.extend(mounts.summary("would mount"));
         input.notes.extend(images.preview());
         return preview::show(global, &intent, &input.values, &input.summary("would send"));
     };
+    let image = packages::bring(&client, packages, &args.command, &mut intent).await?;
+    if is_image_default {
+        intent.image_names_mut().for_each(|(reference, _)| reference.clone_from(&image));
+        note_image(&name, &image);
+    }
     images.apply(global, &client, &mut intent, Replaces::Nothing).await?;
     args.logins.attach(&client, &mut intent).await;
     if let Some(bytes) = component {
@@ -212,6 +229,10 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
     let interrupt = Interrupt::Stops;
     let all = Follow::of(Selection::all(id.to_string()));
     Follow { prints: true, writes: true, waits: true, removes: args.rm, keep_order, interrupt, ..all }.run(global).await
+}
+
+fn note_image(job: &str, image: &str) {
+    preview::note(job, &format!("using the image {image}; pass --image to use a different one"));
 }
 
 impl RunArgs {
@@ -244,7 +265,7 @@ impl RunArgs {
             ports: self.port.iter().map(|port| Port::tcp(format!("port-{port}"), *port)).collect(),
             env,
             wall: self.time,
-            reach: self.reach.clone(),
+            reach: with_package_hosts(&self.reach),
             retries: Some(self.retries),
             ..Workload::new(name, image, resources)
         };
@@ -255,15 +276,11 @@ impl RunArgs {
             let image = Image::Wasm { digest: Digest::of(&bytes), size: bytes.len() as u64, mounts: BTreeMap::new() };
             return Ok((Workload { args: args.to_vec(), ..with(image, self.variables.read()?) }, Some(bytes)));
         }
-        let image = self.image.clone().unwrap_or_else(|| {
-            let image = defaults::image(&self.command);
-            terminal::eprint_line(&format!("{name}: using the image {image}; pass --image to use a different one"));
-            image.to_owned()
-        });
+        let image = self.image.as_deref().unwrap_or_else(|| defaults::image(&self.command));
         // In a pod, `$(NAME)` would stand for a variable.
         let literal = |text: &String| text.replace('$', "$$");
         let env = self.variables.read()?.into_iter().map(|(name, value)| (name, literal(&value))).collect();
-        let mut workload = with(Image::Oci(orchestrator::local_images::escaped(&image)), env);
+        let mut workload = with(Image::Oci(orchestrator::local_images::escaped(image)), env);
         let is_script = matches!(&*self.command, [only] if only.contains(char::is_whitespace));
         let shell = ["sh", "-c"].into_iter().filter(|_| is_script).map(str::to_owned);
         let command: Vec<_> = shell.chain(self.command.iter().map(literal)).collect();

@@ -9,7 +9,7 @@ use clap::Args;
 use daemon::documents::{Described, Origin};
 use kernel::Quantity;
 use orchestrator::{
-    intent::{Constraints, DataRules, IMAGE_CPU, IMAGE_MEMORY, MAX_REPLICAS, PERMITTED_HOSTS},
+    intent::{Constraints, DataRules, IMAGE_CPU, IMAGE_MEMORY, MAX_REPLICAS, PACKAGES_FOLDER, PERMITTED_HOSTS},
     local_images::{Source, escaped},
     parse,
 };
@@ -20,7 +20,9 @@ use super::docker_options::DockerOptions;
 use crate::{
     cells::Cell as _,
     cli::{
-        arguments::amounts,
+        arguments::{amounts, hosts::with_package_hosts},
+        packages::Packages,
+        paths,
         workloads::options::{Variables, constraints, option_of},
     },
     terminal,
@@ -31,12 +33,16 @@ const WEB_PORTS: [u16; 6] = [80, 3000, 5000, 8000, 8080, 8888];
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Without a file")]
-#[group(multiple = true, requires = "image", args = ["port", "cpu", "memory", "disk", "volume_size", "ephemeral", "gpu", "replicas", "max_price", "reach", "env", "env_file", "detach"])]
+#[group(multiple = true, requires = "image", args = ["port", "cpu", "memory", "disk", "volume_size", "ephemeral", "gpu", "replicas", "max_price", "reach", "env", "env_file", "packages", "detach"])]
 pub(super) struct ImageArgs {
     /// Run this container image (from a registry, built on this machine, or a `docker save` file), and wait until it
     /// runs; any remaining arguments are passed to its program
     #[arg(long)]
     pub(super) image: Option<String>,
+    /// Install the packages of this file on this machine, and send them with the container: requirements.txt,
+    /// pyproject.toml, uv.lock, a script with inline metadata, environment.yml or pixi.lock
+    #[arg(long, value_name = "FILE", value_parser = paths())]
+    packages: Option<PathBuf>,
     /// A container port to make reachable on this machine, such as 80, 8080:80 or 53/udp
     #[arg(short, long, alias = "publish", value_name = "[LOCAL:]PORT")]
     port: Vec<PortOption>,
@@ -227,7 +233,11 @@ impl ImageArgs {
             replicas: self.replicas,
             lifetimes: if self.ephemeral { "kubernetes" } else { "docker" },
             disk: self.disk,
-            reach: if self.reach.is_empty() { vec![PERMITTED_HOSTS.to_owned()] } else { self.reach.clone() },
+            reach: if self.reach.is_empty() {
+                vec![PERMITTED_HOSTS.to_owned()]
+            } else {
+                with_package_hosts(&self.reach)
+            },
         };
         let place = fields(&self.place.clone().map(constraints).transpose()?.unwrap_or_default())?;
         let price = self.max_price.map(|max_price| Price {
@@ -237,6 +247,11 @@ impl ImageArgs {
         });
         let spec = Spec { workloads: [workload], place, price };
         Ok(Some(Document { api_version: "tombolo/v1", kind: "Intent", metadata: Metadata { name }, spec }))
+    }
+
+    pub(super) fn packages(&self) -> anyhow::Result<Option<Packages>> {
+        let Some(file) = &self.packages else { return Ok(None) };
+        Packages::named(file, PACKAGES_FOLDER, self.image.as_deref(), Vec::new()).map(Some)
     }
 
     /// Applies `--where` to the placement conditions of a file.

@@ -1,0 +1,231 @@
+//! Installs a project's packages on this machine for a provider's platform, and mounts them in a workload.
+//!
+//! The user's own tool resolves and downloads them, with her indexes and logins. The result is an ordinary packed folder and some
+//! variables, so providers know nothing about packages.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `source.rs` | finds the file that lists the packages |
+//! | `cache.rs` | keeps each installation until its inputs change |
+//! | `tool.rs`, `uv.rs`, `conda.rs`, `pixi.rs` | find and run the installers |
+//! | `local.rs` | packages that come from folders of this machine, such as the project itself |
+//! | `relocation.rs` | makes an installation work at its path in the container |
+
+mod cache;
+mod conda;
+mod local;
+mod pixi;
+mod relocation;
+mod source;
+mod tool;
+mod uv;
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, bail};
+use daemon::api::schema::{ApiError, Architectures, SubmitBody};
+use orchestrator::intent::{Intent, PACKAGES_FOLDER, Workload};
+use rear_proto::{
+    Code,
+    pod::{Mount, Value, Variable, Volume, VolumeSource},
+};
+use tokio::task::block_in_place;
+
+use self::{
+    cache::{Installation, Record},
+    source::Source,
+};
+pub(crate) use self::{local::SentFolder, source::Search};
+use crate::cli::client::{Client, response::read};
+
+/// What the packages are installed for.
+#[derive(Debug, Clone)]
+struct Target {
+    /// As in offers, such as `amd64`.
+    architecture: String,
+    has_gpu: bool,
+    /// The version of Python that the name of the user's image states.
+    python: Option<String>,
+    sent: Vec<SentFolder>,
+    /// Their path in the container.
+    place: String,
+}
+
+/// The packages that a workload should get.
+pub(crate) struct Packages {
+    pub(crate) source: Source,
+    /// The image that the user has chosen.
+    pub(crate) image: Option<String>,
+    /// Whether the user has asked for them, so that the workload can't do without.
+    pub(crate) is_required: bool,
+    pub(crate) sent: Vec<SentFolder>,
+    /// Their path in the container. Only those at [`PACKAGES_FOLDER`] are activated.
+    pub(crate) place: String,
+}
+
+/// Packages that are in the library.
+pub(crate) struct Environment {
+    reference: String,
+    target: Target,
+    record: Record,
+    folder: PathBuf,
+}
+
+impl Target {
+    /// Returns whether this machine can run the installed programs.
+    fn is_native(&self) -> bool {
+        system::IS_LINUX && self.architecture == daemon::measure::architecture()
+    }
+}
+
+impl Packages {
+    /// Returns the packages of a file that the user has named.
+    pub(crate) fn named(file: &Path, place: &str, image: Option<&str>, sent: Vec<SentFolder>) -> anyhow::Result<Self> {
+        let image = image.map(str::to_owned);
+        Ok(Self { source: Source::named(file)?, image, is_required: true, sent, place: place.to_owned() })
+    }
+
+    /// Installs the packages unless that has been done, and stores them in the library. Returns `None` if they are optional, and
+    /// no provider could mount them.
+    pub(crate) async fn prepare(
+        self,
+        client: &Client,
+        intent: &Intent,
+        note: impl Fn(&str),
+    ) -> anyhow::Result<Option<Environment>> {
+        let Self { source, image, is_required, sent, place } = self;
+        let architecture = match choose_architecture(client, intent).await? {
+            Ok(architecture) => architecture,
+            Err(obstacle) if is_required => bail!("cannot bring the packages of {}: {obstacle}", source.shown),
+            Err(obstacle) => {
+                note(&format!("running without the packages of {}, because {obstacle}", source.shown));
+                return Ok(None);
+            }
+        };
+        let has_gpu = intent.workloads.iter().any(|component| !component.workload.resources.gpu.is_zero());
+        let target = Target { architecture, has_gpu, python: image.as_deref().and_then(python_of_image), sent, place };
+
+        let installation = block_in_place(|| Installation::open(&source, &target))?;
+        let hint = if is_required { "" } else { "; pass --no-packages to run without them" };
+        let mut record = if let Some(record) = installation.current(&target) {
+            note(&format!("using the packages of {}{hint}", source.shown));
+            record
+        } else {
+            note(&format!("installing the packages of {} with {}{hint}", source.shown, source.tool.name));
+            block_in_place(|| installation.install(&source, &target))?
+        };
+        for package in &record.local {
+            package.warning().inspect(|warning| note(warning));
+        }
+        let reference = installation.store(client, &mut record).await?;
+        Ok(Some(Environment { reference, target, record, folder: installation.folder }))
+    }
+}
+
+impl Environment {
+    /// Returns the version of Python that the image must have; `None` if the packages bring their own interpreter.
+    pub(crate) fn python(&self) -> Option<&str> {
+        self.record.python.as_deref()
+    }
+
+    pub(crate) fn has_program(&self, name: &str) -> bool {
+        self.folder.join("bin").join(name).symlink_metadata().is_ok()
+    }
+
+    /// Mounts and activates the packages in the containers of an intent.
+    pub(crate) fn add_to(&self, intent: &mut Intent) -> anyhow::Result<()> {
+        intent.place.architecture = Some(self.target.architecture.clone());
+        for component in &mut intent.workloads {
+            self.add_to_workload(&mut component.workload)?;
+        }
+        Ok(())
+    }
+
+    fn add_to_workload(&self, workload: &mut Workload) -> anyhow::Result<()> {
+        let pod = workload.make_pod().context("--packages needs a container image")?;
+        let place = &self.target.place;
+        let volume = format!("packages-{}", pod.volumes.len() + 1);
+        let source = VolumeSource::Library { reference: self.reference.clone() };
+        pod.volumes.push(Volume { name: volume.clone(), source });
+        for container in &mut pod.containers {
+            container.mounts.push(Mount {
+                volume: volume.clone(),
+                path: place.clone(),
+                sub_path: None,
+                read_only: true,
+            });
+            if place != PACKAGES_FOLDER {
+                continue;
+            }
+            for (name, text) in pod_variables(&self.record.variables) {
+                if container.env.iter().all(|own| own.name != name) {
+                    container.env.push(Variable { name, value: Value::Text(text) });
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the architecture with the most capacity for an intent, or why its providers can't get packages.
+async fn choose_architecture(client: &Client, intent: &Intent) -> anyhow::Result<Result<String, &'static str>> {
+    let body = SubmitBody { intent: serde_json::to_value(intent)?, contract: None };
+    let response = match client.post("/v1/architectures", &body).await {
+        Err(error) if is_unknown_call(&error) => {
+            return Ok(Err("the running daemon is older than this command: restart it"));
+        }
+        response => response?,
+    };
+    let Architectures { architectures, has_older_providers } = read(&response)?;
+    Ok(match architectures.into_iter().next() {
+        Some(architecture) => Ok(architecture),
+        None if has_older_providers => Err("its providers can't mount packed folders: ask them to upgrade Tombolo"),
+        // The providers are offline, and most are of this kind.
+        None => Ok(intent.place.architecture.clone().unwrap_or_else(|| "amd64".to_owned())),
+    })
+}
+
+fn is_unknown_call(error: &anyhow::Error) -> bool {
+    error.downcast_ref().and_then(ApiError::code) == Some(Code::NotFound)
+}
+
+/// Returns the version in a name such as `python:3.12-slim`.
+fn python_of_image(image: &str) -> Option<String> {
+    let tag = image.rsplit('/').next()?.strip_prefix("python:3.")?;
+    let minor: String = tag.chars().take_while(char::is_ascii_digit).collect();
+    if minor.is_empty() { None } else { Some(format!("3.{minor}")) }
+}
+
+/// Writes variables as pods do, where `$(NAME)` stands for another variable. The image's own folders follow those in `PATH`.
+fn pod_variables(variables: &BTreeMap<String, String>) -> Vec<(String, String)> {
+    let mut written = Vec::new();
+    for (name, value) in variables {
+        let literal = value.replace('$', "$$");
+        written.push((name.clone(), if name == "PATH" { format!("{literal}:$(PATH)") } else { literal }));
+    }
+    written
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_official_images_state_their_version_of_python() {
+        assert_eq!(python_of_image("python:3.12-slim").as_deref(), Some("3.12"));
+        assert_eq!(python_of_image("docker.io/library/python:3.9.18").as_deref(), Some("3.9"));
+        for other in ["python", "python:3", "python:slim", "pytorch/pytorch:3.1", "mypython:3.12"] {
+            assert_eq!(python_of_image(other), None, "{other}");
+        }
+    }
+
+    #[test]
+    fn only_the_path_refers_to_another_variable() {
+        let variables = BTreeMap::from([("A".to_owned(), "$(B)".to_owned()), ("PATH".to_owned(), "/bin".to_owned())]);
+        let values: Vec<_> = pod_variables(&variables).into_iter().map(|(_, value)| value).collect();
+        assert_eq!(values, ["$$(B)", "/bin:$(PATH)"]);
+    }
+}

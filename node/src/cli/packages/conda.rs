@@ -1,0 +1,191 @@
+//! Installs a conda environment with micromamba, mamba or conda, and finds the variables that activate it.
+
+use std::{
+    collections::BTreeMap,
+    env, fs, io,
+    path::Path,
+    process::{Command, Stdio},
+};
+
+use anyhow::{Context as _, bail, ensure};
+use serde_json::Value;
+
+use super::{
+    Target,
+    source::{self, Format, Source},
+    tool::{GLIBC, Installed, Installer},
+    uv,
+};
+
+/// What the solver should assume about the provider, unless the user says otherwise. Drivers for a newer CUDA run this one too.
+const CUDA: &str = "12.9";
+const LINUX: &str = "5.10";
+
+/// Runs the scripts that `conda activate` runs, and prints the variables.
+const ACTIVATION: &str = r#"for script in "$CONDA_PREFIX"/etc/conda/activate.d/*.sh; do
+    if [ -e "$script" ]; then . "$script" >&2; fi
+done
+exec /usr/bin/env -0"#;
+
+pub(super) fn install(source: &Source, target: &Target, prefix: &Path) -> anyhow::Result<Installed> {
+    let mut file = source.file.clone();
+    let mut pip_arguments = Vec::new();
+    if source.format == Format::Conda && !target.is_native() {
+        let mut document: Value = serde_saphyr::from_str(&source::read(&file)?).context("it is not valid YAML")?;
+        pip_arguments = take_pip_arguments(&mut document)?;
+        if !pip_arguments.is_empty() {
+            file = prefix.with_file_name("environment.yml");
+            // JSON is YAML too.
+            fs::write(&file, document.to_string())?;
+        }
+    }
+
+    let mut command = source.tool.command(source.folder());
+    if source.format == Format::Conda {
+        command.arg("env");
+    }
+    command.args(["create", "--yes", "--prefix"]).arg(prefix).arg("--file").arg(&file);
+    command.env("CONDA_SUBDIR", platform(target)?);
+    // The environment stays out of `conda env list`, and its pip ignores what the user has installed in her home folder.
+    command.env("CONDA_REGISTER_ENVS", "false").env("MAMBA_REGISTER_ENVS", "false").env("PYTHONNOUSERSITE", "1");
+    source.tool.run(describe_machine(&mut command, target))?;
+
+    let mut paths = Vec::new();
+    if !pip_arguments.is_empty() {
+        let missing = || format!("its pip packages need uv on this machine: {}", Installer::Uv.advice());
+        let tool = Installer::Uv.find().with_context(missing)?;
+        let interpreter = uv::add_to_conda(&tool, source.folder(), target, prefix, &pip_arguments)?;
+        paths.push((interpreter, Path::new(&target.place).join("bin/python")));
+    }
+    if source.post_deploy_script().exists() {
+        post_deploy(source, target, prefix)?;
+    }
+    let variables = activate(prefix, target)?;
+    Ok(Installed { prefix: prefix.to_owned(), variables, python: None, paths })
+}
+
+/// Runs the script that completes an environment.
+fn post_deploy(source: &Source, target: &Target, prefix: &Path) -> anyhow::Result<()> {
+    ensure!(target.is_native(), "its post-deploy script can't run on this machine: put its software into an image");
+    let mut command = Command::new("bash");
+    command.arg("-e").arg(source.post_deploy_script()).current_dir(source.folder()).envs(activate(prefix, target)?);
+    let status = command.stdin(Stdio::null()).stdout(io::stderr()).status().context("cannot run bash")?;
+    ensure!(status.success(), "its post-deploy script failed with the message above");
+    Ok(())
+}
+
+/// Returns conda's name for the target.
+pub(super) fn platform(target: &Target) -> anyhow::Result<&'static str> {
+    match &*target.architecture {
+        "amd64" => Ok("linux-64"),
+        "arm64" => Ok("linux-aarch64"),
+        other => bail!("packages can only be installed for amd64 and arm64, not for {other}"),
+    }
+}
+
+/// Keeps the solver from choosing packages by this machine's processor, C library and GPU.
+pub(super) fn describe_machine<'a>(command: &'a mut Command, target: &Target) -> &'a mut Command {
+    let cuda = if target.has_gpu { CUDA } else { "" };
+    let processor = if target.architecture == "amd64" { "x86_64" } else { "aarch64" };
+    for (name, value) in [("GLIBC", GLIBC), ("LINUX", LINUX), ("CUDA", cuda), ("ARCHSPEC", processor)] {
+        let name = format!("CONDA_OVERRIDE_{name}");
+        if env::var_os(&name).is_none() {
+            command.env(name, value);
+        }
+    }
+    command
+}
+
+/// Removes the section `pip` from an environment, and returns its lines as the arguments of an installer.
+fn take_pip_arguments(document: &mut Value) -> anyhow::Result<Vec<String>> {
+    let Some(Value::Array(dependencies)) = document.get_mut("dependencies") else { return Ok(Vec::new()) };
+    let mut arguments = Vec::new();
+    for section in dependencies.extract_if(.., |dependency| dependency.get("pip").is_some()) {
+        for line in section["pip"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+            if line.starts_with('-') {
+                arguments.extend(shell_words::split(line)?);
+            } else {
+                arguments.push(line.to_owned());
+            }
+        }
+    }
+    Ok(arguments)
+}
+
+fn activate(prefix: &Path, target: &Target) -> anyhow::Result<BTreeMap<String, String>> {
+    let programs = prefix.join("bin").display().to_string();
+    // Programs for another platform must not hide those of this machine.
+    let path =
+        if target.is_native() { format!("{programs}:/usr/bin:/bin") } else { format!("/usr/bin:/bin:{programs}") };
+    let mut command = Command::new("bash");
+    command.args(["-c", ACTIVATION]).current_dir(prefix).stdin(Stdio::null());
+    command.env_clear().env("CONDA_PREFIX", prefix).env("PATH", path);
+    let output = command.output().context("cannot run bash, which the scripts that activate an environment need")?;
+    if !output.status.success() {
+        bail!("a script in its etc/conda/activate.d failed: {}", String::from_utf8_lossy(&output.stderr).trim());
+    }
+
+    let mut variables = BTreeMap::new();
+    for entry in String::from_utf8_lossy(&output.stdout).split('\0') {
+        if let Some((name, value)) = entry.split_once('=')
+            && !matches!(name, "_" | "PWD" | "OLDPWD" | "SHLVL")
+        {
+            variables.insert(name.to_owned(), value.to_owned());
+        }
+    }
+
+    // Packages can also declare variables, and the file's own `variables` come last.
+    let mut declared: Vec<_> =
+        fs::read_dir(prefix.join("etc/conda/env_vars.d")).into_iter().flatten().flatten().collect();
+    declared.sort_by_key(fs::DirEntry::file_name);
+    let mut tables: Vec<_> = declared.iter().map(|entry| read_json(&entry.path())).collect();
+    tables.push(read_json(&prefix.join("conda-meta/state"))["env_vars"].clone());
+    for (name, value) in tables.iter().filter_map(Value::as_object).flatten() {
+        variables.insert(name.clone(), value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+    }
+    Ok(variables)
+}
+
+fn read_json(file: &Path) -> Value {
+    serde_json::from_slice(&fs::read(file).unwrap_or_default()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_pip_section_becomes_arguments() {
+        let pip = json!({ "pip": ["six >= 1.16; python_version > '3'", "-r 'my list.txt'"] });
+        let mut document = json!({ "dependencies": ["python", pip, "pip"] });
+        let arguments = take_pip_arguments(&mut document).unwrap();
+        assert_eq!(arguments, ["six >= 1.16; python_version > '3'", "-r", "my list.txt"]);
+        assert_eq!(document, json!({ "dependencies": ["python", "pip"] }));
+    }
+
+    #[test]
+    fn activation_has_the_variables_of_scripts_and_of_the_file_but_none_of_the_user() {
+        let folder = tempfile::tempdir().unwrap();
+        let prefix = folder.path();
+        for (name, text) in [
+            ("etc/conda/activate.d/gdal.sh", "echo hello; export DATA=$CONDA_PREFIX/share MODE=script"),
+            ("conda-meta/state", r#"{"env_vars": {"MODE": "file", "LEVEL": 3}}"#),
+        ] {
+            fs::create_dir_all(prefix.join(name).parent().unwrap()).unwrap();
+            fs::write(prefix.join(name), text).unwrap();
+        }
+        let target = Target {
+            architecture: "amd64".to_owned(),
+            has_gpu: false,
+            python: None,
+            sent: Vec::new(),
+            place: String::new(),
+        };
+        let variables = activate(prefix, &target).unwrap();
+        assert_eq!(Vec::from_iter(variables.keys()), ["CONDA_PREFIX", "DATA", "LEVEL", "MODE", "PATH"]);
+        assert_eq!(Path::new(&variables["DATA"]), prefix.join("share"));
+        assert_eq!([&variables["LEVEL"], &variables["MODE"]], ["3", "file"]);
+    }
+}

@@ -1,0 +1,90 @@
+//! `job run --packages`: decides which packages a job gets.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use orchestrator::intent::{Intent, PACKAGES_FOLDER};
+
+use super::{
+    defaults::{self, Interpreter},
+    input::Sources,
+    preview,
+};
+use crate::cli::{
+    client::Client,
+    packages::{Packages, Search},
+    paths,
+};
+
+#[derive(Debug, Args)]
+pub(super) struct PackageArgs {
+    /// Install the packages of this file on this machine, and send them with the job: requirements.txt, pyproject.toml,
+    /// uv.lock, a script with inline metadata, environment.yml or pixi.lock [default: such a file in the job's folder,
+    /// unless you pass --image or --setup]
+    #[arg(long, value_name = "FILE", value_parser = paths())]
+    packages: Option<PathBuf>,
+    /// Don't look for a file that lists packages
+    #[arg(long, conflicts_with = "packages")]
+    no_packages: bool,
+}
+
+impl PackageArgs {
+    /// Returns the packages of a job. If it `may_search`, the user needn't name their file.
+    pub(super) fn find(
+        &self,
+        job: &str,
+        command: &[String],
+        sources: &Sources,
+        image: Option<&str>,
+        may_search: bool,
+    ) -> anyhow::Result<Option<Packages>> {
+        let sent = sources.folders()?;
+        if let Some(file) = &self.packages {
+            return Packages::named(file, PACKAGES_FOLDER, image, sent).map(Some);
+        }
+        if self.no_packages || !may_search {
+            return Ok(None);
+        }
+
+        // The project is what becomes the job's working folder.
+        let here = Path::new(".").canonicalize()?;
+        let project =
+            sent.iter().find(|folder| folder.name.as_os_str().is_empty()).map_or(&here, |folder| &folder.root);
+        let search = Search {
+            folder: project.strip_prefix(&here).unwrap_or(project),
+            script: defaults::python_script(command),
+            is_other_language: matches!(defaults::interpreter(command), Some(Interpreter::R | Interpreter::Node)),
+        };
+        match search.find()? {
+            Ok(None) => Ok(None),
+            Ok(Some(source)) => {
+                Ok(Some(Packages { source, image: None, is_required: false, sent, place: PACKAGES_FOLDER.to_owned() }))
+            }
+            Err(note) => {
+                preview::note(job, &note);
+                Ok(None)
+            }
+        }
+    }
+}
+
+/// Adds the packages to a job, and returns the default image that suits them and its command.
+pub(super) async fn bring(
+    client: &Client,
+    packages: Option<Packages>,
+    command: &[String],
+    job: &mut Intent,
+) -> anyhow::Result<String> {
+    let usual = defaults::image(command);
+    let Some(packages) = packages else { return Ok(usual.to_owned()) };
+    let Some(environment) = packages.prepare(client, job, |text| preview::note(&job.name, text)).await? else {
+        return Ok(usual.to_owned());
+    };
+    environment.add_to(job)?;
+    if let Some(version) = environment.python() {
+        return Ok(format!("python:{version}-slim"));
+    }
+    let has_interpreter =
+        defaults::interpreter(command).is_some_and(|needed| environment.has_program(needed.program()));
+    Ok(if has_interpreter { defaults::PLAIN_IMAGE } else { usual }.to_owned())
+}
