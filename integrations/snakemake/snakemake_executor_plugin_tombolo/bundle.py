@@ -10,11 +10,12 @@ names such as `../tmp` free for its own files.
 from pathlib import Path
 from shlex import quote
 
-from . import command, layout
+from . import layout
+from .command import Command
 from .layout import BUNDLE
 from .locations import Locations
 from .results import ARCHIVE
-from .steps import Step, Workflow, needs_snakemake, outputs
+from .steps import Step, Workflow, outputs
 from .survey import REPORT
 from .undeclared import CHANGES
 
@@ -27,13 +28,13 @@ done
 for area in smk-work smk-linked/*; do
     [ ! -d "$area" ] || find "$area/" -mindepth 1 -maxdepth 1 -exec rm -rf {{}} +
 done
-rm -rf smk-work smk-linked smk-displaced smk-before not-sent smk-changes {changes} {archive}
+rm -rf smk-work smk-linked smk-displaced smk-before smk-hops not-sent smk-changes {changes} {archive}
 : >{report}
 mkdir smk-linked
 # Programs move temporary files into the working folder, so these should be on the same file system.
 rm -rf /.smk-aside smk-aside
 if mkdir /.smk-aside 2>/dev/null; then ln -s /.smk-aside smk-aside; else mkdir smk-aside; fi
-mkdir -m 1777 smk-aside/tmp smk-aside/unlisted
+mkdir -m 1777 smk-aside/tmp
 TMPDIR=$(cd -P smk-aside/tmp && pwd)
 export TMPDIR TMP="$TMPDIR" TEMPDIR="$TMPDIR" TEMP="$TMPDIR"
 [ -w "${{XDG_CACHE_HOME:-$HOME}}" ] || export XDG_CACHE_HOME="$TMPDIR"
@@ -50,7 +51,11 @@ for path do
     shift
     [ ! -e "$path" ] || set -- "$@" "$path"
 done
-[ $# = 0 ] || tar -chf {bundle}/{archive} "$@"
+if [ $# != 0 ]; then
+    # Links come back as copies, and a broken one has nothing to copy.
+    find "$@" -type l ! -exec sh -c '[ -e "$0" ]' {{}} \\; -exec echo 'warning: left out the broken link' {{}} \\; -exec rm {{}} \\;
+    tar -chf {bundle}/{archive} "$@"
+fi
 sh {bundle}/survey.sh changes
 exit $status
 """
@@ -66,7 +71,7 @@ def write(folder: Path, step: Step, workflow: Workflow, locations: Locations, le
         keep_incomplete="true" if workflow.execution_settings.keep_incomplete else "false",
         unpack=layout.write(folder, locations, leftovers),
         precommand=workflow.remote_execution_settings.precommand or "",
-        run=command.in_snakemake(step, workflow, folder) if needs_snakemake(step) else command.in_shell(step, folder),
+        run=Command(step, workflow, folder).text(),
         outputs=" ".join(map(literal, outputs(step))),
         logs=" ".join(map(literal, step.log)),
     )

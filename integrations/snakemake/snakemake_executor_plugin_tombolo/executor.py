@@ -3,12 +3,13 @@
 import os
 import shutil
 import threading
+from pathlib import Path
 from typing import Any
 
 from snakemake_interface_common.exceptions import WorkflowError
 from snakemake_interface_executor_plugins.executors.base import AbstractExecutor, SubmittedJobInfo
 
-from . import bundle, cautions, inputs, options, results, steps, undeclared
+from . import bundle, cautions, inputs, options, results, software, steps, undeclared
 from .job import Job, ask_node
 from .locations import Locations
 from .steps import Step, Workflow
@@ -38,24 +39,31 @@ class Executor(AbstractExecutor):
         remote = [it for it in workflow.dag.needrun_jobs() if not it.is_local]
         for step in remote:
             try:
-                steps.check(step, workflow)
+                self.check(step)
             except WorkflowError as error:
                 raise WorkflowError(f"rule {step.name}: {error}") from None
+        # Snakemake asks `conda` for this path before every local step, even one without an environment.
+        if not shutil.which("conda") and not workflow.deployment_settings.conda_base_path:
+            workflow.deployment_settings.conda_base_path = Path.cwd()
         # Each job's command runs in a folder of its own.
         if directory := os.environ.get("TOMBOLO_DATA_DIR"):
             os.environ["TOMBOLO_DATA_DIR"] = os.path.join(workflow.workdir_init, directory)
         if remote:
             ask_node("job", "list")
             for note in cautions.at_start(workflow):
-                logger.info(f"note: {note}")
+                logger.warning(f"warning: {note}")
         os.environ["TOMBOLO_DAEMON_WAIT"] = f"{workflow.executor_settings.wait_seconds()}s"
+
+    def check(self, step: Step) -> None:
+        software.image(step, self.workflow)
+        steps.check(step, self.workflow)
 
     def run_job(self, step: Step) -> None:
         job = Job(step.name)
         info = SubmittedJobInfo(step, job.name)
         try:
             arguments, survey = self.prepare(step, job)
-        except (WorkflowError, OSError) as error:
+        except Exception as error:  # noqa: BLE001 - a rule's own functions run here, and only fail their step
             shutil.rmtree(job.folder, ignore_errors=True)
             self.fail(info, job, str(error))
             return
@@ -69,26 +77,23 @@ class Executor(AbstractExecutor):
             self.workflow.async_run(member.check_protected_output())
         files = inputs.select(step, self.workflow)
         leftovers = undeclared.Leftovers(step, files)
-        own = leftovers.read()
-        files += sorted(own)
+        files += sorted(leftovers.versions)
         locations = Locations(files, steps.products(step))
-        bundle.write(job.bundle, step, self.workflow, locations, own)
+        bundle.write(job.bundle, step, self.workflow, locations, leftovers.own)
         arguments = options.for_step(step, self.workflow, sum(it.stat().st_size for it in files))
         self.workflow.async_run(step.remove_existing_output())
-        survey = Survey(step, self.workflow, files, leftovers, locations)
+        survey = Survey(step, files, leftovers, locations)
         survey.write(job.bundle)
-        for caution in cautions.before(step, self.workflow, survey):
-            self.warn(step, caution)
         return arguments, survey
 
-    def warn(self, step: Step, text: str, level: str = "warning") -> None:
+    def warn(self, step: Step, text: str) -> None:
         if (step.name, text) not in self.warnings:
             self.warnings.add((step.name, text))
-            self.logger.warning(f"{level}: rule {step.name}: {text}")
+            self.logger.warning(f"warning: rule {step.name}: {text}")
 
     def run_job_pre(self, step: Step) -> None:
         # A checkpoint may have added this step. Reporting it as failed instead would delete its existing outputs.
-        steps.check(step, self.workflow)
+        self.check(step)
         super().run_job_pre(step)
 
     def complete(self, step: Step, job: Job, arguments: list[str], survey: Survey) -> str | None:
@@ -103,25 +108,11 @@ class Executor(AbstractExecutor):
         changes = undeclared.receive(job.folder, survey.inputs, survey.folders, survey.leftovers, job.kept)
         for caution in cautions.about(findings, changes, job.kept):
             self.warn(step, caution)
-        changes.edited |= findings.replaced & (survey.links - survey.products)
-        if changes.edited:
-            copies = f"; the changed files are in {job.kept}" if changes.edited & changes.written else ""
-            problems.append(
-                f"the step has changed or deleted its input ({some(changes.edited)}), but your files are untouched: "
-                f"let it work on a copy, run chmod yourself, use temp() to delete files, or {steps.RUN_LOCALLY}{copies}"
-            )
-        if changes.conflicting:
-            problems.append(
-                "the step would overwrite files that it didn't get, or write to a read-only folder "
-                f"({some(changes.conflicting)}): move them away if they are old, give each step its own file in "
-                f"`output:` or `log:`, or {steps.RUN_LOCALLY}; its versions are in {job.kept}"
-            )
-        if links := changes.links - changes.edited:
-            problems.append(
-                f"links to folders or to files that weren't sent can't come back ({some(links)}): "
-                f"delete them at the end of the step, or {steps.RUN_LOCALLY}"
-            )
-        if used := survey.used(findings, changes):
+        # Writing a file also follows its stand-in, and so does the `rm` of BusyBox.
+        used = {
+            path for path in findings.followed - changes.written if changes.deleted.isdisjoint((path, *path.parents))
+        }
+        if used:
             link = "link them into the working folder and " if any(it.is_absolute() for it in used) else ""
             problems.append(
                 f"the step has tried to use files that weren't sent ({some(used)}): "
@@ -131,11 +122,11 @@ class Executor(AbstractExecutor):
         results.receive(job.folder, step, not problems, self.workflow.execution_settings.keep_incomplete)
         if problems:
             return "; ".join(problems)
-        for caution in cautions.after(findings):
-            self.warn(step, caution)
-        if findings.listed or findings.maybe_listed:
-            level, text = cautions.listings(findings)
-            self.warn(step, text, level)
+        for member in steps.members(step):
+            ensured = [file for file in member.output if file in steps.outputs(member)]
+            self.workflow.async_run(self.workflow.dag.handle_ensure(member, ensured))
+        if not findings.reliable:
+            self.warn(step, "the provider can't tell whether the step has opened files that weren't sent")
         return None
 
     def follow(self, info: SubmittedJobInfo, job: Job, arguments: list[str], survey: Survey) -> None:

@@ -8,7 +8,6 @@ import os
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from functools import cached_property
 from pathlib import Path
 
 # These belong to the image, or all users share them.
@@ -110,28 +109,12 @@ class Locations:
     def is_inside(self, path: Path) -> bool:
         return self.find(path) is not None or any(map(path.is_relative_to, self.names))
 
-    def covers(self, path: Path) -> bool:
-        """Returns whether a step either finds a path, or fails if it uses it."""
-        is_neighbour = path.parent in self.watched and not path.name.startswith(".")
-        is_sent = path in self.outside_files or not self.outside_folders.isdisjoint((path, *path.parents))
-        return self.is_inside(path) or is_sent or path in self.watched or is_neighbour
-
     def neighbours(self) -> set[Path]:
         """Returns the unsent entries of the watched folders. Hidden ones are left out."""
-        return {it for it in self.surroundings if it.parent in self.watched and not it.name.startswith(".")}
-
-    @cached_property
-    def surroundings(self) -> set[Path]:
-        """The unsent entries of all folders above the working folder and the linked data."""
         sent = {*self.outside_files, *self.outside_folders, *self.names}
-        above = {it for path in sent for it in path.parents}
-        folders = {it for it in above if not SYSTEM_PATHS.fullmatch(str(it)) and not self.is_inside(it)} | self.watched
-        return {it for folder in folders for it in children(folder) if not belongs_to_image(it)} - sent - above
-
-
-def belongs_to_image(path: Path) -> bool:
-    """Programs keep their caches and settings in the image's home folder, which may have the same path as the user's."""
-    return path.name == "__pycache__" or bool(re.fullmatch(r"/(root|home/[^/]+)/\.[^/]*", str(path)))
+        sent |= {folder for path in sent for folder in path.parents}
+        entries = {path for folder in self.watched for path in children(folder)}
+        return {path for path in entries - sent if not path.name.startswith(".") and path.name != "__pycache__"}
 
 
 def with_folders_and_links(paths: list[Path]) -> set[Path]:

@@ -4,7 +4,8 @@ import math
 
 from snakemake_interface_common.exceptions import WorkflowError
 
-from .steps import Step, Workflow, image, members
+from . import software
+from .steps import Step, Workflow, members
 
 # Tombolo's worker and Snakemake share the container with the step.
 MINIMUM_MEMORY_MB = 256
@@ -19,7 +20,7 @@ def for_step(step: Step, workflow: Workflow, input_bytes: int) -> list[str]:
     input_mb = math.ceil(input_bytes / 10**6)
     disk_mb = sum(amount(it, "disk_mb") for it in members(step) if not has_guessed_disk(it)) or 2 * input_mb
     options = [
-        f"--image={image(step, workflow)}",
+        *software.options(step, workflow),
         f"--cpu={max(step.threads, 1)}",
         f"--memory={max(amount(step, 'mem_mb') or DEFAULT_MB, MINIMUM_MEMORY_MB)}M",
         # Inputs are copied to their usual path. Results exist three times: as files, in their archive, and in the
@@ -32,8 +33,6 @@ def for_step(step: Step, workflow: Workflow, input_bytes: int) -> list[str]:
     ]
     if minutes := amount(step, "runtime"):
         options.append(f"--time={minutes}m")
-    if settings.where:
-        options.append(f"--where={settings.where}")
     return options
 
 

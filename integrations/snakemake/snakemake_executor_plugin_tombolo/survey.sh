@@ -15,12 +15,6 @@ each() {
 exists() { [ -L "$1" ] || [ -e "$1" ]; }
 is_folder() { [ ! -L "$1" ] && [ -d "$1" ]; }
 version() { stat -L -c '%a %i %s %y' "$1"; }
-with_links() {
-    find_in_areas -type l -exec "$@" {} + || true
-    find_neighbours -type l -exec "$@" {} + || true
-} 2>/dev/null
-list_links() { with_links stat -c 'link %X %Y %n' >>"$bundle/smk-survey"; }
-list_folders() { with_partial_folders stat -L -c 'folder %X %Y %n' >>"$bundle/smk-survey" 2>/dev/null || true; }
 
 # stand_in PATH [TARGET]: creates a link, or else a folder, unless the name is taken.
 stand_in() {
@@ -82,29 +76,23 @@ before)
     fi
     mkdir "$bundle/smk-before" "$bundle/not-sent"
     for_areas remember_folder
-    with_links touch -h -t 200001010000
-    list_links
-    with_partial_folders touch -c -t 200001010000 2>/dev/null || true
-    list_folders
-    # Its change time is exact. Its modification time is earlier, because `find -cnewer` skips equal times.
-    : >"$bundle/smk-started"
-    touch -d "@$(($(stat -c %Y "$bundle/smk-started") - 1))" "$bundle/smk-started" 2>/dev/null || true
+    tar -xf "$bundle/hops.tar" -C "$bundle" 2>/dev/null
+    find "$bundle/smk-hops" -type l -exec touch -h -t 200001010000 {} +
     ;;
 after)
     # Following this link shows whether the file system records access times.
     [ -e .snakemake/probe ] || true
-    echo after >>"$bundle/smk-survey"
-    list_folders
-    list_links
+    # A hop whose access time still equals its modification time hasn't been followed.
+    find "$bundle/smk-hops" -type l -exec stat -c '%X %Y %n' {} + 2>/dev/null |
+        sed -n '/^\([0-9]*\) \1 /!s|.*/|followed |p' >>"$bundle/smk-survey"
     ;;
 changes)
-    set -- written deleted links modes outside discarded
+    set -- written deleted links modes
     for kind; do mkdir -p "$bundle/smk-changes/$kind"; done
     if [ -d "$bundle/smk-before" ]; then
         for_areas each collect_written
         cd "$bundle/smk-before"
         for_areas each collect_deleted
-        (cd "$bundle" && sh outside.sh)
     fi
     cd "$bundle/smk-changes"
     tar -chf "$bundle/smk-changes.tar" "$@"

@@ -6,19 +6,25 @@ import json
 import os
 import shutil
 import threading
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from . import results
+from .locations import children
 from .steps import Step, members, products
 
 CHANGES = "smk-changes.tar"
-KINDS = ("written", "deleted", "links", "modes", "outside", "discarded")
-# Records the folders that have come back, and each step's files, to tell them from the user's own.
+KINDS = ("written", "deleted", "links", "modes")
+# Records the files and folders that have come back, and each step's files, to tell them from the user's own.
 RECEIPTS = Path(".snakemake/tombolo/receipts")
 # Snakemake or Python could run new files with these names on this machine.
 CODE_ROOTS = {"snakefile", "profiles", "workflow", "config", "scripts"}
 CODE_SUFFIXES = {".py", ".pyc", ".pth", ".so", ".smk"}
+# The most that a step gets of the undeclared files of other steps: enough for indexes and reports.
+SMALL_FILE = 16 << 20
+SMALL_FILES_BYTES = 64 << 20
+SMALL_FILES_COUNT = 1000
 # Several steps may return the same path at once.
 LOCK = threading.Lock()
 
@@ -29,20 +35,44 @@ class Changes:
     deleted: set[Path]
     links: set[Path]
     modes: set[Path]
-    # These two are relative to the container's root.
-    outside: set[Path]
-    discarded: set[Path]
     edited: set[Path] = field(default_factory=set)
     unsafe: set[Path] = field(default_factory=set)
     conflicting: set[Path] = field(default_factory=set)
 
 
 class Leftovers:
-    """The undeclared files from earlier runs of a step, which it may read, change and delete."""
+    """The undeclared files of earlier steps that a step gets. It may read, change and delete them, as in a local run."""
 
     def __init__(self, step: Step, inputs: list[Path]) -> None:
         self.receipt = receipt(repr(sorted((it.name, sorted(it.wildcards.items())) for it in members(step))))
         self.declared = {*inputs, *products(step)}
+        # A shadow is there to keep a step's stray files away from all others.
+        self.is_shadowed = all(member.is_shadow for member in members(step))
+        with LOCK:
+            # Those from earlier runs of the same step, and the small ones of other steps.
+            self.own = set() if self.is_shadowed else self.read()
+            self.others = set() if self.is_shadowed else self.nearby() - self.own
+            self.versions = {path: version(path) for path in self.own | self.others}
+
+    def nearby(self) -> set[Path]:
+        """Returns the smallest files that have come back to the folders of the step's inputs and outputs."""
+        folders = {folder for path in self.declared for folder in path.parents}
+        found = {file for folder in folders for file in self.come_back_to(folder)}
+        chosen, total = set[Path](), 0
+        for size, file in sorted((file.stat().st_size, file) for file in found)[:SMALL_FILES_COUNT]:
+            total += size
+            if size <= SMALL_FILE and total <= SMALL_FILES_BYTES:
+                chosen.add(file)
+        return chosen
+
+    def come_back_to(self, folder: Path) -> Iterator[Path]:
+        for path in children(folder):
+            if path not in self.declared and has_come_back(path):
+                yield from self.come_back_to(path) if path.is_dir() else [path]
+
+    def unchanged(self) -> set[Path]:
+        """Returns the files that nobody else has changed while the step was running."""
+        return {path for path, sent in self.versions.items() if path.is_file() and version(path) == sent}
 
     def read(self) -> set[Path]:
         """Omits files that have been changed or declared since."""
@@ -61,28 +91,24 @@ class Leftovers:
 def receive(folder: Path, inputs: set[Path], folders: set[Path], leftovers: Leftovers, kept: Path) -> Changes:
     """The step has had `inputs` and `folders`. A file that can't have its usual place goes to `kept`."""
     unpacked = folder / "changes"
-    if (folder / CHANGES).exists():
+    if (folder / CHANGES).exists() and not leftovers.is_shadowed:
         results.unpack(folder / CHANGES, unpacked, set(map(Path, KINDS)), refused=set())
     changes = Changes(*(leaves(unpacked / it) for it in KINDS))
-    # Empty folders only matter alongside files, as in a database.
-    changes.outside = {it for it in changes.outside if (unpacked / "outside" / it).is_file()}
-    if changes.outside:
-        kept.mkdir(parents=True, exist_ok=True)
-        shutil.move(unpacked / "outside", kept)
     gone = {it for it in inputs | folders if not changes.deleted.isdisjoint((it, *it.parents))}
     with LOCK:
-        own = leftovers.read()
-        changes.edited = (gone | changes.links | changes.modes) & (inputs - own)
+        changeable, own = leftovers.unchanged(), leftovers.read()
+        declared = inputs - leftovers.versions.keys()
+        changes.edited = (gone | changes.links | changes.modes) & declared
         for path in sorted(gone, reverse=True):
-            if path in own:
+            if path in changeable:
                 move(path, kept / path)
             elif path not in inputs and path.is_dir() and has_come_back(path) and not any(path.iterdir()):
                 path.rmdir()
         for path in sorted(changes.written):
             new, target = unpacked / "written" / path, kept / path
-            if path in own:
+            if path in changeable:
                 target = path
-            elif path in inputs:
+            elif path in declared:
                 if is_same(path, new):
                     continue
                 changes.edited.add(path)
@@ -105,7 +131,7 @@ def receive(folder: Path, inputs: set[Path], folders: set[Path], leftovers: Left
             if target == path:
                 RECEIPTS.mkdir(parents=True, exist_ok=True)
                 own.add(path)
-                for it in filter(Path.is_dir, {path, *path.parents} - folders):
+                for it in {path, *path.parents} - folders:
                     receipt(it).write_text(version(it))
         leftovers.write(own)
     return changes

@@ -14,6 +14,7 @@ import pytest
 from lab.commands import eventually
 from lab.lenders import Machine, Site
 from lab.nodes import Borrower
+from lab.servers import Engine, Servers
 
 LOOPBACK = ["/ip4/127.0.0.1/tcp/0"]
 # Each image's user, and the folder of its Python packages.
@@ -31,12 +32,19 @@ def site():
     signal.signal(signal.SIGINT, signal.default_int_handler)
     with ExitStack() as cleanup:
         folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="snakemake-")))
-        yield Site(Path(shutil.which("tombolo")), folder, 0, dict(os.environ), cleanup)
+        # Only its engines are started, so the number of its hosts doesn't matter.
+        servers = Servers(folder / "servers", 0)
+        servers.folder.mkdir()
+        yield Site(Path(shutil.which("tombolo")), folder, servers, dict(os.environ), cleanup)
 
 
 @pytest.fixture(scope="session")
 def lenders(site):
-    return [Machine(site, name) for name in ("ben", "carla")]
+    machines = []
+    for name in ("ben", "carla"):
+        site.cleanup.callback(Engine(site.servers.folder / f"{name}.engine").stop)
+        machines.append(Machine(site, name))
+    return machines
 
 
 @pytest.fixture(scope="session")

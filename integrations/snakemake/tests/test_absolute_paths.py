@@ -120,12 +120,6 @@ def test_an_unsent_file_beside_a_linked_input_is_noticed(node, reads, command):
     assert f"weren't sent ('{reads}/a.bam.bai')" in failure()
 
 
-def test_a_path_that_leaves_the_working_folder_causes_a_warning(node, folder):
-    folder.with_name("mask").touch()
-    rule("output: touch('out')", TOOLS, f"shell: 'cat {folder}/../mask || true'")
-    assert f"aren't sent ('{folder}/../mask')" in success()
-
-
 def test_an_unsent_file_is_noticed_under_its_absolute_path(node):
     list_late(Path("data/b").absolute())
     rule("input: 'samples', 'data/a'", "output: 'out'", TOOLS, f"shell: '{READ_LISTED}'")
@@ -165,31 +159,8 @@ def test_an_entry_that_exists_already_does_not_hide_later_unsent_files(node):
     assert "weren't sent ('data')" in failure("--precommand=touch a-note")
 
 
-@pytest.mark.parametrize("name, problem", [("b.bam", "weren't sent ('{}/b.bam')"), ("a.bam", "its input ('a.bam')")])
-def test_deleting_a_file_by_its_real_path_is_noticed(node, reads, name, problem):
-    Path("a.bam").symlink_to(reads / "a.bam")
-    rule("input: 'a.bam'", "output: touch('out')", TOOLS, f"""shell: 'rm -f "{reads}/{name}"'""")
-    assert problem.format(reads) in failure()
-
-
-def test_paths_that_only_seem_to_be_sent_cause_a_warning(node, folder, reads):
-    Path("a.bam").symlink_to(reads / "a.bam")
-    paths = [folder.with_name(f"{folder.name} copy"), reads / ".mask"]
-    for path in paths:
-        path.touch()
-    rule("input: 'a.bam'", "output: touch('out')", TOOLS, f"""shell: 'ls "{paths[0]}" "{paths[1]}" || true'""")
-    assert f"aren't sent ('{paths[0]}', '{paths[1]}')" in success()
-
-
 def test_temporary_files_and_linked_inputs_can_be_hard_linked(node, reads):
     Path("a.bam").symlink_to(reads / "a.bam")
     command = "touch $TMPDIR/x; ln $TMPDIR/x one; ln a.bam two"
     rule("input: 'a.bam'", "output: 'one', 'two'", TOOLS, f"shell: '{command}'")
     assert "warning" not in success()
-
-
-def test_a_walk_of_the_whole_disk_is_not_taken_for_a_search_by_the_step(node):
-    # The provider does this to measure the job.
-    rule("input: 'data/a'", "output: touch('out')", TOOLS, "shell: 'du -s $TMPDIR/.. .'")
-    said = success()
-    assert "warning" not in said and "may have listed" in said

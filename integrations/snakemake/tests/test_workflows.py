@@ -100,13 +100,43 @@ def test_ctrl_c_removes_running_and_waiting_jobs(node, lenders):
     eventually(lambda: not any(it.guests() for it in lenders))
 
 
-def test_a_step_that_would_differ_at_the_provider_fails(node):
-    rule("output: 'out'", "params: glob_wildcards('data/{x}').x", "run: shell('echo {params[0]} >out')")
-    Path("data").mkdir()
-    Path("data/a").touch()
-    assert "other values for params" in failure()
-    run(*SNAKEMAKE, "--tombolo-send", "data")
-    assert Path("out").read_text() == "a\n"
+def test_a_step_gets_the_values_of_this_machine(node, data):
+    names = "sorted(glob_wildcards('data/{x}').x)"
+    params = f"params: {names}, lambda wildcards, resources: resources.tmpdir, type('Own', (), dict(n=7))()"
+    body = "shell('echo {params[0]} {resources.parts} {NAMES} {params[2].n} >out; test -d {params[1]}')"
+    rule("output: 'out'", params, f"resources: parts=len({names})", f"run: {body}\nNAMES = {names}")
+    success()
+    assert Path("out").read_text() == "a b 2 a b 7\n"
+
+
+def test_only_this_machine_retries_a_step(node):
+    memory = "resources: mem_mb=lambda wildcards, attempt: 300 * attempt"
+    rule("output: 'out'", "retries: 1", memory, "run: print('has', resources.mem_mb, flush=True); raise ValueError()")
+    assert re.findall(r"(?m)^has (\d+)", failure()) == ["300", "600"]
+
+
+def test_the_members_of_a_group_can_share_pipes_and_services(node):
+    shutil.copy(Path(__file__).with_name("group.smk"), "Snakefile")
+    success("--jobs=4")
+    assert Path("out").read_text() == "PIPED\nserved\n"
+
+
+def test_an_empty_output_fails_if_the_rule_ensures_otherwise(node):
+    rule("output: ensure('out', non_empty=True)", TOOLS, "shell: 'touch out'")
+    assert "empty" in failure()
+    assert not Path("out").exists()
+
+
+def test_the_stray_files_of_a_shadowed_step_stay_behind(node, data):
+    rule("output: 'out'", "shadow: 'minimal'", TOOLS, "shell: 'mkdir data; touch out stray'")
+    success()
+    assert not Path("stray").exists()
+
+
+def test_the_cache_between_workflows_is_refused(tmp_path, monkeypatch):
+    monkeypatch.setenv("SNAKEMAKE_OUTPUT_CACHE", str(tmp_path))
+    rule("output: 'out'", "cache: True", "shell: 'touch out'")
+    assert "omit --cache" in failure("--cache")
 
 
 @pytest.fixture
@@ -132,17 +162,21 @@ def test_a_step_that_uses_an_unsent_file_fails(node, data, lines, path):
 
 def test_unsent_files_do_not_disturb_other_steps(node, data):
     Path("empty").mkdir()
-    rule("input: 'data/a'", "output: 'out'", "shell: 'touch empty/x; rm empty/x; cat data/a* >out; echo data/* >>out'")
-    assert success().count("warning") == 1
+    command = "touch empty/x; rm empty/x; cat data/a* >out; echo data/* >>out; ls -l data >/dev/null"
+    rule("input: 'data/a'", "output: 'out'", f"shell: '{command}'")
+    assert "warning" not in success()
     assert Path("out").read_text() == "adata/a data/b\n"
 
 
-def test_other_differences_from_a_local_run_cause_warnings(node, data, monkeypatch):
-    monkeypatch.setenv("SEED", "1")
-    command = "find data -type f >out; echo ${{SEED:-0}} >>out"
-    rule("input: 'data/a'", "output: 'out'", f"shell: '{command}'\nos.environ['MODE'] = 'strict'")
-    said = success()
-    assert "('MODE', 'SEED')" in said and "sent in full ('" in said
+def test_a_variable_that_the_snakefile_sets_causes_a_warning(node):
+    rule("output: touch('out')", TOOLS, "shell: 'true'\nos.environ['MODE'] = 'strict'")
+    assert "aren't sent ('MODE')" in success()
+
+
+def test_a_broken_link_in_a_result_is_left_out(node):
+    rule("output: directory('out')", TOOLS, "shell: 'mkdir out; touch out/a; ln -s gone out/b'")
+    assert "left out the broken link ./out/b" in success()
+    assert sorted(os.listdir("out")) == [".snakemake_timestamp", "a"]
 
 
 def kept(name):
@@ -161,95 +195,10 @@ def test_undeclared_files_come_back_as_in_a_local_run(node, data, folder, body):
     assert "warning" not in said
 
 
-@pytest.mark.parametrize("body", ["shell: {!r}", "run: shell({!r})"])
-def test_files_outside_the_working_folder_are_kept(node, body):
-    command = "mkdir /data; echo 1 >/data/a; touch -t 200001010000 /data/a /data; echo 2 >../b; echo 3 >/tmp/c"
-    rule("output: 'out'", body.format(f"{command}; mktemp; mkdir -p ~/.cache; touch out ~/.cache/x /etc/own"))
-    said = success()
-    paths = ("/data/a", str(Path.cwd().with_name("b")), "/tmp/c")
-    assert repr(tuple(sorted(paths))) in said and "('/etc/own')" in said
-    assert [kept(f"outside{it}") for it in paths] == [["1\n"], ["2\n"], ["3\n"]]
-
-
-def test_common_names_beside_the_working_folder_are_kept(node):
-    names = ["tmp", "files", "work", "before", "changes", "survey", "started", "results.tar"]
-    command = f"for it in {' '.join(names)}; do mkdir ../$it; echo 1 >../$it/a; done"
-    rule("output: touch('out')", TOOLS, f"shell: '{command}'")
-    success()
-    assert kept(f"outside{Path.cwd().parent}/*/a") == ["1\n"] * len(names)
-
-
-def test_a_kept_database_has_its_empty_folders(node):
-    rule("output: 'out'", TOOLS, "shell: 'mkdir -p /db/locks; touch out /db/table'")
-    assert "('/db/table')" in success()
-    assert list(Path().glob(".snakemake/tombolo/*.kept/outside/db/locks"))
-
-
-# Busybox's shell prefers its own tools to those in PATH.
-@pytest.mark.parametrize("choose_find", ["true", 'rm /bin/find; ln -sf bash /bin/sh; sh() { bash "$@"; }'])
-def test_a_file_that_is_overwritten_with_an_old_date_is_kept(node, choose_find):
-    command = "echo 1 >out; touch -t 200001010000 out; /usr/bin/cp -p out /root/a; ln -s /root /tmp/link"
-    rule("output: 'out'", TOOLS, f"shell: '{command}'")
-    assert "('/tmp/link')" in success(f"--precommand={choose_find}; touch -t 200001010000 /root/a /root /")
-    assert kept("outside/root/a") == ["1\n"]
-
-
-def test_an_outside_path_in_the_config_causes_a_warning(node):
-    rule("output: touch('out')", "run: print(config['data'])")
-    assert f"('{ROOT}')" in success("--config", f"data={ROOT}")
-
-
-@pytest.mark.parametrize("sheet", ["sample,folder\r\na,{}\r\n", '{{"a":"{}/READ*"}}', "file://{}"])
-def test_an_outside_path_in_a_sample_sheet_causes_a_warning(node, sheet):
-    Path("samples").write_text(sheet.format(ROOT))
-    rule("input: 'samples'", "output: 'out'", "shell: 'cat {input} >out'")
-    assert f"('{ROOT}')" in success()
-
-
-def test_text_that_only_looks_like_an_outside_path_causes_no_warning(node):
-    Path("page").write_text('<root><a href="/home">../css/a.css ../../b /home/nobody/a.bam ~/~/A</a></root>')
-    rule("input: 'page'", "output: 'out'", "shell: 'sed s:/home/old/data:x: page >out'")
-    assert "warning" not in success()
-
-
-def test_an_outside_path_in_a_sent_variable_causes_a_warning(node, monkeypatch):
-    monkeypatch.setenv("GENOMES", f"/missing:{ROOT}")
-    rule("output: 'out'", "shell: 'env >out'")
-    assert f"('{ROOT}')" in success("--envvars", "GENOMES")
-
-
-def test_an_outside_path_with_a_computed_part_causes_a_warning(node):
-    rule("output: 'out'", f"shell: 'printf {ROOT}/runs/2026/%s a >out'")
-    said = success()
-    assert f"('{ROOT}')" in said and "see only the files of their image" in said
-
-
 def test_every_user_can_write_temporary_files(node):
     rule("output: 'out'", TOOLS, "shell: 'stat -c %a $TMPDIR >out'")
     assert "warning" not in success()
     assert Path("out").read_text() == "1777\n"
-
-
-@pytest.mark.parametrize("body", ["shell: 'echo {params}'", "run: print(params)"])
-def test_a_pattern_outside_the_working_folder_causes_a_warning(node, body):
-    rule("output: touch('out')", f"params: '{ROOT}/READ*'", body)
-    assert f"('{ROOT}')" in success()
-
-
-def test_a_search_by_any_program_causes_a_warning(node, data):
-    rule(
-        "input: 'data/a'",
-        "output: 'out'",
-        "run: Path('out').write_text(str([it.is_symlink() for it in os.scandir('data')]))",
-    )
-    assert re.search("warning: .* sent in full .*'data'", success())
-
-
-def test_variables_paths_and_values_that_stay_behind_are_named(node, data, monkeypatch):
-    monkeypatch.setenv("AAA_SEED", "1")
-    rule("output: 'out'", f"run: shell('[ -e {ROOT} ] || touch out'); list(numbers)\nnumbers = (it for it in [1])")
-    said = success()
-    assert "AAA_SEED" in said and f"('{ROOT}')" in said and "('numbers')" in said
 
 
 def test_undeclared_files_of_a_failed_step_come_back(node):
@@ -265,7 +214,7 @@ def test_a_repeated_step_gets_its_undeclared_files_unless_the_user_has_changed_t
     assert "warning" not in success("--force")
     assert Path("runs").read_text() == "1\n1\n" and not Path("old").exists()
     Path("runs").write_text("mine")
-    assert "would overwrite" in failure("--force")
+    assert "would overwrite" in success("--force")
     assert Path("runs").read_text() == "mine" and kept("runs") == ["1\n"]
 
 
@@ -278,27 +227,25 @@ def test_a_repeated_step_sees_that_its_index_is_stale(node, data):
     assert Path("out").read_text() == "new"
 
 
-@pytest.mark.parametrize("line", ["{output}", "a"])
-def test_steps_can_share_an_undeclared_folder_but_not_a_file(node, line):
-    rule("output: '{x}'", TOOLS, f"shell: 'mkdir -p plots; touch {{output}} plots/{{output}}; echo {line} >>plots/log'")
+def test_a_step_gets_the_small_undeclared_files_of_earlier_steps(node):
+    command = "mkdir -p plots; touch plots/{output}; echo {output} >>log; find plots -type f | sort >{output}"
+    rule("output: '{x}'", TOOLS, f"shell: '{command}'")
     success("a")
-    assert "('plots/log')" in failure("b")
-    assert sorted(os.listdir("plots")) == ["a", "b", "log"]
-    assert Path("plots/log").read_text() == "a\n" and kept("plots/log") and not Path("b").exists()
+    assert "warning" not in success("b")
+    assert Path("b").read_text() == "plots/a\nplots/b\n"
+    assert Path("log").read_text() == "a\nb\n"
 
 
-@pytest.mark.parametrize(
-    "command, advice",
-    [
-        ("chmod +x data/a", "chmod yourself"),
-        ("chmod a-w data/a", "chmod yourself"),
-        ("ln -s . loop", "('loop')"),
-        ("cat data/b", "`output:` of any rule"),
-    ],
-)
-def test_a_step_that_would_differ_fails_with_advice(node, data, command, advice):
+def test_a_large_undeclared_file_is_not_sent_to_other_steps(node):
+    rule("output: touch('{x}')", TOOLS, "shell: 'test -e index || head -c 17000000 /dev/zero >index'")
+    success("a")
+    assert "would overwrite others ('index')" in success("b")
+
+
+@pytest.mark.parametrize("command, warning", [("chmod +x data/a", "input ('data/a')"), ("ln -s . loop", "('loop')")])
+def test_a_change_that_cannot_come_back_causes_a_warning(node, data, command, warning):
     rule("input: 'data/a'", "output: 'out'", TOOLS, f"shell: '{command}; touch out'")
-    assert advice in failure()
+    assert warning in success()
 
 
 def test_undeclared_code_is_kept_aside(node):
@@ -310,43 +257,27 @@ def test_undeclared_code_is_kept_aside(node):
 
 
 @pytest.mark.parametrize("command, copies", [("printf z >data/a", ["z"]), ("rm data/a", []), ("rm -r data", [])])
-def test_a_step_that_changes_its_input_fails(node, data, command, copies):
+def test_a_step_cannot_change_its_input(node, data, command, copies):
     rule("input: 'data/a'", "output: 'out'", TOOLS, f"shell: '{command}; touch out'")
-    assert "changed or deleted its input ('data/a')" in failure()
-    assert Path("data/a").read_text() == "a" and kept("data/a") == copies and not Path("out").exists()
+    assert "changed or deleted its input ('data/a')" in success()
+    assert Path("data/a").read_text() == "a" and kept("data/a") == copies
 
 
-@pytest.mark.parametrize("command", ["cat .settings || true", "rm .settings"])
-def test_a_step_that_uses_an_unsent_hidden_file_fails(node, command):
+def test_a_step_that_uses_an_unsent_hidden_file_fails(node):
     Path(".settings").touch()
-    rule("output: 'out'", TOOLS, f"shell: '{command}; touch out'")
+    rule("output: 'out'", TOOLS, "shell: 'cat .settings || true; touch out'")
     assert "weren't sent ('.settings')" in failure()
 
 
-@pytest.mark.parametrize("body", ["shell: 'python3 scripts/a.py'", "script: 'scripts/a.py'", "run:\n        CODE"])
-def test_variables_and_searches_in_scripts_cause_warnings(node, data, monkeypatch, body):
-    monkeypatch.setenv("SEED", "1")
-    code = "import os; os.environ.get('SEED'); os.system('find data -type f >out')"
-    Path("scripts").mkdir()
-    Path("scripts/a.py").write_text(code)
-    rule("input: 'data/a'", "output: 'out'", body.replace("CODE", code))
-    said = success()
-    assert "('SEED')" in said and "sent in full ('" in said
-
-
 def test_paths_of_this_machine_are_translated(node, data):
+    rule("output: 'first'", "params: workflow.source_path('data/b')", "run: shell('cat {params} >first')")
+    success()
+    assert Path("first").read_text() == "b"
     rule("input: workflow.source_path('data/a')", "output: 'out'", "shell: 'cat {input} >out'")
     success()
     rule("input: 'out'", "output: 'copy'", "params: os.path.abspath('out')", "shell: 'cat {params} >copy || true'")
     success()
     assert Path("copy").read_text() == "a"
-
-
-def test_parameters_and_resources_are_compared_one_by_one(node, data):
-    count = "len(glob_wildcards('data/{x}').x)"
-    params = f"params: type('Own', (), dict(count={count}))(), lambda wildcards, resources: resources.tmpdir"
-    rule("output: 'out'", params, f"resources: parts={count}", "shell: 'echo {params} {resources.parts} >out'")
-    assert "other values for params[0], resources.parts" in failure()
 
 
 def test_a_folder_of_logs_keeps_its_other_files(node, data):
@@ -368,7 +299,7 @@ def test_a_snakefile_outside_the_working_folder_is_refused_at_once():
 
 def test_python_code_needs_snakemake_in_the_image(node):
     rule("output: 'out'", TOOLS, "run: pass")
-    assert "needs Snakemake in its image" in failure()
+    assert "needs Snakemake: pass `--sdm conda`" in failure()
 
 
 @pytest.mark.parametrize("resource, reason", [("gpu=9", "GPU"), ("mem='9TB'", "memory"), ("disk_mb=10**8", "storage")])

@@ -1,0 +1,2 @@
+channels: [conda-forge, nodefaults]
+dependencies: [jq=1.7.1]
