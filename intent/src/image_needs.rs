@@ -5,7 +5,10 @@ use kernel::{Digest, FlavourId};
 use serde::{Deserialize, Serialize};
 
 use super::{Image, Intent, LocalBuild, Workload, image_source::IMPORTED};
-use rear_proto::{library::REGISTRY, pod::VolumeSource};
+use rear_proto::{
+    library::{REGISTRY, Reference},
+    pod::VolumeSource,
+};
 
 /// Where containers have the packages that the command line has installed for them.
 pub const PACKAGES_FOLDER: &str = "/opt/packages";
@@ -148,13 +151,10 @@ impl Intent {
         }
     }
 
-    pub fn has_packages(&self) -> bool {
-        let pods = self.all_workloads().filter_map(|workload| match &workload.image {
-            Image::Pod(pod) => Some(pod),
-            Image::Oci(_) | Image::Wasm { .. } => None,
-        });
-        let mut mounts = pods.flat_map(|pod| &pod.containers).flat_map(|container| &container.mounts);
-        mounts.any(|mount| mount.path == PACKAGES_FOLDER)
+    /// Returns whether it mounts a copy of a folder, or of packages, from the user's machine.
+    pub fn has_local_folder(&self) -> bool {
+        let mut references = self.all_workloads().flat_map(|workload| workload.image.folders());
+        references.any(|text| text.parse::<Reference>().is_ok_and(|reference| reference.item.local_folder().is_some()))
     }
 
     pub fn has_imported_image(&self) -> bool {

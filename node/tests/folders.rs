@@ -35,7 +35,8 @@ async fn try_reading(sandbox: &Sandbox, node: &Node, source: &str, file: &str) -
 async fn read(sandbox: &Sandbox, node: &Node, source: impl AsRef<Path>, file: &str) -> String {
     let output = try_reading(sandbox, node, source.as_ref().to_str().unwrap(), file).await;
     assert_eq!(output.code, Some(0), "{output:?}");
-    output.stdout.lines().nth(1).unwrap_or_default().trim().to_owned()
+    // The component greets first, and a long line may be split.
+    output.stdout.split_once("step 3 of 3").unwrap().1.trim().to_owned()
 }
 
 /// Returns the names of a node's folders, without the hashes of their paths.
@@ -167,4 +168,19 @@ async fn a_job_runs_where_its_data_set_is_and_links_in_it_lead_nowhere_else() {
     }
     let output = try_reading(&pair.sandbox, &pair.consumer, "./missing", "a").await;
     refused(&output, 125, &["there is no './missing'", "data:NAME"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mounts_that_no_engine_could_create_are_refused_at_once() {
+    let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
+    let folder = pictures(&pair.sandbox, "pictures", 10);
+    for (targets, text) in [
+        (["/data", "/job/work/data"], "ln -s /data data"),
+        (["/data", "/data/"], "names /data twice"),
+        (["/data", "/data/dogs"], "has no dogs"),
+    ] {
+        let [first, second] = targets.map(|target| format!("--mount={target}={}:ro", folder.display()));
+        let output = pair.consumer.command(&["job", "run", &first, &second, "--", "true"]).await.unwrap();
+        assert!(output.stderr.contains(text), "{output:?}");
+    }
 }

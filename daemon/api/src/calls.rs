@@ -356,7 +356,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Operate, "/v1/architectures", local_images::architectures, "The architectures for which to install the packages of an intent")
         .post(Operate, "/v1/library/files", library::files, "The files of a revision that has no archives")
         .post(Operate, "/v1/library/parts", library::parts, "The files and archives of a revision")
-        .get(Read, "/v1/library/folders", library::folders::list, "The mounted folders that are kept for later workloads")
+        .list(Read, "/v1/library/folders", library::folders::list, "The mounted folders that are kept for later workloads")
         .post(Operate, "/v1/library/folders", library::folders::store, "Creates a folder that workloads can mount, from uploaded files")
         .post(Admin, "/v1/library/folders/delete", library::folders::delete, "Deletes kept folders, here and at providers")
         .post(

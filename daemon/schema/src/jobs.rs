@@ -50,9 +50,9 @@ pub struct Tasks {
     /// Whether the job runs an imported copy of a local image; left out if not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub imported: bool,
-    /// Whether the job mounts packages that were installed for it; left out if not.
+    /// Whether the job mounts a folder or packages from the client's machine; left out if not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_packages: bool,
+    pub has_local_folder: bool,
     /// The references of the job's container images; left out if it has none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub images: Vec<String>,

@@ -50,7 +50,7 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
         input,
         sources,
         imported: view.has_imported_image,
-        has_packages: view.has_packages,
+        has_local_folder: view.has_local_folder,
         images: view.images.clone(),
         shares_logins: view.shares_logins,
         out: out.iter().map(ToString::to_string).collect(),

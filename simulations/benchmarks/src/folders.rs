@@ -1,4 +1,4 @@
-//! The whole time of jobs with new input and with mounted folders, beside copying the same files with rsync.
+//! The whole time of jobs with new input, mounted folders and packages, beside copying the same files with rsync.
 
 use std::{
     collections::BTreeMap,
@@ -9,9 +9,11 @@ use std::{
     time::Duration,
 };
 
+use tokio::process::Command;
 use tombolo::sandbox::Node;
 
 use crate::{
+    docker::output,
     jobs::{INPUT, NOTHING, READ, empty_folder, job, medians, tasks, with_image, write_random},
     pair::Pair,
     rsync::Rsync,
@@ -57,6 +59,38 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
             2.0,
         ));
         Ok(rows)
+    })
+    .await
+}
+
+/// Compares a job whose provider has its packages already with an empty job.
+pub(crate) async fn measure_packages(program: &Path) -> anyhow::Result<Vec<Row>> {
+    if output(Command::new("uv").arg("--version")).await.is_err() {
+        eprintln!("left out: this part needs uv, and a package index");
+        return Ok(Vec::new());
+    }
+    with_image(program, async |pair| {
+        let folder = empty_folder(pair)?;
+        fs::write(folder.join("requirements.txt"), "numpy\npandas\nscikit-learn\n")?;
+        let options = ["--rm", "--packages=requirements.txt"];
+        job(pair, &folder, &options, NOTHING).await?;
+
+        let before = blobs(&pair.provider)?;
+        let [next, empty] = medians(async || {
+            Ok([job(pair, &folder, &options, NOTHING).await?, job(pair, &folder, &["--rm"], NOTHING).await?])
+        })
+        .await?;
+        let longer = next.as_secs_f64() - empty.as_secs_f64();
+        let sent = new_bytes(&pair.provider, &before)? as f64 / 1e6;
+        Ok(vec![
+            Row::new(
+                "the next job with the same packages takes longer than an empty job by",
+                longer,
+                "s",
+                Aim::AtMost(1.0),
+            ),
+            Row::new("sent for that job", sent, "MB", Aim::AtMost(0.1)),
+        ])
     })
     .await
 }
@@ -119,7 +153,11 @@ async fn bytes_after_change(pair: &Pair) -> anyhow::Result<u64> {
     let before = blobs(&pair.provider)?;
     write_random(&folder.join("data/50/50000.jpg"), FILE_BYTES as u64)?;
     mounting_job(pair, &folder).await?;
-    Ok(blobs(&pair.provider)?.into_iter().filter(|(name, _)| !before.contains_key(name)).map(|(_, size)| size).sum())
+    Ok(new_bytes(&pair.provider, &before)?)
+}
+
+fn new_bytes(node: &Node, before: &BTreeMap<OsString, u64>) -> io::Result<u64> {
+    Ok(blobs(node)?.into_iter().filter(|(name, _)| !before.contains_key(name)).map(|(_, size)| size).sum())
 }
 
 fn blobs(node: &Node) -> io::Result<BTreeMap<OsString, u64>> {

@@ -76,6 +76,8 @@ enum Part {
     Services,
     Jobs,
     Folders,
+    /// A job whose provider has its packages.
+    Packages,
     Image,
     Messages,
     Stories,
@@ -137,6 +139,7 @@ async fn main() -> anyhow::Result<()> {
             Part::Services => services::measure(&program).await?,
             Part::Jobs => jobs::measure(&program).await?,
             Part::Folders => folders::measure(&program).await?,
+            Part::Packages => folders::measure_packages(&program).await?,
             Part::LargeFolders => folders::measure_growth(&program).await?,
             Part::Image => image::measure(&program).await?,
             Part::LargeJobs => jobs::measure_growth(&program).await?,

@@ -31,7 +31,10 @@ pub(super) async fn forget(global: &Global, client: &Client, args: ForgetArgs) -
     for written in args.folders {
         let is_name = known.iter().any(|folder| folder.name == written);
         match Path::new(&written).canonicalize() {
-            Ok(path) if !is_name => names.push(local_folder::name(&path)),
+            Ok(path) if !is_name => {
+                let name = local_folder::name(&path);
+                names.push(if known.iter().any(|folder| folder.name == name) { name } else { written });
+            }
             Ok(_) | Err(_) => names.push(written),
         }
     }

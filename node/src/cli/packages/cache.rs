@@ -36,7 +36,7 @@ use crate::cli::{
 };
 
 /// Raise this to discard the installations of earlier versions.
-const LAYOUT: u32 = 1;
+const LAYOUT: u32 = 2;
 /// Installations that haven't been used for this long are removed.
 const MAX_AGE: Duration = Duration::from_hours(30 * 24);
 const RECORD: &str = "record.json";
@@ -142,12 +142,11 @@ impl Installation {
         }
         let mut paths = vec![(prefix, PathBuf::from(&target.place))];
         paths.extend(further_paths);
+        let mut projects = Vec::new();
         for package in local.iter().filter(|package| package.is_editable) {
-            paths.extend(package.place.clone().map(|place| (package.folder.clone(), place)));
+            projects.extend(package.place.clone().map(|place| (package.folder.clone(), place)));
         }
-        // A folder may be inside another one.
-        paths.sort_by_key(|(local, _)| std::cmp::Reverse(local.as_os_str().len()));
-        let relocation = Relocation { paths, began };
+        let relocation = Relocation::new(paths, projects, began);
         relocation.apply(&self.folder)?;
 
         for value in variables.values_mut() {
@@ -187,8 +186,8 @@ impl Installation {
 
 fn failure(source: &Source, target: &Target, error: &anyhow::Error) -> anyhow::Error {
     anyhow::anyhow!(
-        "cannot install the packages of {} for linux/{}: {error:#}. If a package has to be compiled on the provider's \
-         platform, install it there instead, with `--setup` and `--reach packages`",
+        "cannot install the packages of {} for linux/{}: {error:#}. Correct the file or, if the problem is a package that \
+         has to be compiled, install that at the provider with `--setup` and `--reach packages`",
         source.shown,
         target.architecture
     )

@@ -19,6 +19,13 @@ const MAX_INCLUDED: usize = 64;
 const USUAL_FILES: [&str; 6] =
     ["pixi.lock", "uv.lock", "environment.yml", "environment.yaml", "requirements.txt", PYPROJECT];
 pub(super) const PYPROJECT: &str = "pyproject.toml";
+/// Files that list packages in other ways, and how to get a source from them.
+const OTHER_FILES: [(&str, &str); 4] = [
+    ("poetry.lock", "run `poetry export --output requirements.txt`"),
+    ("Pipfile.lock", "run `pipenv requirements >requirements.txt`"),
+    ("pixi.toml", "run `pixi lock`"),
+    ("setup.py", "write `-e .` into requirements.txt"),
+];
 /// The files beside a source that also decide what its installer does.
 const UV_SETTINGS: [&str; 6] = [PYPROJECT, "setup.py", "setup.cfg", "uv.toml", ".python-version", ".venv/pyvenv.cfg"];
 const PIXI_SETTINGS: [&str; 4] = ["pixi.lock", "pixi.toml", PYPROJECT, ".pixi/config.toml"];
@@ -81,19 +88,30 @@ impl Format {
 }
 
 impl Search<'_> {
-    /// Returns the first source whose tool is installed. If only the tool is missing, the error is a note that says how to get it.
-    pub(crate) fn find(&self) -> anyhow::Result<Result<Option<Source>, String>> {
-        let mut missing = None;
-        for (file, format) in self.candidates()? {
-            match format.installer().find() {
-                Some(tool) => return Ok(Ok(Some(Source::new(&file, format, tool)?))),
-                None => drop(missing.get_or_insert_with(|| {
-                    let advice = format.installer().advice();
-                    format!("running without the packages of {}: to bring them, {advice}", shown(&file))
-                })),
+    /// Returns the first source whose tool is installed, and notes why a better one can't be used.
+    pub(crate) fn find(&self, notes: &mut Vec<String>) -> anyhow::Result<Option<Source>> {
+        let candidates = self.candidates()?;
+        let mut found = None;
+        for (file, format) in &candidates {
+            if let Some(tool) = format.installer().find() {
+                found = Some(Source::new(file, *format, tool)?);
+                break;
             }
         }
-        Ok(missing.map_or(Ok(None), Err))
+
+        let other = OTHER_FILES.iter().find(|(name, _)| self.folder.join(name).exists() && !self.is_other_language);
+        match (&found, candidates.first(), other) {
+            (None, Some((file, format)), _) => {
+                let advice = format.installer().advice();
+                notes.push(format!("running without the packages of {}: to bring them, {advice}", shown(file)));
+            }
+            (None, None, Some((name, advice))) => notes.push(format!("to bring the packages of {name}, {advice}")),
+            (Some(source), _, Some((name, advice))) if source.format == Format::Pyproject && name.ends_with("lock") => {
+                notes.push(format!("the versions in {name} are ignored: to use them, {advice}"));
+            }
+            _ => {}
+        }
+        Ok(found)
     }
 
     fn candidates(&self) -> anyhow::Result<Vec<(PathBuf, Format)>> {
@@ -179,7 +197,8 @@ impl Project {
     /// Returns `None` if a folder has no such file, or it only holds the settings of tools.
     pub(super) fn read(folder: &Path) -> Option<Self> {
         let table: toml::Table = read(&folder.join(PYPROJECT)).ok()?.parse().ok()?;
-        let is_package = table.contains_key("build-system");
+        let poetry_mode = table.get("tool").and_then(|tools| tools.get("poetry")?.get("package-mode")?.as_bool());
+        let is_package = table.contains_key("build-system") && poetry_mode != Some(false);
         let has_dev_group = table.get("dependency-groups").is_some_and(|groups| groups.get("dev").is_some());
         (is_package || table.contains_key("project")).then_some(Self { is_package, has_dev_group })
     }

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, anyhow, ensure};
 use compose::SINGLE_FILE;
 use daemon::api::schema::{FolderBody, FolderParts, StoredFolder};
-use orchestrator::intent::{Intent, local_folder};
+use orchestrator::intent::{Image, Intent, local_folder};
+use rear_proto::pod::{Mount, VolumeSource};
 use tokio::task::spawn_blocking;
 
 use super::{
@@ -47,6 +48,38 @@ impl LocalMount {
         Ok(Self { path, shown, reference, is_file, listing: walk.finish()? })
     }
 
+    /// Fails if a container mounts something inside this folder at a path that doesn't exist. No engine can create that in a
+    /// read-only mount.
+    fn check_inner_mounts(&self, intent: &Intent) -> anyhow::Result<()> {
+        let own = VolumeSource::Library { reference: self.reference.clone() };
+        for component in &intent.workloads {
+            let Image::Pod(pod) = &component.workload.image else { continue };
+            let own_volumes = pod.volumes.iter().filter(|volume| volume.source == own);
+            let names: Vec<_> = own_volumes.map(|volume| &volume.name).collect();
+            for container in pod.all_containers() {
+                for outer in container.mounts.iter().filter(|mount| names.contains(&&mount.volume)) {
+                    self.check_mount_points(outer, &container.mounts)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn check_mount_points(&self, outer: &Mount, all: &[Mount]) -> anyhow::Result<()> {
+        let inner = all.iter().filter_map(|mount| Path::new(&mount.path).strip_prefix(&outer.path).ok());
+        // The first name is enough: below another mount, the rest is that one's matter.
+        for name in inner.filter_map(|path| path.iter().next()) {
+            ensure!(
+                self.listing.files.iter().any(|file| file.name == name),
+                "cannot mount anything at {}/{name}, because the read-only {shown} has no {name}: create {shown}/{name}",
+                outer.path,
+                name = name.display(),
+                shown = self.shown
+            );
+        }
+        Ok(())
+    }
+
     pub(crate) async fn upload(&self, client: &Client) -> anyhow::Result<FolderParts> {
         let parts = parts::of_folder(&self.listing.files, MAX_PARTS);
         upload::upload_folder(client, &parts, &format!("packing {}", self.shown)).await
@@ -54,6 +87,7 @@ impl LocalMount {
 
     /// Stores the files, and makes an intent refer to them. Returns a warning if they have changed meanwhile.
     pub(crate) async fn store_for(&self, client: &Client, intent: &mut Intent) -> anyhow::Result<Option<String>> {
+        self.check_inner_mounts(intent)?;
         let parts = self.upload(client).await?;
         let stamps = stamps_of(&self.listing.files);
         let changed = spawn_blocking(move || stamps.changed());

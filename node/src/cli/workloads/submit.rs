@@ -190,7 +190,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     let packages = args.image.packages()?;
     if let Some(packages) = packages.as_ref().filter(|_| args.dry_run) {
         let file = packages.source.shown.cell();
-        terminal::eprint_line(&format!("note: would also bring the packages of {file}, which only --packages can do"));
+        terminal::eprint_line(&format!("note: would also install and send the packages of {file}"));
     }
     let (mut intents, components) = match args.container()? {
         Some(container) if args.dry_run && global.json() => return container.print(),

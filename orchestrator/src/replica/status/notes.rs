@@ -99,7 +99,7 @@ fn undeclared_volume_note(replica: &Replica, contents: Option<&Contents>) -> Opt
              move, at the cost of losing its files"
         )
     } else {
-        "it has changed a mounted file, and only its provider has the changes, so the workload won't \
+        "it may have changed a mounted file, and only its provider has the changes, so the workload won't \
          move to another provider"
             .to_owned()
     };

@@ -47,6 +47,13 @@ pub(super) fn python_script(command: &[String]) -> Option<&Path> {
     words(command).find(|word| is_script(word)).filter(|script| script.extension().is_some_and(|ending| ending == "py"))
 }
 
+/// Returns the tool of a command such as `uv run train.py`.
+pub(super) fn environment_runner(command: &[String]) -> Option<&str> {
+    let mut words = words(command).filter_map(Path::to_str);
+    let tool = words.next().filter(|tool| ["uv", "pixi", "poetry", "conda", "mamba", "micromamba"].contains(tool))?;
+    (words.next() == Some("run")).then_some(tool)
+}
+
 /// Returns the interpreter that a command needs, if it is one with an image of its own.
 pub(super) fn interpreter(command: &[String]) -> Option<Interpreter> {
     let program = words(command).next()?;

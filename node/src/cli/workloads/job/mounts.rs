@@ -1,12 +1,15 @@
 //! `job run --mount`: items of the library, providers' data sets, packages, and folders of this machine.
 
-use std::{collections::BTreeMap, path::Path};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 use anyhow::{Context as _, bail, ensure};
 use compose::SINGLE_FILE;
 use daemon::data_dir::home;
 use orchestrator::intent::{Image, Intent, Workload};
-use rear_proto::{folders::DATA_SET, library::Reference};
+use rear_proto::{folders::DATA_SET, library::Reference, tasks::JOB_FOLDER};
 
 use super::preview;
 use crate::cli::{
@@ -45,6 +48,14 @@ pub(super) fn parse(text: &str) -> anyhow::Result<MountArg> {
     let Some((target, source)) = text.split_once('=').filter(|(target, _)| target.starts_with('/')) else {
         bail!("write the absolute path in the container first, and then its source, as in /data=./images");
     };
+    let target = Path::new(target).components().collect::<PathBuf>().display().to_string();
+    ensure!(
+        !Path::new(&target).starts_with(JOB_FOLDER),
+        "{JOB_FOLDER} is for the job's own files: mount it at /data and, if your program expects it in the working folder, \
+         start your command with `ln -s /data data &&`"
+    );
+    // All of a job's mounts are read-only.
+    let source = source.strip_suffix(":ro").filter(|_| !Reference::is_one(source)).unwrap_or(source);
     let source = if Reference::is_one(source) || source.starts_with(DATA_SET) {
         Source::Reference(Reference::of_mount(source).map_err(|refusal| anyhow::anyhow!("{}", refusal.text()))?)
     } else if let Some(file) = source.strip_prefix("packages:") {
@@ -52,14 +63,18 @@ pub(super) fn parse(text: &str) -> anyhow::Result<MountArg> {
     } else {
         Source::Local(source.to_owned())
     };
-    Ok(MountArg { target: target.to_owned(), source })
+    Ok(MountArg { target, source })
 }
 
 impl Mounts {
     /// Lists the files of the local mounts.
     pub(super) fn list(args: &[MountArg], follows_links: bool) -> anyhow::Result<Self> {
         let mut mounts = Self::default();
-        for MountArg { target, source } in args {
+        for (position, MountArg { target, source }) in args.iter().enumerate() {
+            ensure!(
+                args[..position].iter().all(|earlier| earlier.target != *target),
+                "--mount names {target} twice: give each mount a path of its own"
+            );
             let reference = match source {
                 Source::Reference(reference) => reference.to_string(),
                 Source::Packages(file) => {

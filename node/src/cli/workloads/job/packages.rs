@@ -46,25 +46,31 @@ impl PackageArgs {
             return Ok(None);
         }
 
-        // The project is what becomes the job's working folder.
+        // The project is what becomes the job's working folder, unless that is only a part of the current folder.
         let here = Path::new(".").canonicalize()?;
-        let project =
-            sent.iter().find(|folder| folder.name.as_os_str().is_empty()).map_or(&here, |folder| &folder.root);
-        let search = Search {
-            folder: project.strip_prefix(&here).unwrap_or(project),
-            script: defaults::python_script(command),
-            is_other_language: matches!(defaults::interpreter(command), Some(Interpreter::R | Interpreter::Node)),
-        };
-        match search.find()? {
-            Ok(None) => Ok(None),
-            Ok(Some(source)) => {
-                Ok(Some(Packages { source, image: None, is_required: false, sent, place: PACKAGES_FOLDER.to_owned() }))
-            }
-            Err(note) => {
-                preview::note(job, &note);
-                Ok(None)
+        let mut folders = Vec::new();
+        for folder in sent.iter().filter(|folder| folder.name.as_os_str().is_empty()) {
+            folders.push(folder.root.strip_prefix(&here).unwrap_or(&folder.root).to_owned());
+        }
+        if folders.iter().all(|folder| folder.is_relative()) {
+            folders.push(PathBuf::new());
+        }
+
+        let script = defaults::python_script(command);
+        let is_other_language = matches!(defaults::interpreter(command), Some(Interpreter::R | Interpreter::Node));
+        let mut notes = Vec::new();
+        let mut found = None;
+        for folder in &folders {
+            if found.is_none() && notes.is_empty() {
+                found = Search { folder, script, is_other_language }.find(&mut notes)?;
             }
         }
+        if let Some(tool) = defaults::environment_runner(command).filter(|_| found.is_some()) {
+            notes.push(format!("the job's packages are active already, and it has no {tool}: leave out `{tool} run`"));
+        }
+        notes.iter().for_each(|note| preview::note(job, note));
+        let place = PACKAGES_FOLDER.to_owned();
+        Ok(found.map(|source| Packages { source, image: None, is_required: false, sent, place }))
     }
 }
 

@@ -103,8 +103,8 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     } else if tasks.input.is_some() {
         note(name, "retrying with the copy of the input that was sent earlier; pass --in to send changed files");
     }
-    if tasks.has_packages {
-        note(name, "retrying with the packages that were sent earlier; start a new job to use changed ones");
+    if tasks.has_local_folder {
+        note(name, "retrying with the mounts and packages that were sent earlier; start a new job to use changed ones");
     }
     if tasks.imported {
         note(name, "retrying with the copy of the image that was sent earlier; start a new job to use a rebuilt one");

@@ -202,7 +202,10 @@ fn check(task: usize, value: &str) -> anyhow::Result<()> {
 
 fn matching(pattern: &str, files: Option<&[File]>) -> anyhow::Result<Vec<String>> {
     let Some(files) = files else {
-        bail!("patterns are matched against files in the working folder: specify the folder with --in")
+        bail!(
+            "patterns are matched against files in the working folder: specify the folder with --in. For a mount, write its \
+             files' names into a file, and pass that to --each"
+        )
     };
     let glob = Glob::new(pattern.trim_start_matches("./"))?.compile_matcher();
     let found = files.iter().filter(|file| !file.is_folder && glob.is_match(&file.name));

@@ -1,0 +1,73 @@
+"""The packages that a borrower's own uv installs for her workloads. They come from a folder of wheels, not from an index."""
+
+import zipfile
+
+import pytest
+from lab.commands import eventually, output_of
+from lab.nodes import WAIT
+
+PACKAGES = ["--packages", "requirements.txt"]
+
+
+def write_wheel(folder, name, code, platform="any"):
+    """Creates a package with a command of the same name, which calls its function `main`."""
+    folder.mkdir(exist_ok=True)
+    with zipfile.ZipFile(folder / f"{name}-1-py3-none-{platform}.whl", "w") as wheel:
+        wheel.writestr(f"{name}.py", code)
+        wheel.writestr(f"{name}-1.dist-info/METADATA", f"Metadata-Version: 2.1\nName: {name}\nVersion: 1\n")
+        wheel.writestr(f"{name}-1.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n")
+        wheel.writestr(f"{name}-1.dist-info/entry_points.txt", f"[console_scripts]\n{name} = {name}:main\n")
+        wheel.writestr(f"{name}-1.dist-info/RECORD", "")
+
+
+@pytest.fixture
+def mira(mira):
+    # The tests' images have the system's Python.
+    mira.environment |= {"XDG_CACHE_HOME": str(mira.data.with_suffix(".cache")), "UV_PYTHON": "/usr/bin/python3"}
+    write_wheel(mira.folder / "wheels", "greet", "def main(): print('hello')")
+    mira.write("requirements.txt", "--no-index\n--find-links wheels\ngreet\n")
+    return mira
+
+
+def test_a_job_has_its_packages_and_their_commands_beside_those_of_the_image(mira):
+    script = "greet; python -c 'import greet; greet.main()'; command -v initdb"
+    first = mira.job("--rm", *PACKAGES, "--setup", "greet", "--", script, image="dev")
+    assert output_of(first).split() == ["hello", "hello", "hello", "/usr/lib/postgresql/15/bin/initdb"]
+    assert "installing" in first.stderr
+
+    second = mira.job("--rm", *PACKAGES, "--", "greet")
+    assert output_of(second) == "hello"
+    assert "installing" not in second.stderr
+
+    write_wheel(mira.folder / "wheels", "farewell", "def main(): print('bye')")
+    mira.write("requirements.txt", "--no-index\n--find-links wheels\ngreet\nfarewell\n")
+    assert output_of(mira.job("--rm", *PACKAGES, "--", "greet; farewell")).split() == ["hello", "bye"]
+
+
+def test_the_own_package_is_read_from_the_folder_that_is_sent(mira):
+    # uv has this backend built in, so it needs no index.
+    backend = '[build-system]\nrequires = ["uv_build"]\nbuild-backend = "uv_build"\n'
+    mira.write("pyproject.toml", f'[project]\nname = "own"\nversion = "1"\nscripts.own = "own:main"\n{backend}')
+    for word in ["first", "edited"]:
+        mira.write("src/own/__init__.py", f"def main(): print('{word}')")
+        ran = mira.job("--rm", *PACKAGES, "--in", ".", "--", "own")
+        assert output_of(ran) == word
+    assert "installing" not in ran.stderr
+
+
+def test_a_server_has_its_packages(mira):
+    mira("submit", "--name", "app", "--image", mira.image("tools"), *PACKAGES, *WAIT)
+    assert eventually(lambda: mira("exec", "app", "--", "greet")) == "hello"
+
+
+def test_a_package_without_a_build_for_the_provider_is_named(mira):
+    write_wheel(mira.folder / "wheels", "native", "", platform="win_amd64")
+    mira.write("requirements.txt", "--no-index\n--find-links wheels\nnative\n")
+    failed = mira.job(*PACKAGES, "--", "true")
+    assert failed.returncode == 125
+    assert "native" in failed.stderr and "--setup" in failed.stderr
+
+
+def test_a_failed_task_names_the_hosts_that_were_refused(mira):
+    failed = mira.job("--rm", "--setup", "wget -q http://index.example.org", "--", "true")
+    assert "--reach index.example.org" in failed.stderr
