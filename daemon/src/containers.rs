@@ -64,7 +64,7 @@ fn abilities_of(cluster: &Kubernetes, serves_images: bool) -> Vec<Ability> {
             abilities.push(Ability::LibraryImages);
         }
         abilities.extend([Ability::LibraryFiles, Ability::PackedFolders]);
-        abilities.extend([Ability::Workers, Ability::TableWorkers, Ability::Compose]);
+        abilities.extend([Ability::Workers, Ability::TableWorkers, Ability::Shells, Ability::Compose]);
     }
     abilities.push(Ability::ClusterPorts);
     if cluster.carries_udp() {

@@ -8,6 +8,7 @@ use super::{Image, Intent, LocalBuild, Workload, image_source::IMPORTED};
 use rear_proto::{
     library::{REGISTRY, Reference},
     pod::VolumeSource,
+    tasks::SHELL_PROGRAM,
 };
 
 /// Where containers have the packages that the command line has installed for them.
@@ -155,6 +156,11 @@ impl Intent {
     pub fn has_local_folder(&self) -> bool {
         let mut references = self.all_workloads().flat_map(|workload| workload.image.folders());
         references.any(|text| text.parse::<Reference>().is_ok_and(|reference| reference.item.local_folder().is_some()))
+    }
+
+    /// Returns whether it is a job whose task holds a terminal.
+    pub fn is_shell(&self) -> bool {
+        self.job().is_some_and(|(job, _)| job.command().first().is_some_and(|program| program == SHELL_PROGRAM))
     }
 
     pub fn has_imported_image(&self) -> bool {

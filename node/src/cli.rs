@@ -159,6 +159,31 @@ enum Command {
         #[arg(last = true)]
         command: Vec<String>,
     },
+    /// Run a command beside the task of a job; `exec` starts this in the job's container
+    #[command(name = "enter-task", hide = true)]
+    EnterTask {
+        /// The command
+        #[arg(last = true)]
+        command: Vec<String>,
+    },
+    /// Open a terminal on a provider, with your files and packages
+    ///
+    /// The shell is a job, and takes the options of `job run`. When you exit it, the files that you have changed come
+    /// back. It survives a lost connection: pass its name with --name to attach again.
+    Shell(Box<job::ShellArgs>),
+    /// Print the settings with which ssh, rsync and editors reach a shell
+    ///
+    /// Add them to ~/.ssh/config. Shells that you start afterwards bring OpenSSH and rsync along, and the one called
+    /// NAME is the host NAME.tombolo.
+    SshConfig,
+    /// Connect standard input and output to the SSH server of a shell; ssh starts this
+    #[command(name = "ssh-proxy", hide = true)]
+    SshProxy {
+        /// NAME.tombolo
+        host: String,
+        /// The public key that may log in
+        key: PathBuf,
+    },
     #[command(flatten)]
     InPod(in_pod::PodCommand),
     /// Serve a page; the demonstration runs this in its containers
@@ -422,6 +447,9 @@ pub fn main() -> ExitCode {
     if let Command::RunTasks { command } = cli.command {
         return Exit::from_result(worker::run(command).context("the job's worker failed")).report();
     }
+    if let Command::EnterTask { command } = &cli.command {
+        return worker::enter(command);
+    }
     if let Command::ReadTables { folder, listing } = &cli.command {
         return daemon::read_tables(folder, listing.as_deref());
     }
@@ -497,7 +525,13 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Init(args) => node::init(&global, args).await,
         Command::Run(args) => node::run(&global, args, None).await,
         // `main` runs it.
-        Command::ReadTables { .. } | Command::ServeSockets { .. } | Command::RunTasks { .. } => Ok(()),
+        Command::ReadTables { .. }
+        | Command::ServeSockets { .. }
+        | Command::RunTasks { .. }
+        | Command::EnterTask { .. } => Ok(()),
+        Command::Shell(args) => Box::pin(job::shell(&global, *args)).await.map_err(exit::OwnError::wrap),
+        Command::SshConfig => job::ssh::print_config(&global),
+        Command::SshProxy { host, key } => job::ssh::proxy(&global, &host, &key).await,
         Command::InPod(command) => in_pod::run(command).await,
         Command::ServeTier => crate::demo::tier::serve().await,
         Command::Node(NodeCommand::Run(args)) => node::run(&global, args, Some(Role::Node)).await,

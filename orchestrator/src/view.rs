@@ -187,6 +187,7 @@ pub struct TasksView {
     /// Whether the job runs a copy of one of the user's local images.
     pub has_imported_image: bool,
     pub has_local_folder: bool,
+    pub is_shell: bool,
     /// The references of its container images.
     pub images: Vec<String>,
     /// Whether other nodes may get its registry logins.

@@ -53,6 +53,9 @@ pub struct Tasks {
     /// Whether the job mounts a folder or packages from the client's machine; left out if not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_local_folder: bool,
+    /// Whether the job is a terminal that `tombolo shell` can attach to; left out if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_shell: bool,
     /// The references of the job's container images; left out if it has none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub images: Vec<String>,

@@ -91,6 +91,8 @@ pub struct StoredFolder {
 pub struct KeptFolder {
     /// The name of a published item, or that of a local folder followed by a short hash of its path.
     pub name: String,
+    /// The digest of the folder's manifest.
+    pub digest: Digest,
     /// The partner or node that has sent it; `null` for this node's own folders.
     pub borrower: Option<String>,
     /// The disk space that it takes on this machine, in bytes.

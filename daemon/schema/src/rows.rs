@@ -2,9 +2,10 @@
 
 use super::{
     Allocation, ApplicationBackups, Candidate, Contract, Eviction, Federation, Flavour, HostedVolume, HostedWorkload,
-    Intent, IntentEvent, IntroducedDomain, Lending, LibrarySubscription, ListedPartner, LoanStatus, Member, NodePoint,
-    Obstacle, PartnershipRequest, Peer, Pool, Rating, Reachability, Receipt, ReplicaGpu, Reservation, Revision, Router,
-    RunningWorkload, Status, StoredWorkload, Subscription, Token, UsageSum, User, VirtualNode, Volume, Zone,
+    Intent, IntentEvent, IntroducedDomain, KeptFolder, Lending, LibrarySubscription, ListedPartner, LoanStatus, Member,
+    NodePoint, Obstacle, PartnershipRequest, Peer, Pool, Rating, Reachability, Receipt, ReplicaGpu, Reservation,
+    Revision, Router, RunningWorkload, Status, StoredWorkload, Subscription, Token, UsageSum, User, VirtualNode,
+    Volume, Zone,
 };
 
 /// A row of a list.
@@ -57,6 +58,8 @@ rows! {
         short: Some(row.seen.flavour.id.to_string());
     Contract, |row| "id" => ("{}", row.id), "state" => Some(row.state.name());
     Eviction, |row| "id" => ("{}", row.id), short: Some(row.name.clone());
+    KeptFolder, |row| "name/digest/borrower" => ("{}/{}/{}", row.name, row.digest, row.borrower.as_deref().unwrap_or_default()),
+        short: Some(row.name.clone());
     Federation, |row| "id" => ("{}", row.id), "state" => Some(row.state.name());
     Flavour, |row| "id" => ("{}", row.id);
     HostedVolume, |row| "allocation/workload/name" => ("{}/{}/{}", row.allocation, row.workload, row.name),

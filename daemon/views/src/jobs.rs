@@ -51,6 +51,7 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
         sources,
         imported: view.has_imported_image,
         has_local_folder: view.has_local_folder,
+        is_shell: view.is_shell,
         images: view.images.clone(),
         shares_logins: view.shares_logins,
         out: out.iter().map(ToString::to_string).collect(),

@@ -34,7 +34,8 @@ class Command:
         self.workflow = workflow
         self.bundle = bundle
         # The container's paths of the files that come from Snakemake's cache of sources.
-        self.sources = {name: self.add_source([Path(name)]) for name in steps.cached_sources(steps.members(step))}
+        owners = [owner for member in steps.members(step) for owner in (member, member.rule)]
+        self.sources = {name: self.add_source([Path(name)]) for name in steps.cached_sources(owners)}
 
     def text(self) -> str:
         return self.in_snakemake() if steps.needs_snakemake(self.step) else self.in_shell()

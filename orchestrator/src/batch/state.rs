@@ -429,6 +429,7 @@ impl Batch {
             sources: self.limits.worker.iter().flat_map(|worker| worker.sources.clone()).collect(),
             has_imported_image: set.intent().has_imported_image(),
             has_local_folder: set.intent().has_local_folder(),
+            is_shell: set.intent().is_shell(),
             images: workload.into_iter().flat_map(|workload| workload.image.references()).map(str::to_owned).collect(),
             shares_logins: workload.is_some_and(|workload| workload.image_needs.shares_logins),
             resets_folder: self.limits.worker.as_ref().is_some_and(|worker| !worker.shared_folder),

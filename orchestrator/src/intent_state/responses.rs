@@ -100,7 +100,10 @@ impl IntentState {
     pub(crate) fn noticed(&mut self, cx: &mut Context<'_>, index: usize, left: Span, cause: NoticeCause) {
         self.set[index].note_loan_price();
         match &mut self.batch {
-            Some(batch) if self.set[index].is_slot() => batch.slot_noticed(cx, &mut self.set, index),
+            Some(batch) if self.set[index].is_slot() => {
+                self.set[index].note_slot_notice(cause);
+                batch.slot_noticed(cx, &mut self.set, index);
+            }
             _ => self.placer.noticed(cx, &mut self.set, index, left, cause),
         }
     }

@@ -262,6 +262,8 @@ pub(crate) struct Course {
     pub(super) unreachable: Option<RequestId>,
     /// The request whose provider has given notice.
     pub(super) notice: Option<(RequestId, NoticeCause)>,
+    /// The same for a job's slot, which is closed instead of moved. This only serves to tell the user.
+    pub(super) slot_notice: Option<(RequestId, NoticeCause)>,
     /// Whether the provider has been told that the replica wouldn't use a notice to move.
     pub(super) cannot_move: bool,
     /// The request whose provider has evicted the replica, with the provider's explanation.

@@ -131,6 +131,7 @@ fn describe(word: &str) -> String {
         Some(Ability::Components) => "run WebAssembly",
         Some(Ability::Workers) => "run jobs with files or --each values",
         Some(Ability::TableWorkers) => "run jobs with --scatter, --stdin, --out-file or CSV columns",
+        Some(Ability::Shells) => "run shells",
         Some(Ability::Compose) => "run the services of compose files",
         Some(Ability::AllPorts) => "connect services to each other on all ports",
         Some(Ability::NoVolumes) => "keep persistent volumes",
@@ -174,6 +175,7 @@ fn remedy(word: &str, offer: &Flavour) -> &'static str {
                 | Ability::PackedFolders
                 | Ability::Workers
                 | Ability::TableWorkers
+                | Ability::Shells
                 | Ability::Compose,
             ),
             true,

@@ -4,7 +4,7 @@ use rear_proto::{
     folders, library,
     pod::COMPOSE,
     selector::{Field, Filter, WordTest},
-    tasks::{WORKERS, WORKERS_2},
+    tasks::{SHELLS, WORKERS, WORKERS_2},
     workload::CONTAINERS,
 };
 
@@ -29,6 +29,8 @@ pub enum Ability {
     Workers,
     /// Its workers also take standard input, tables of values and literal file names.
     TableWorkers,
+    /// Its workers can hold the terminal of `tombolo shell`.
+    Shells,
     /// It knows the parts of pods that compose files need.
     Compose,
     /// It is a cluster without storage for persistent volumes. This names a lack, because the offers of earlier versions have volumes
@@ -39,7 +41,7 @@ pub enum Ability {
 }
 
 impl Ability {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 14] = [
         Self::Containers,
         Self::Components,
         Self::LibraryImages,
@@ -50,13 +52,14 @@ impl Ability {
         Self::Udp,
         Self::Workers,
         Self::TableWorkers,
+        Self::Shells,
         Self::Compose,
         Self::NoVolumes,
         Self::NoRoot,
     ];
 
     /// What a machine with Docker or Podman can do besides running containers.
-    pub const OF_ENGINES: [Self; 8] = [
+    pub const OF_ENGINES: [Self; 9] = [
         Self::LibraryImages,
         Self::LibraryFiles,
         Self::PackedFolders,
@@ -64,6 +67,7 @@ impl Ability {
         Self::Udp,
         Self::Workers,
         Self::TableWorkers,
+        Self::Shells,
         Self::Compose,
     ];
 
@@ -79,6 +83,7 @@ impl Ability {
             Self::Udp => "udp",
             Self::Workers => WORKERS,
             Self::TableWorkers => WORKERS_2,
+            Self::Shells => SHELLS,
             Self::Compose => COMPOSE,
             Self::NoVolumes => "no-volumes",
             Self::NoRoot => "no-root",

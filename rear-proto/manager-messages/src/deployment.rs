@@ -132,9 +132,17 @@ impl Deployment {
             has_images.then_some(Ability::LibraryImages),
             has_files.then_some(Ability::LibraryFiles),
             self.has_worker().then_some(Ability::Workers),
+            self.is_shell().then_some(Ability::Shells),
             self.needs_compose().then_some(Ability::Compose),
         ];
         needs.into_iter().flatten().collect()
+    }
+
+    fn is_shell(&self) -> bool {
+        let mut containers = self.pod().into_iter().flat_map(|pod| &pod.containers);
+        containers.any(|container| {
+            container.command.first().is_some_and(|program| program == rear_proto::tasks::SHELL_PROGRAM)
+        })
     }
 
     /// Returns the name of the driver that runs it.

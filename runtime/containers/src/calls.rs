@@ -21,6 +21,7 @@ use bollard::models::ExecInspectResponse;
 use bollard::query_parameters::{AttachContainerOptionsBuilder, LogsOptionsBuilder, ResizeExecOptionsBuilder};
 use bytes::Bytes;
 use driver::logs::Clock;
+use driver::program::{ENTER_VARIABLE, entrance};
 use driver::{CallError, Stream, text_answer};
 use futures::{StreamExt as _, TryStreamExt as _};
 use http_body_util::{BodyExt as _, Full, Limited};
@@ -149,6 +150,7 @@ impl Engine {
         wanted: Streams,
         console: Console,
     ) -> Result<i64, String> {
+        let command = [self.entrance(name).await.unwrap_or_default(), command].concat();
         let options = CreateExecOptions {
             attach_stdin: Some(wanted.stdin),
             attach_stdout: Some(true),
@@ -188,6 +190,13 @@ impl Engine {
         };
         let code = exit_code(wanted.tty, inspect).await.map_err(refused)?;
         code.ok_or_else(|| "the container engine did not report the exit code of the command".to_owned())
+    }
+
+    /// Returns the words with which a command in a job's container enters the running task; `None` for other containers.
+    async fn entrance(&self, name: &str) -> Option<Vec<String>> {
+        let config = self.docker.inspect_container(name, None).await.ok()?.config?;
+        let can_enter = config.env?.iter().any(|entry| entry.starts_with(ENTER_VARIABLE));
+        can_enter.then(|| entrance(&config.entrypoint.unwrap_or_default())).flatten()
     }
 
     async fn start_command(&self, id: &str, has_terminal: bool) -> Result<AttachContainerResults, Error> {

@@ -17,6 +17,10 @@ pub const PROGRAM: &str = "program";
 pub const DELETED: &str = " (deleted)";
 /// The arguments with which this program is the worker of a job; the job's command follows.
 pub const WORKER_ARGS: [&str; 2] = ["run-tasks", "--"];
+/// The arguments with which it runs a further command as the worker runs a task.
+pub const ENTER_ARGS: [&str; 2] = ["enter-task", "--"];
+/// The variable of the containers whose program knows those arguments. One that has run since before an upgrade may not.
+pub const ENTER_VARIABLE: &str = "TOMBOLO_ENTERS_TASKS";
 
 /// Opens the files of this process, and returns them by the names that the dynamic loader asks for.
 ///
@@ -50,6 +54,12 @@ pub fn is_loader(name: &str) -> bool {
 pub fn command(loader: Option<&str>, args: &[String]) -> Vec<String> {
     let loader = loader.map(|name| [format!("{FOLDER}/{name}"), "--library-path".to_owned(), FOLDER.to_owned()]);
     loader.into_iter().flatten().chain([format!("{FOLDER}/{PROGRAM}")]).chain(args.iter().cloned()).collect()
+}
+
+/// Turns the command of a worker into the start of one that enters its task.
+pub fn entrance(worker: &[String]) -> Option<Vec<String>> {
+    let program = worker.strip_suffix(&WORKER_ARGS.map(str::to_owned))?;
+    Some([program, &ENTER_ARGS.map(str::to_owned)].concat())
 }
 
 /// Returns the file names and paths of the shared libraries in a process's list of mapped files.

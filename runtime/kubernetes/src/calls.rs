@@ -11,6 +11,7 @@ mod usage;
 
 use std::io;
 
+use driver::program::{ENTER_VARIABLE, entrance};
 use driver::{CallError, Stream};
 use futures::TryStreamExt as _;
 use http_body_util::BodyExt as _;
@@ -29,7 +30,7 @@ use crate::volumes::first_files::is_preparer;
 
 impl Workload {
     /// Carries out a call to its pod.
-    pub(super) async fn call(&self, call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
+    pub(super) async fn call(&self, mut call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
         if let PodAction::Read { container, path } = &call.action {
             return Ok(self.read_files(container, path).await);
         }
@@ -41,10 +42,21 @@ impl Workload {
         {
             return Err(CallError::Refused(StatusCode::BAD_REQUEST.as_u16()));
         }
+        if let PodAction::Exec { container, command, .. } = &mut call.action {
+            command.splice(..0, self.entrance(container).unwrap_or_default());
+        }
         match self.cluster.call(&self.key, call).await {
             Err(CallError::Refused(404)) if self.cluster.pods.find(&self.key).is_none() => Err(CallError::Unavailable),
             result => result,
         }
+    }
+
+    /// Returns the words with which a command in a job's container enters the running task; `None` for other containers.
+    fn entrance(&self, name: &str) -> Option<Vec<String>> {
+        let pod = self.cluster.pods.find(&self.key)?;
+        let container = pod.spec.as_ref()?.containers.iter().find(|container| container.name == name)?;
+        let can_enter = container.env.iter().flatten().any(|variable| variable.name == ENTER_VARIABLE);
+        entrance(container.command.as_ref().filter(|_| can_enter)?)
     }
 }
 

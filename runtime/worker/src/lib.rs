@@ -20,6 +20,8 @@
 //! | `memory_kills.rs` | whether a task or its machine has run out of memory |
 //! | `reaping.rs`, `kernel_files.rs` | waiting for child processes; reading `/proc` and `/sys` |
 //! | `sudo.rs` | cleaning up after a task that has acted as another user |
+//! | `entering.rs`, `session.rs` | commands that `exec` starts beside a task; the task of `tombolo shell` |
+//! | `refused_hosts.rs` | the internet hosts that a failed task couldn't look up |
 //! | `signals.rs` | how the provider ends a task |
 //! | `result.rs`, `parcel.rs` | what a result contains; how it is stored without copying its files |
 //! | `family.rs`, `diagnosis.rs` | the processes that a program has started; the reasons for its failure |
@@ -33,6 +35,7 @@ mod checkpoints;
 mod clock;
 pub mod command;
 mod diagnosis;
+mod entering;
 mod family;
 mod folder;
 mod ipc;
@@ -44,6 +47,7 @@ mod originals;
 mod parcel;
 mod pause;
 mod process;
+mod program;
 mod reaping;
 mod refused_hosts;
 mod result;
@@ -52,6 +56,7 @@ mod runner;
 mod salvage;
 mod scratch;
 mod server;
+pub mod session;
 mod shell;
 mod signals;
 mod snapshot;
@@ -78,8 +83,11 @@ use rear_proto::tasks::{
     INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, SALVAGE_VARIABLE, SHARED_FOLDER_VARIABLE, WORKER_PORT,
 };
 
-pub use self::folder::{is_cache, is_pattern};
 use self::state::Shared;
+pub use self::{
+    entering::enter,
+    folder::{is_cache, is_pattern},
+};
 
 /// The usual folders for temporary files.
 const TEMPORARY: [&str; 3] = ["/tmp", "/var/tmp", "/dev/shm"];

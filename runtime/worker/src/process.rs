@@ -20,7 +20,7 @@ use std::{
 
 use kernel::Span;
 use rear_proto::{
-    tasks::{KEY_VARIABLE, STOP_GRACE},
+    tasks::{KEY_VARIABLE, SHELL_PROGRAM, STOP_GRACE},
     workload::Cause,
 };
 use rustix::{
@@ -38,6 +38,7 @@ use crate::{
     family::{Family, KILL_TIMEOUT, Member, OpenFiles, Others, names},
     memory_kills::{Kill, KillWatch},
     pause::Pause,
+    program::own_command,
     reaping,
 };
 
@@ -56,8 +57,8 @@ const CHILDREN_GRACE: Duration = Duration::from_millis(500);
 /// The largest pipe that Linux allows by default, so that one read empties it.
 const MAX_PIPE: usize = 1 << 20;
 /// The exit codes of shells for a program that is missing, and for one that can't be started.
-const NOT_FOUND: i32 = 127;
-const NOT_EXECUTABLE: i32 = 126;
+pub(crate) const NOT_FOUND: i32 = 127;
+pub(crate) const NOT_EXECUTABLE: i32 = 126;
 /// Shells add this to the number of the signal that has ended a program.
 const SIGNALLED: i32 = 128;
 
@@ -165,7 +166,8 @@ impl Process<'_> {
             note(self.output, "the image has no command: add the command to run after `--`")?;
             return Ok(unstarted(NOT_FOUND));
         };
-        let mut command = Command::new(program);
+        let mut command =
+            if program == SHELL_PROGRAM { own_command(std::slice::from_ref(program))? } else { Command::new(program) };
         command.args(args).envs(self.invocation.variables.iter().cloned()).env_remove(KEY_VARIABLE);
         self.folder.map(|folder| command.current_dir(folder));
         reaping::reap_orphans();
@@ -189,6 +191,11 @@ impl Process<'_> {
         let family = Family { leader: pid, others };
         let ended = self.supervise(&family, pipes.map(|pipe| pipe.map(File::from)), kills)?;
         Ok(Ended { family: Some(family), ..ended })
+    }
+
+    /// Returns whether the program holds the user's terminal. She then sees it herself if one of her commands runs out of memory.
+    fn is_shell(&self) -> bool {
+        self.invocation.words.first().is_some_and(|program| program == SHELL_PROGRAM)
     }
 
     /// Waits for a started program.
@@ -236,7 +243,7 @@ impl Process<'_> {
         let fate = if has_survivors { "couldn't be killed" } else { "were killed" };
         let kill = watched.kills.check(clock::now(), watched.peak_memory);
         let is_shortage = kill == Some(Kill::Shortage);
-        let lacked_memory = kill == Some(Kill::OwnLimit);
+        let lacked_memory = kill == Some(Kill::OwnLimit) && !self.is_shell();
         if is_shortage {
             note(self.output, diagnosis::SHORTAGE)?;
         }
@@ -335,6 +342,7 @@ impl Process<'_> {
                 // The task can no longer succeed, and might wait for the killed process for ever.
                 if next_measurement > began && !watched.has_exited.load(Ordering::Relaxed) {
                     match watched.kills.check(clock::now(), watched.peak_memory) {
+                        Some(Kill::OwnLimit) if self.is_shell() => {}
                         Some(Kill::OwnLimit) => watched.stop(Cause::OutOfMemory, STOP_GRACE.to_std()),
                         // The machine needs the memory now, and a damaged task must not save a checkpoint.
                         Some(Kill::Shortage) => watched.stop(Cause::Lost, Duration::ZERO),

@@ -10,7 +10,7 @@ use std::{
 
 use kernel::Span;
 use rear_proto::{
-    tasks::{Brief, COUNT_VARIABLE, SKIPPED_ENTRYPOINT_VARIABLE, TASK_VARIABLE, TaskEnd},
+    tasks::{Attempt, Brief, COUNT_VARIABLE, SKIPPED_ENTRYPOINT_VARIABLE, TASK_VARIABLE, TaskEnd},
     workload::Cause,
 };
 
@@ -36,7 +36,7 @@ const ATTEMPT_VARIABLE: &str = "TOMBOLO_ATTEMPT";
 /// The variable with the values of a task.
 const VALUE_VARIABLE: &str = "TOMBOLO_VALUE";
 /// The variable with the folder for its checkpoint.
-const CHECKPOINT_VARIABLE: &str = "TOMBOLO_CHECKPOINT";
+pub(crate) const CHECKPOINT_VARIABLE: &str = "TOMBOLO_CHECKPOINT";
 /// Python holds back its output if that is no terminal, unless this variable is set.
 const UNBUFFERED_VARIABLE: &str = "PYTHONUNBUFFERED";
 /// The variables with the number of the task's CPUs. Without them, libraries start a thread for each CPU of the machine.
@@ -249,17 +249,15 @@ impl Runner<'_> {
     }
 
     fn run_task(&self, task: &Task<'_>, attempt: u32) -> io::Result<Ended> {
-        let checkpoint = self.shared.path("checkpoint");
         let resumed = resuming::restore(self.shared, task.number, self.folder.as_deref(), self.baseline.as_ref())?;
         let mut invocation = task.invocation(&self.shared.settings.command)?;
-        let variables = [
-            (TASK_VARIABLE, task.number.to_string()),
-            (COUNT_VARIABLE, self.brief.count.to_string()),
-            (ATTEMPT_VARIABLE, attempt.to_string()),
-            (VALUE_VARIABLE, task.value()),
-            (CHECKPOINT_VARIABLE, checkpoint.to_string_lossy().into_owned()),
-        ];
-        invocation.variables.extend(variables.map(|(name, value)| (name.to_owned(), value)));
+        let attempt = Attempt { task: task.number, number: attempt };
+        invocation.variables.extend(task_variables(
+            &self.shared.settings.folder,
+            attempt,
+            self.brief.count,
+            task.value(),
+        ));
         let mark = |is_saving| {
             let mut state = self.shared.state.lock();
             state.running.iter_mut().for_each(|running| running.is_saving = is_saving);
@@ -280,6 +278,8 @@ impl Runner<'_> {
             run,
             started: clock::time(),
             value: Task { number: attempt.task, values: self.values.of(attempt.task) }.value(),
+            count: self.brief.count,
+            has_folder: self.folder.is_some(),
             out: self.brief.out.clone(),
             storage: self.brief.storage,
             fingerprints: folder.map(|folder| folder.fingerprints(self.baseline.is_some())),
@@ -329,11 +329,24 @@ impl Runner<'_> {
     }
 }
 
+/// Returns the variables that describe a task. `job` is the worker's folder.
+pub(crate) fn task_variables(job: &Path, attempt: Attempt, count: u32, value: String) -> [(String, String); 5] {
+    let variables = [
+        (TASK_VARIABLE, attempt.task.to_string()),
+        (COUNT_VARIABLE, count.to_string()),
+        (ATTEMPT_VARIABLE, attempt.number.to_string()),
+        (VALUE_VARIABLE, value),
+        (CHECKPOINT_VARIABLE, job.join("checkpoint").to_string_lossy().into_owned()),
+    ];
+    variables.map(|(name, value)| (name.to_owned(), value))
+}
+
 fn failed(cause: Cause) -> Ended {
     Ended { failure: Some(cause), ..Ended::default() }
 }
 
-fn default_variables() -> Vec<(String, String)> {
+/// Returns the variables that neither the image nor the user has set.
+pub(crate) fn default_variables() -> Vec<(String, String)> {
     // This takes the container's limit into account.
     let cpus = std::thread::available_parallelism().map_or(1, usize::from);
     let all = CPU_VARIABLES.map(|name| (name, cpus)).into_iter().chain([(UNBUFFERED_VARIABLE, 1)]);

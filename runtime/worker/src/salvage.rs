@@ -3,7 +3,7 @@
 use std::{
     fs::{self, File},
     io::{self, Write as _},
-    path::PathBuf,
+    path::Path,
 };
 
 use kernel::Time;
@@ -22,6 +22,8 @@ use crate::{
     result,
 };
 
+const FILE: &str = "unfinished";
+
 /// The record of the running task, which is the first line of a file on the worker's volume.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Unfinished {
@@ -29,6 +31,12 @@ pub(crate) struct Unfinished {
     pub(crate) run: u64,
     pub(crate) started: Time,
     pub(crate) value: String,
+    /// The number of the job's tasks.
+    #[serde(default)]
+    pub(crate) count: u32,
+    /// Whether the job has a working folder, rather than running in the image's.
+    #[serde(default)]
+    pub(crate) has_folder: bool,
     pub(crate) out: Vec<String>,
     pub(crate) storage: u64,
     /// The [fingerprints](Folder::fingerprints) of its working folder; `None` without one, and during the setup.
@@ -36,6 +44,15 @@ pub(crate) struct Unfinished {
 }
 
 impl Unfinished {
+    /// Returns the record in a worker's folder; `None` between tasks.
+    pub(crate) fn read(folder: &Path) -> io::Result<Option<Self>> {
+        let text = fs::read(folder.join(FILE)).unwrap_or_default();
+        match text.split(|byte| *byte == b'\n').next() {
+            Some([]) | None => Ok(None),
+            Some(line) => Ok(serde_json::from_slice(line)?),
+        }
+    }
+
     pub(crate) fn save(&self, settings: &Settings) {
         write_first_line(settings, serde_json::to_vec(self).unwrap_or_default());
     }
@@ -48,18 +65,16 @@ impl Unfinished {
 /// Overwrites the start of the file. Creating or truncating it for each task would be much slower.
 fn write_first_line(settings: &Settings, mut line: Vec<u8>) {
     line.push(b'\n');
-    let file = File::options().write(true).create(true).truncate(false).open(path(settings));
+    let file = File::options().write(true).create(true).truncate(false).open(settings.folder.join(FILE));
     // The task can run without its record.
     let _ = file.and_then(|mut file| file.write_all(&line));
 }
 
 /// Adds the result of the unfinished task to the journal, for the next worker to hand over.
 pub(crate) fn run(settings: &Settings, memory_limit: Option<u64>) -> io::Result<()> {
-    let text = fs::read(path(settings)).unwrap_or_default();
-    let record = text.split(|byte| *byte == b'\n').next().filter(|line| !line.is_empty());
-    let record = record.ok_or_else(|| io::Error::other("no task was running"))?;
+    let record = Unfinished::read(&settings.folder)?.ok_or_else(|| io::Error::other("no task was running"))?;
     Unfinished::forget(settings);
-    let Unfinished { attempt, run, started, value, out, storage, fingerprints } = serde_json::from_slice(record)?;
+    let Unfinished { attempt, run, started, value, out, storage, fingerprints, .. } = record;
     let (mut journal, _) = Journal::open(settings.folder.join("results"))?;
     note(&settings.folder.join("output"), &diagnosis::out_of_memory(memory_limit))?;
     let folder = fingerprints.map(|fingerprints| Folder::reopen(settings.folder.join("work"), &out, fingerprints));
@@ -68,8 +83,4 @@ pub(crate) fn run(settings: &Settings, memory_limit: Option<u64>) -> io::Result<
     let details = Details { version: Some(VERSION), peak_memory: memory_limit, ..Details::default() };
     let outcome = Outcome { run, end, started, value, archive: None, details };
     journal.add(&result::pack(outcome, &written, &settings.folder, storage)?)
-}
-
-fn path(settings: &Settings) -> PathBuf {
-    settings.folder.join("unfinished")
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use daemon_http::{body::Json, problem::Problem};
 use daemon_library::{FolderContents, FolderView, Lodger, PublishedFile};
+use daemon_views::page::Page;
 use kernel::{DomainKey, IntentId};
 use rear_proto::library::ItemName;
 
@@ -23,13 +24,14 @@ pub(crate) async fn store(state: State, Json(body): Json<FolderBody>) -> Answer<
     Ok(axum::Json(StoredFolder { reference: reference.to_string() }))
 }
 
-pub(crate) async fn list(state: State) -> Answer<Vec<KeptFolder>> {
+pub(crate) async fn list(state: State) -> Result<Page<Vec<KeptFolder>>, Problem> {
     let partners = state.0.agent.read(daemon_views::providers::partner_names).await?;
     let mut rows = Vec::new();
     for folder in state.library()?.folders().await {
         rows.push(KeptFolder {
             borrower: borrower_of(&folder, &partners),
             name: folder.name,
+            digest: folder.manifest,
             bytes: folder.bytes,
             copies: folder.copies,
             used_at: folder.used,
@@ -37,7 +39,7 @@ pub(crate) async fn list(state: State) -> Answer<Vec<KeptFolder>> {
             deleted: folder.is_deleted,
         });
     }
-    Ok(axum::Json(rows))
+    Ok(Page::of(&rows))
 }
 
 pub(crate) async fn delete(state: State, Json(body): Json<DeleteFoldersBody>) -> Answer<FoldersDeleted> {

@@ -10,9 +10,9 @@ use clap::{Command, CommandFactory as _};
 use crate::cli::Cli;
 
 /// The commands that `tombolo --help` lists.
-const EVERYDAY: [&str; 18] = [
-    "demo", "init", "run", "lend", "join", "submit", "job", "ps", "intents", "logs", "exec", "volume", "stop", "start",
-    "delete", "status", "doctor", "ui",
+const EVERYDAY: [&str; 19] = [
+    "demo", "init", "run", "lend", "join", "submit", "job", "shell", "ps", "intents", "logs", "exec", "volume", "stop",
+    "start", "delete", "status", "doctor", "ui",
 ];
 
 /// The heading of each group, and its commands in the order in which people need them.
@@ -21,8 +21,26 @@ const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Run workloads",
         &[
-            "submit", "job", "ps", "intents", "logs", "explain", "exec", "cp", "port", "volume", "scale", "restart",
-            "stop", "start", "move", "wait", "delete", "intent",
+            "submit",
+            "job",
+            "shell",
+            "ssh-config",
+            "ps",
+            "intents",
+            "logs",
+            "explain",
+            "exec",
+            "cp",
+            "port",
+            "volume",
+            "scale",
+            "restart",
+            "stop",
+            "start",
+            "move",
+            "wait",
+            "delete",
+            "intent",
         ],
     ),
     (

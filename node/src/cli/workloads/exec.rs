@@ -25,9 +25,9 @@ use crate::cli::{
 /// Bytes of the input that are sent at once.
 const PIECE: usize = 32 << 10;
 /// Pieces of the input that wait for the connection; the reader then waits, too.
-const QUEUE: usize = 4;
+pub(super) const QUEUE: usize = 4;
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct ExecArgs {
     /// The workload's name, id, or a prefix of its id. For a job, use NAME/17 to select the replica that runs task 17
     #[arg(add = complete::intents())]
@@ -66,6 +66,11 @@ pub(crate) struct ExecArgs {
 }
 
 impl ExecArgs {
+    /// Returns the arguments for a command that gets this program's streams, without a terminal.
+    pub(super) fn piped(id: String, command: Vec<String>) -> Self {
+        Self { id, command, stdin: true, no_tty: true, ..Self::default() }
+    }
+
     /// Returns whether the command gets input, and whether it gets a terminal.
     const fn streams(&self, is_typed: bool, is_shown: bool) -> (bool, bool) {
         // In `tombolo exec … | less`, the keys belong to the other program.
@@ -125,7 +130,7 @@ async fn run(global: &Global, mut args: ExecArgs) -> anyhow::Result<()> {
     }
 }
 
-fn read_input(to: &mpsc::Sender<Vec<u8>>) {
+pub(super) fn read_input(to: &mpsc::Sender<Vec<u8>>) {
     let mut piece = vec![0; PIECE];
     while let Ok(count @ 1..) = io::stdin().read(&mut piece) {
         if to.blocking_send(piece[..count].to_vec()).is_err() {
@@ -141,7 +146,7 @@ fn print(printed: Printed<'_>) -> io::Result<()> {
     }
 }
 
-async fn follow_size(to: watch::Sender<Option<Size>>) -> io::Result<()> {
+pub(super) async fn follow_size(to: watch::Sender<Option<Size>>) -> io::Result<()> {
     let mut changes = signal(SignalKind::window_change())?;
     loop {
         let size = tcgetwinsize(io::stdout()).or_else(|_| tcgetwinsize(io::stdin()))?;
@@ -151,16 +156,16 @@ async fn follow_size(to: watch::Sender<Option<Size>>) -> io::Result<()> {
 }
 
 /// Waits for a signal that ends programs, and returns the exit code that shells show for it.
-async fn termination() -> anyhow::Result<i64> {
+pub(super) async fn termination() -> anyhow::Result<i64> {
     Ok(128 + i64::from(crate::signals::termination()?.await.as_raw_value()))
 }
 
 /// While it exists, the terminal passes on each key, also Ctrl-C. It holds the former mode.
-struct RawMode(Termios);
+pub(super) struct RawMode(Termios);
 
 impl RawMode {
     /// Returns `None` if standard input is no terminal.
-    fn enter() -> Option<Self> {
+    pub(super) fn enter() -> Option<Self> {
         let former = tcgetattr(io::stdin()).ok()?;
         let mut raw = former.clone();
         raw.make_raw();

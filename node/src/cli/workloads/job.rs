@@ -8,7 +8,8 @@
 //! | `retry.rs`, `preview.rs` | runs tasks again; shows what a job would run |
 //! | `amounts.rs`, `columns.rs`, `stdin.rs` | reads sizes and durations; tables of values; standard input |
 //! | `follow.rs`, `progress.rs`, `interrupts.rs` | follows a job to its end; tells the user about it; Ctrl-C |
-//! | `mounts.rs` | the option `--mount` |
+//! | `mounts.rs`, `packages.rs` | the options `--mount` and `--packages` |
+//! | `shell.rs`, `ssh.rs` | a job that is a terminal; reaches it with OpenSSH |
 //! | `unpacking.rs`, `output.rs`, `results.rs`, `destinations.rs` | reads results; prints their output; writes their files; decides where these go |
 //! | `staging.rs`, `attributes.rs`, `claim.rs` | temporary files; permissions and times; keeps the results of different jobs apart |
 //! | `remarks.rs`, `table.rs`, `screen.rs` | notes on the written files; `tasks.tsv`; filters output for terminals |
@@ -37,6 +38,8 @@ mod retry;
 mod run;
 mod scattering;
 mod screen;
+mod shell;
+pub(crate) mod ssh;
 mod staging;
 mod stdin;
 mod stop;
@@ -52,6 +55,7 @@ use clap::Subcommand;
 use daemon::api::schema::{Intent, Phase};
 
 pub(super) use self::packing::upload_for_document;
+pub(crate) use self::shell::{ShellArgs, shell};
 use self::{follow::Follow, interrupts::Interrupt};
 use super::intents;
 use crate::cli::{

@@ -1,16 +1,17 @@
 //! Options that describe a workload without a file, for `submit --image` and `job run`.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{collections::BTreeMap, path::PathBuf, str::FromStr};
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
 use compose::env_file::{self, Dialect, Written};
 use daemon::text;
-use orchestrator::intent::Constraints;
+use orchestrator::intent::{Constraints, Port, Protocol};
 use rear_proto::{
     Selector,
     selector::{Bounds, Field, Filter, WordTest},
 };
+use serde::Serialize;
 
 use crate::cli::paths;
 
@@ -50,6 +51,49 @@ impl Variables {
             )),
         };
         entries.iter().chain(&self.env).map(variable).collect()
+    }
+}
+
+/// One `--port`.
+#[derive(Debug, Clone, Copy, Serialize)]
+pub(super) struct PortOption {
+    pub(super) port: u16,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) local: Option<u16>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) protocol: Option<&'static str>,
+}
+
+impl FromStr for PortOption {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (text, protocol) = match text.strip_suffix("/udp") {
+            Some(text) => (text, Some("udp")),
+            None => (text.strip_suffix("/tcp").unwrap_or(text), None),
+        };
+        let number = |text: &str| {
+            text.parse().ok().filter(|port| *port > 0).ok_or("use PORT or LOCAL:PORT with numbers from 1 to 65535")
+        };
+        let ports = text.strip_prefix("127.0.0.1:").unwrap_or(text);
+        if ports.matches(':').count() > 1 {
+            return Err("leave out the address; to let other machines connect, run `tombolo port open` afterwards");
+        }
+        if ports.contains('-') {
+            return Err("ranges aren't supported: give each port its own -p");
+        }
+        match ports.split_once(':') {
+            Some((local, port)) => Ok(Self { port: number(port)?, local: Some(number(local)?), protocol }),
+            None => Ok(Self { port: number(text)?, local: None, protocol }),
+        }
+    }
+}
+
+impl PortOption {
+    /// Returns the port of a workload, named after its number.
+    pub(super) fn to_port(self) -> Port {
+        let protocol = if self.protocol.is_some() { Protocol::Udp } else { Protocol::Tcp };
+        Port { protocol, ..Port::tcp(format!("{}-{}", self.protocol.unwrap_or("port"), self.port), self.port) }
     }
 }
 

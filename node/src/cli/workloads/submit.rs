@@ -187,11 +187,6 @@ type Components = BTreeMap<Digest, Vec<u8>>;
 pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result<()> {
     // Read all files before sending anything: a mistake in the last file must not leave the others submitted.
     let files = files(&args.paths())?;
-    let packages = args.image.packages()?;
-    if let Some(packages) = packages.as_ref().filter(|_| args.dry_run) {
-        let file = packages.source.shown.cell();
-        terminal::eprint_line(&format!("note: would also install and send the packages of {file}"));
-    }
     let (mut intents, components) = match args.container()? {
         Some(container) if args.dry_run && global.json() => return container.print(),
         Some(container) => (vec![container.described], Components::new()),
@@ -207,7 +202,14 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     for Described { sent, .. } in &mut intents {
         mounts.push(compose::list_large_mounts(sent)?);
     }
+    let mut packages = Vec::new();
+    for Described { intent, .. } in &intents {
+        packages.push(args.image.packages(intent)?);
+    }
     if args.dry_run {
+        for file in packages.iter().flatten().map(|packages| packages.source.shown.cell()) {
+            terminal::eprint_line(&format!("note: would also install and send the packages of {file}"));
+        }
         return intents.iter().zip(&images).try_for_each(|(described, images)| plan::show(global, described, images));
     }
     crate::cli::process::background::start_for_person(global).await?;
@@ -225,10 +227,13 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
             confirm_empty_start(&client, &intent.name).await?;
         }
     }
-    if let (Some(packages), [Described { intent, .. }]) = (packages, &mut *intents)
-        && let Some(environment) = packages.prepare(&client, intent, |text| terminal::eprint_line(&text.cell())).await?
-    {
-        environment.add_to(intent)?;
+    for (Described { intent, .. }, packages) in intents.iter_mut().zip(packages) {
+        if let Some(packages) = packages
+            && let Some(environment) =
+                packages.prepare(&client, intent, |text| terminal::eprint_line(&text.cell())).await?
+        {
+            environment.add_to(intent)?;
+        }
     }
     for (Described { intent, origin, .. }, images) in intents.iter_mut().zip(images) {
         images.apply(global, &client, intent, args.replaces(origin)).await?;

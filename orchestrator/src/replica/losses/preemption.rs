@@ -33,6 +33,10 @@ impl Replica {
         if self.request() == Some(request) { Some(cause) } else { None }
     }
 
+    pub(crate) fn note_slot_notice(&mut self, cause: NoticeCause) {
+        self.course.slot_notice = self.request().map(|request| (request, cause));
+    }
+
     /// Remembers the price of the place that the replica is losing, if that place is a free loan.
     pub(crate) fn note_loan_price(&mut self) {
         self.course.loan_price = self.loan_price();
@@ -174,6 +178,13 @@ impl ReplicaSet {
 
     /// Returns a warning for a replica that has received notice, or that a notice would harm.
     pub(in crate::replica) fn preemption_note(&self, replica: &Replica) -> Option<String> {
+        // Other jobs go on elsewhere by themselves.
+        if let Some((request, cause)) = replica.course.slot_notice
+            && replica.request() == Some(request)
+            && self.intent.is_shell()
+        {
+            return Some(format!("{}, so this shell will end soon: save your work now", cause.sentence()));
+        }
         if let Some(cause) = replica.notice_cause() {
             return Some(format!(
                 "its provider is taking the machine back, so the workload will stop soon: {}",

@@ -174,6 +174,7 @@ impl Engine {
             if !command.is_empty() && !command.starts_with(&image.entry_point) {
                 variables.push(format!("{SKIPPED_ENTRYPOINT_VARIABLE}={}", image.entry_point.join(" ")));
             }
+            variables.push(format!("{}=1", driver::program::ENTER_VARIABLE));
             match program.copies() {
                 Some(folder) => files.push((folder.to_owned(), program::FOLDER.to_owned())),
                 // The originals must keep their SELinux labels.

@@ -1,7 +1,7 @@
 //! The container of a job's worker.
 
 use driver::image::ImageConfig;
-use driver::program::WORKER_ARGS;
+use driver::program::{ENTER_VARIABLE, WORKER_ARGS};
 use k8s_openapi::api::core::v1::{Container as ContainerObject, EnvVar};
 use rear_proto::pod::Container;
 use rear_proto::tasks::SKIPPED_ENTRYPOINT_VARIABLE;
@@ -40,6 +40,8 @@ pub(super) fn start(
         let value = Some(literal(&image.entry_point.join(" ")));
         made.env.get_or_insert_default().push(EnvVar { name, value, value_from: None });
     }
+    let enters = EnvVar { name: ENTER_VARIABLE.to_owned(), value: Some("1".to_owned()), value_from: None };
+    made.env.get_or_insert_default().push(enters);
     (made.command, made.args) = (Some(program::command(&WORKER_ARGS)), Some(line.concat()));
     program::mount(made);
     Ok(())

@@ -91,6 +91,13 @@ const EXAMPLES: &[(&str, &[Example])] = &[
         ],
     ),
     (
+        "shell",
+        &[
+            ("Work in your folder on a machine with a GPU", "shell --name dev --gpu 1 --in ."),
+            ("Attach to that shell again", "shell --name dev"),
+        ],
+    ),
+    (
         "exec",
         &[("Open a shell", "exec shop -- sh"), ("Run a command in one service", "exec shop db -- psql -U postgres")],
     ),

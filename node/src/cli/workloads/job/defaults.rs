@@ -47,6 +47,11 @@ pub(super) fn python_script(command: &[String]) -> Option<&Path> {
     words(command).find(|word| is_script(word)).filter(|script| script.extension().is_some_and(|ending| ending == "py"))
 }
 
+/// Returns whether a program waits for a terminal's input if it has no arguments.
+pub(super) fn is_interactive(program: &str) -> bool {
+    matches!(program.rsplit('/').next(), Some("sh" | "bash" | "zsh" | "fish" | "python" | "python3" | "ipython" | "R"))
+}
+
 /// Returns the tool of a command such as `uv run train.py`.
 pub(super) fn environment_runner(command: &[String]) -> Option<&str> {
     let mut words = words(command).filter_map(Path::to_str);

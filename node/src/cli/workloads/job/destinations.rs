@@ -80,6 +80,8 @@ pub(super) struct Destinations {
     has_many: bool,
     /// The folder that all paths start from; empty for the current one.
     pub(super) base: PathBuf,
+    /// Whether the job is a shell, whose `.:DIR` is the folder that was sent. The user has edited those files on purpose.
+    pub(super) is_shell: bool,
 }
 
 fn is_pattern(out: &Out) -> bool {
@@ -135,7 +137,8 @@ impl Destinations {
             outs.push(Out { path: ".".to_owned(), shared: None, kind: OutKind::Any });
         }
         let glob = |out: &Out| Glob::new(&out.path).ok().filter(|_| is_pattern(out)).map(|glob| glob.compile_matcher());
-        Self { outs: outs.into_iter().map(|out| (out.clone(), glob(&out))).collect(), has_many, base: PathBuf::new() }
+        let outs = outs.into_iter().map(|out| (out.clone(), glob(&out))).collect();
+        Self { outs, has_many, base: PathBuf::new(), is_shell: false }
     }
 
     fn folder_of(&self, out: &Out) -> PathBuf {
@@ -239,7 +242,7 @@ impl Destinations {
             folder,
             is_own,
             name: name.components().collect(),
-            replaces: is_own || out.path != ".",
+            replaces: is_own || out.path != "." || self.is_shell && out.shared.is_some(),
             scope,
         })
     }

@@ -45,7 +45,7 @@ const REFRESH: Duration = Duration::from_millis(250);
 /// The longest wait for a result.
 const LONG_POLL: Duration = Duration::from_secs(1);
 /// The exit code after Ctrl-C, as in shells.
-const INTERRUPTED: u8 = 130;
+pub(super) const INTERRUPTED: u8 = 130;
 /// The most failed attempts that get a line each, and the most notes of tasks.
 const MAX_NOTES: usize = 20;
 
@@ -197,7 +197,8 @@ impl<'a> Follower<'a> {
         let outs: Vec<_> = tasks.out.iter().map(|out| out.parse()).chain(files).flatten().collect();
         // Without `out`, only `fetch` writes files.
         let writes = plan.writes && (!outs.is_empty() || !plan.waits);
-        let destinations = Destinations::new(outs, tasks.count > 1);
+        let mut destinations = Destinations::new(outs, tasks.count > 1);
+        destinations.is_shell = tasks.is_shell;
         let single = plan.selection.single().or((tasks.count == 1).then_some(1)).filter(|_| plan.prints && !is_json);
         Ok(Self {
             single,

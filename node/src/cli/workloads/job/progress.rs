@@ -141,7 +141,7 @@ impl Printed {
 }
 
 /// Returns the notes of all slots, each once.
-fn notes(job: &Intent) -> BTreeSet<String> {
+pub(super) fn notes(job: &Intent) -> BTreeSet<String> {
     job.workloads.iter().flat_map(|workload| &workload.notes).map(Cell::cell).collect()
 }
 

@@ -117,7 +117,9 @@ impl Writer {
 
     /// Moves the staged files to their destinations, and removes the folders of the task's earlier attempts.
     pub(super) fn finish(&mut self, result: &TaskResult) -> anyhow::Result<()> {
-        if self.count == 1 && (result.attempt > 1 || self.table.was_repeated(result)) {
+        // A shell that has moved still has the files from its first start.
+        let is_repeated = result.attempt > 1 || self.table.was_repeated(result);
+        if self.count == 1 && is_repeated && !self.destinations.is_shell {
             // Like a local run, it replaces the files from before its own start.
             self.began = self.began.max(result.started_at);
         }
@@ -250,7 +252,7 @@ impl Writer {
     /// Returns sentences on how the user's folders differ from the results. Some only apply if it has written `all` results.
     pub(super) fn notes(&self, all: bool) -> Vec<String> {
         let mut notes = self.remarks.on_files();
-        if all {
+        if all && !self.destinations.is_shell {
             notes.extend(self.remarks.on_outputs(&self.destinations, self.began));
         }
         notes

@@ -1,13 +1,17 @@
 //! `tombolo job run`: makes an intent of the arguments, and submits it.
 
-use std::{collections::BTreeMap, path::Path};
+use std::{
+    collections::BTreeMap,
+    io::{self, IsTerminal as _},
+    path::Path,
+};
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use daemon::api::schema::{self, Created, SubmitBody};
-use kernel::{Digest, Quantity, Resources, Span};
+use kernel::{Digest, IntentId, Quantity, Resources, Span};
 use orchestrator::intent::{
-    Component, DEFAULT_SLOTS, Image, Intent, MAX_SLOTS, Out, Port, Priority, TASK_CPU, TASK_MEMORY, Tasks,
+    Component, DEFAULT_SLOTS, Image, Intent, MAX_SLOTS, Out, OutKind, Priority, TASK_CPU, TASK_MEMORY, Tasks,
     WORKER_STORAGE, Worker, Workload,
 };
 use rear_proto::{Rate, Selector, tasks::MAX_TASKS};
@@ -32,7 +36,7 @@ use crate::cli::{
     },
     process::background,
     terminal,
-    workloads::options::{Variables, constraints, option_of},
+    workloads::options::{PortOption, Variables, constraints, option_of},
 };
 
 #[derive(Debug, Args)]
@@ -132,14 +136,14 @@ pub(crate) struct RunArgs {
     /// package indexes and model hubs [default: none on a borrowed machine, and those in `runtime.own-reach` on your own]
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     reach: Vec<String>,
-    /// A container port to make reachable on this machine
-    #[arg(long, value_name = "NUMBER")]
-    port: Vec<u16>,
+    /// A container port to make reachable on this machine, such as 8888 or 9000:8888
+    #[arg(short, long, value_name = "[LOCAL:]PORT")]
+    port: Vec<PortOption>,
     #[command(flatten)]
     variables: Variables,
     /// The name of the job [default: the name of the script or program, followed by a number]
     #[arg(long)]
-    name: Option<String>,
+    pub(super) name: Option<String>,
     /// Print the output in the order of the tasks
     #[arg(short, long)]
     keep_order: bool,
@@ -157,9 +161,29 @@ pub(crate) struct RunArgs {
     /// {NAME} is replaced by the value from the list or column called NAME, and {#} by the task's number
     #[arg(trailing_var_arg = true, required_unless_present = "image")]
     command: Vec<String>,
+    /// For a shell: how long it may be idle.
+    #[arg(skip)]
+    idle: Option<Span>,
 }
 
 pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
+    let follow = Follow {
+        prints: true,
+        writes: true,
+        waits: true,
+        removes: args.rm,
+        keep_order: args.keep_order,
+        interrupt: Interrupt::Stops,
+        ..Follow::of(Selection::all(String::new()))
+    };
+    match submit(global, args).await? {
+        Some(id) => Follow { selection: Selection::all(id.to_string()), ..follow }.run(global).await,
+        None => Ok(()),
+    }
+}
+
+/// Submits a job. Returns `None` if there is nothing to follow, after a dry run or with `--detach`.
+pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Option<IntentId>> {
     ensure!(
         !args.stdin || !args.each.iter().any(|source| matches!(&**source, "-" | "/dev/stdin")),
         "--stdin and --each cannot both read standard input: put the values into a file"
@@ -171,9 +195,9 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
     let name = match (args.name.clone(), &client) {
         (Some(name), _) => name,
         (None, Some(client)) => {
-            defaults::name(&args.command, &client.read::<Vec<schema::Intent>>("/v1/intents").await?)
+            defaults::name(&args.name_source(), &client.read::<Vec<schema::Intent>>("/v1/intents").await?)
         }
-        (None, None) => defaults::name(&args.command, &[]),
+        (None, None) => defaults::name(&args.name_source(), &[]),
     };
     let (mut workload, component) = args.workload(&name)?;
     let mounts = Mounts::list(&args.mount, args.sources.follow_links)?;
@@ -202,7 +226,7 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
         }
         input.notes.extend(mounts.summary("would mount"));
         input.notes.extend(images.preview());
-        return preview::show(global, &intent, &input.values, &input.summary("would send"));
+        return preview::show(global, &intent, &input.values, &input.summary("would send")).map(|()| None);
     };
     let image = packages::bring(&client, packages, &args.command, &mut intent).await?;
     if is_image_default {
@@ -223,12 +247,10 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
     let name = given.unwrap_or(name);
     notes.iter().for_each(|note| preview::note(&name, note));
     if args.detach {
-        return Ok(terminal::print_line(&if global.json() { response.to_string() } else { name })?);
+        terminal::print_line(&if global.json() { response.to_string() } else { name })?;
+        return Ok(None);
     }
-    let keep_order = args.keep_order;
-    let interrupt = Interrupt::Stops;
-    let all = Follow::of(Selection::all(id.to_string()));
-    Follow { prints: true, writes: true, waits: true, removes: args.rm, keep_order, interrupt, ..all }.run(global).await
+    Ok(Some(id))
 }
 
 fn note_image(job: &str, image: &str) {
@@ -236,10 +258,46 @@ fn note_image(job: &str, image: &str) {
 }
 
 impl RunArgs {
+    /// Turns the job into a terminal with the command, or else with the image's shell.
+    pub(super) fn into_shell(mut self, idle: Span, tools: Option<MountArg>) -> anyhow::Result<Self> {
+        ensure!(
+            self.each.is_empty() && self.tasks.is_none() && !self.stdin && !self.use_entrypoint && self.retries == 0,
+            "a shell is a single task: for --each, --tasks, --stdin, --retries and --use-entrypoint, use `tombolo job run`"
+        );
+        // The files go back to where they came from, wherever the user attaches.
+        let mut shared = None;
+        if !self.sources.paths.is_empty() {
+            let sent = self.sources.folders()?.into_iter().find(|folder| folder.name.as_os_str().is_empty());
+            let home = sent.map_or_else(std::env::current_dir, |folder| Ok(folder.root))?;
+            shared = Some(home.to_str().context("the folder's path is not valid UTF-8: rename it")?.to_owned());
+        }
+        self.out.push(Out { path: ".".to_owned(), shared, kind: OutKind::Any });
+        self.mount.extend(tools);
+        self.idle = Some(idle);
+        Ok(self)
+    }
+
+    pub(super) const fn stays_attached(&self) -> bool {
+        !self.detach && !self.dry_run
+    }
+
+    /// Returns the words after which the job is named.
+    fn name_source(&self) -> Vec<String> {
+        if self.idle.is_some() { vec!["shell".to_owned()] } else { self.command.clone() }
+    }
+
     /// Returns notes on what a local run would have, but the job lacks.
     fn unsent(&self, is_container: bool) -> Vec<String> {
         let mut notes = Vec::new();
-        if !self.stdin && stdin::may_have_data(std::io::stdin()) {
+        if let [program] = &*self.command
+            && defaults::is_interactive(program)
+            && self.idle.is_none()
+            && !self.stdin
+            && io::stdin().is_terminal()
+        {
+            notes.push(format!("a job has no terminal, so {program} will end at once: use `tombolo shell` instead"));
+        }
+        if !self.stdin && self.idle.is_none() && stdin::may_have_data(io::stdin()) {
             let remedy = if is_container { "; pass --stdin to send it" } else { "" };
             notes.push(format!("standard input is ignored{remedy}"));
         }
@@ -262,7 +320,7 @@ impl RunArgs {
             ..Resources::default()
         };
         let with = |image, env| Workload {
-            ports: self.port.iter().map(|port| Port::tcp(format!("port-{port}"), *port)).collect(),
+            ports: self.port.iter().map(|option| option.to_port()).collect(),
             env,
             wall: self.time,
             reach: with_package_hosts(&self.reach),
@@ -283,7 +341,10 @@ impl RunArgs {
         let mut workload = with(Image::Oci(orchestrator::local_images::escaped(image)), env);
         let is_script = matches!(&*self.command, [only] if only.contains(char::is_whitespace));
         let shell = ["sh", "-c"].into_iter().filter(|_| is_script).map(str::to_owned);
-        let command: Vec<_> = shell.chain(self.command.iter().map(literal)).collect();
+        let mut command: Vec<_> = shell.chain(self.command.iter().map(literal)).collect();
+        if let Some(idle) = self.idle {
+            command = worker::session::serve_command(idle, &command);
+        }
         for container in workload.make_pod().into_iter().flat_map(|pod| &mut pod.containers) {
             let words = if self.use_entrypoint { &mut container.args } else { &mut container.command };
             words.clone_from(&command);
@@ -315,13 +376,14 @@ impl RunArgs {
         } else {
             self.at_once
         };
+        let local = self.port.iter().filter_map(|option| Some((option.to_port().name, option.local?))).collect();
         Ok(Intent {
             place: self.place.clone().map(constraints).transpose()?.unwrap_or_default(),
             ceiling: self.max_price,
             wait: self.wait,
             priority: self.priority,
             away: self.away,
-            ..Intent::new(name, vec![Component { tasks: Some(tasks), ..Component::new(workload, slots) }])
+            ..Intent::new(name, vec![Component { tasks: Some(tasks), local, ..Component::new(workload, slots) }])
         })
     }
 }

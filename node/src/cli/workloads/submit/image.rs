@@ -2,14 +2,14 @@
 
 mod service;
 
-use std::{collections::BTreeMap, path::PathBuf, str::FromStr};
+use std::{collections::BTreeMap, path::PathBuf};
 
 use anyhow::anyhow;
 use clap::Args;
 use daemon::documents::{Described, Origin};
 use kernel::Quantity;
 use orchestrator::{
-    intent::{Constraints, DataRules, IMAGE_CPU, IMAGE_MEMORY, MAX_REPLICAS, PACKAGES_FOLDER, PERMITTED_HOSTS},
+    intent::{Constraints, DataRules, IMAGE_CPU, IMAGE_MEMORY, Intent, MAX_REPLICAS, PACKAGES_FOLDER, PERMITTED_HOSTS},
     local_images::{Source, escaped},
     parse,
 };
@@ -23,7 +23,7 @@ use crate::{
         arguments::{amounts, hosts::with_package_hosts},
         packages::Packages,
         paths,
-        workloads::options::{Variables, constraints, option_of},
+        workloads::options::{PortOption, Variables, constraints, option_of},
     },
     terminal,
 };
@@ -33,15 +33,15 @@ const WEB_PORTS: [u16; 6] = [80, 3000, 5000, 8000, 8080, 8888];
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Without a file")]
-#[group(multiple = true, requires = "image", args = ["port", "cpu", "memory", "disk", "volume_size", "ephemeral", "gpu", "replicas", "max_price", "reach", "env", "env_file", "packages", "detach"])]
+#[group(multiple = true, requires = "image", args = ["port", "cpu", "memory", "disk", "volume_size", "ephemeral", "gpu", "replicas", "max_price", "reach", "env", "env_file", "detach"])]
 pub(super) struct ImageArgs {
     /// Run this container image (from a registry, built on this machine, or a `docker save` file), and wait until it
     /// runs; any remaining arguments are passed to its program
     #[arg(long)]
     pub(super) image: Option<String>,
-    /// Install the packages of this file on this machine, and send them with the container: requirements.txt,
+    /// Install the packages of this file on this machine, and send them to every container: requirements.txt,
     /// pyproject.toml, uv.lock, a script with inline metadata, environment.yml or pixi.lock
-    #[arg(long, value_name = "FILE", value_parser = paths())]
+    #[arg(long, value_name = "FILE", value_parser = paths(), help_heading = None::<&str>)]
     packages: Option<PathBuf>,
     /// A container port to make reachable on this machine, such as 80, 8080:80 or 53/udp
     #[arg(short, long, alias = "publish", value_name = "[LOCAL:]PORT")]
@@ -159,45 +159,11 @@ struct Port {
     option: PortOption,
 }
 
-#[derive(Debug, Clone, Copy, Serialize)]
-struct PortOption {
-    port: u16,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    local: Option<u16>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    protocol: Option<&'static str>,
-}
-
 #[derive(Debug, Serialize)]
 struct Price {
     max: Money,
     currency: Currency,
     period: &'static str,
-}
-
-impl FromStr for PortOption {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (text, protocol) = match text.strip_suffix("/udp") {
-            Some(text) => (text, Some("udp")),
-            None => (text.strip_suffix("/tcp").unwrap_or(text), None),
-        };
-        let number = |text: &str| {
-            text.parse().ok().filter(|port| *port > 0).ok_or("use PORT or LOCAL:PORT with numbers from 1 to 65535")
-        };
-        let ports = text.strip_prefix("127.0.0.1:").unwrap_or(text);
-        if ports.matches(':').count() > 1 {
-            return Err("leave out the address; to let other machines connect, run `tombolo port open` afterwards");
-        }
-        if ports.contains('-') {
-            return Err("ranges aren't supported: give each port its own -p");
-        }
-        match ports.split_once(':') {
-            Some((local, port)) => Ok(Self { port: number(port)?, local: Some(number(local)?), protocol }),
-            None => Ok(Self { port: number(text)?, local: None, protocol }),
-        }
-    }
 }
 
 impl ImageArgs {
@@ -249,9 +215,11 @@ impl ImageArgs {
         Ok(Some(Document { api_version: "tombolo/v1", kind: "Intent", metadata: Metadata { name }, spec }))
     }
 
-    pub(super) fn packages(&self) -> anyhow::Result<Option<Packages>> {
+    /// Returns the packages for an intent. Its first image decides the version of Python.
+    pub(super) fn packages(&self, intent: &Intent) -> anyhow::Result<Option<Packages>> {
         let Some(file) = &self.packages else { return Ok(None) };
-        Packages::named(file, PACKAGES_FOLDER, self.image.as_deref(), Vec::new()).map(Some)
+        let image = intent.workloads.iter().flat_map(|component| component.workload.image.references()).next();
+        Packages::named(file, PACKAGES_FOLDER, image, Vec::new()).map(Some)
     }
 
     /// Applies `--where` to the placement conditions of a file.

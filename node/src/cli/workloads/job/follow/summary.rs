@@ -24,6 +24,10 @@ impl Follower<'_> {
         }
         let tasks = self.tasks();
         let is_removed = self.plan.removes && self.remove().await?;
+        if is_removed && tasks.is_shell && tasks.stopped {
+            self.progress.note(&self.job, "stopped; its changed files have come back");
+            return Ok(());
+        }
         // A single program speaks for itself.
         let has_exited = tasks.count == 1
             && (tasks.succeeded == 1 || tasks.failures.iter().any(|failure| failure.failure.exit_code.is_some()));
@@ -84,15 +88,18 @@ impl Follower<'_> {
         let tasks = self.tasks();
         let name = full_name(&self.job);
         let stored = stored::parse(self.client.get(stored::path(&self.job.id.to_string(), None)?).await)?;
-        let reason = if tasks.succeeded + tasks.failed < tasks.count {
+        // Nobody resumes a shell whose files have been written.
+        let reason = if tasks.succeeded + tasks.failed < tasks.count && !tasks.is_shell {
             "it has unfinished tasks"
         } else if self.unpacker.unfetched.0 > 0 {
             "its files haven't been fetched"
-        } else if self.unpacker.writer.as_ref().is_some_and(|writer| !writer.remarks.left_out.is_empty()) {
+        } else if self.unpacker.writer.as_ref().is_some_and(|writer| !writer.remarks.left_out.is_empty())
+            && !tasks.is_shell
+        {
             "some of its files were left out"
         } else if self.has_stale_output {
             "you may still need the output of its task's last run"
-        } else if !stored.checkpoints.is_empty() {
+        } else if !stored.checkpoints.is_empty() && !tasks.is_shell {
             "a failed task has a checkpoint"
         } else {
             let deleted = self.client.now().delete(self.path()?).await;

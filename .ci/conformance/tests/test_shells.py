@@ -1,0 +1,98 @@
+"""`tombolo shell` in a real terminal, and commands that enter a job's task."""
+
+import fcntl
+import os
+import pty
+import struct
+import subprocess
+import termios
+from contextlib import contextmanager, suppress
+
+from lab.commands import PATIENCE, eventually
+
+
+class Terminal:
+    def __init__(self, process, outer):
+        self.process, self.outer, self.screen = process, outer, ""
+
+    def type(self, keys):
+        os.write(self.outer, keys.encode())
+
+    def resize(self, columns, rows):
+        fcntl.ioctl(self.outer, termios.TIOCSWINSZ, struct.pack("4H", rows, columns, 0, 0))
+
+    def shows(self, text):
+        with suppress(OSError):
+            while piece := os.read(self.outer, 1 << 16):
+                self.screen += piece.decode(errors="replace")
+        return text in self.screen
+
+    def expect(self, text):
+        try:
+            eventually(lambda: self.shows(text))
+        finally:
+            print(self.screen)
+        self.screen = self.screen.partition(text)[2]
+
+
+def options(mira):
+    return ["shell", "--name", "app", "--image", mira.image("tools"), "--cpu", "500m", "--memory", "256Mi", "--in", "."]
+
+
+@contextmanager
+def shell(mira):
+    outer, inner = pty.openpty()
+    os.set_blocking(outer, False)
+    command = ["setsid", "--ctty", mira.program, *options(mira)]
+    process = subprocess.Popen(command, cwd=mira.folder, env=mira.environment, stdin=inner, stdout=inner, stderr=inner)
+    os.close(inner)
+    try:
+        terminal = Terminal(process, outer)
+        terminal.expect("brings your files back")
+        yield terminal
+    finally:
+        process.kill()
+        process.wait()
+        os.close(outer)
+
+
+def test_a_shell_outlives_its_terminal_and_returns_files_without_overwriting_local_changes(mira):
+    for name in ["remote", "both"]:
+        mira.write(name, "old\n")
+    with shell(mira) as terminal:
+        terminal.type("word=kept; echo new >remote; echo new >both; echo $((6*7))\r")
+        terminal.expect("42")
+    mira.write("both", "mine\n")
+
+    with shell(mira) as terminal:
+        terminal.resize(91, 17)
+        terminal.type("until [ $(stty size | tr -d ' ') = 1791 ]; do usleep 9999; done; (echo is $word; exec cat)\r")
+        terminal.expect("is kept")
+        terminal.type("\x03")
+        terminal.expect("^C")
+        # A command that runs out of memory only ends itself.
+        terminal.type("python3 -c 'b\"x\" * 10**9'; echo code $?; exit 3\r")
+        terminal.expect("code 137")
+        assert terminal.process.wait(PATIENCE) == 3
+    assert [mira.read(name) for name in ["remote", "both", "both.app"]] == ["new", "mine", "new"]
+    assert "app" not in mira("job", "list")
+
+
+def test_the_notice_of_the_owner_appears_and_the_files_arrive(mira, lender, request):
+    mira.write("notes", "old\n")
+    with shell(mira) as terminal:
+        terminal.type("echo new >notes; echo $((6*7))\r")
+        terminal.expect("42")
+        request.addfinalizer(lambda: lender("lend", "--resume"))
+        lender("lend", "--pause")
+        terminal.expect("the owner has paused lending")
+        assert terminal.process.wait(PATIENCE) == 0
+    assert mira.read("notes") == "new"
+
+
+def test_an_idle_shell_ends_with_the_files_that_exec_has_written_in_its_folder(mira):
+    mira.write("notes", "old\n")
+    mira(*options(mira), "--idle", "15s", "--detach")
+    eventually(lambda: mira("exec", "app/1", "--", "sh", "-c", "test -e notes && echo $TOMBOLO_TASK | tee notes"))
+    assert "no terminal and no work" in mira.attempt("job", "attach", "app").stderr
+    assert mira.read("notes") == "1"

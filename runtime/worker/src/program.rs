@@ -1,0 +1,13 @@
+//! Starts this program again, in its container.
+
+use std::{fs, io, process::Command};
+
+/// Returns a command that runs `words` as `exec` would.
+pub(crate) fn own_command(words: &[String]) -> io::Result<Command> {
+    // The program may need a dynamic loader in front of it, which only this list shows.
+    let line = fs::read_to_string("/proc/self/cmdline")?;
+    let mut own = line.split('\0').take_while(|word| !matches!(*word, "run-tasks" | "enter-task"));
+    let mut command = Command::new(own.next().unwrap_or_default());
+    command.args(own).args(["enter-task", "--"]).args(words);
+    Ok(command)
+}

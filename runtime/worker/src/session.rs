@@ -1,0 +1,107 @@
+//! The task of `tombolo shell`. It holds a terminal with the user's shell, so that both outlive her connections.
+//!
+//! ```text
+//!  command line ── exec ──► attach ── Unix socket ──► serve ── terminal ──► login, which becomes the shell
+//! ```
+//!
+//! | file | contents |
+//! |---|---|
+//! | `frames.rs` | the messages between the command line and `serve` |
+//! | `server.rs` | `serve` |
+//! | `activity.rs` | whether anything is still going on in the container |
+
+mod activity;
+pub mod frames;
+mod server;
+
+use std::{
+    io::{self, Read, Write},
+    os::unix::{net::UnixStream, process::CommandExt as _},
+    process::Command,
+    thread,
+    time::Duration,
+};
+
+use kernel::Span;
+use rear_proto::tasks::SHELL_PROGRAM;
+
+use crate::program::own_command;
+
+const SOCKET: &str = "/job/session";
+/// The pause between two attempts to reach a session whose files are still being unpacked or set up.
+const CONNECT_PAUSE: Duration = Duration::from_millis(20);
+
+/// Returns the command of a job whose task is a session. Without a `program`, that runs the image's shell.
+pub fn serve_command(idle: Span, program: &[String]) -> Vec<String> {
+    let own = [SHELL_PROGRAM.to_owned(), "serve".to_owned(), idle.as_secs().to_string()];
+    [&own, program].concat()
+}
+
+/// Returns the command that connects its standard streams to the session.
+pub fn attach_command() -> Vec<String> {
+    vec![SHELL_PROGRAM.to_owned(), "attach".to_owned()]
+}
+
+/// Returns a command that runs another one as soon as the session has started.
+pub fn later_command(command: &[String]) -> Vec<String> {
+    [&[SHELL_PROGRAM.to_owned(), "later".to_owned()], command].concat()
+}
+
+/// Runs the part that the arguments name, and returns its exit code.
+pub(crate) fn run(arguments: &[String]) -> io::Result<u8> {
+    match arguments {
+        [part, idle, program @ ..] if part == "serve" => {
+            server::serve(Duration::from_secs(idle.parse().map_err(io::Error::other)?), program)
+        }
+        [part] if part == "attach" => attach().map(|()| 0),
+        [part, command @ ..] if part == "later" => {
+            drop(connect());
+            Err(own_command(command)?.exec())
+        }
+        [part, program @ ..] if part == "login" => Err(log_in(program)),
+        _ => Err(io::Error::other("use `tombolo shell`")),
+    }
+}
+
+fn connect() -> UnixStream {
+    loop {
+        match UnixStream::connect(SOCKET) {
+            Ok(socket) => return socket,
+            Err(_) => thread::sleep(CONNECT_PAUSE),
+        }
+    }
+}
+
+fn attach() -> io::Result<()> {
+    let socket = connect();
+    let writer = socket.try_clone()?;
+    thread::Builder::new().spawn(move || {
+        let _ = forward(io::stdin(), &writer);
+        writer.shutdown(std::net::Shutdown::Both)
+    })?;
+    forward(socket, io::stdout())
+}
+
+/// Unlike `io::copy`, this passes on each piece at once.
+fn forward(mut from: impl Read, mut to: impl Write) -> io::Result<()> {
+    let mut piece = vec![0; frames::MAX_PIECE];
+    while let length @ 1.. = from.read(&mut piece)? {
+        to.write_all(&piece[..length])?;
+        to.flush()?;
+    }
+    Ok(())
+}
+
+/// Makes standard input the controlling terminal, and becomes the program. Only returns if that fails.
+fn log_in(program: &[String]) -> io::Error {
+    if let Err(error) = rustix::process::setsid().and_then(|_| rustix::process::ioctl_tiocsctty(io::stdin())) {
+        return error.into();
+    }
+    if let Some((program, arguments)) = program.split_first() {
+        let error = Command::new(program).args(arguments).exec();
+        return io::Error::new(error.kind(), format!("{program}: {error}"));
+    }
+    // This only returns if the image has no bash.
+    let _ = Command::new("bash").env("SHELL", "/bin/bash").exec();
+    Command::new("sh").exec()
+}
