@@ -1,5 +1,6 @@
 """Builds the command that runs a step in its container, with the values that the user's Snakemake has worked out."""
 
+import io
 import os
 import pickle
 import re
@@ -179,10 +180,19 @@ def touch(member: Step) -> str:
     return " && ".join(map(shlex.join, commands))
 
 
+class Pickler(pickle.Pickler):
+    """Sends a set as a list, because its order differs in every process. `remote.Unpickler` reads it."""
+
+    def persistent_id(self, value: object) -> list[object] | None:
+        return list(value) if type(value) is set else None
+
+
 def pickled(value: object) -> bytes | None:
     """Returns `None` for open files, objects of the Snakefile's own classes, and the like."""
     with suppress(Exception):
-        return pickle.dumps(value)
+        content = io.BytesIO()
+        Pickler(content).dump(value)
+        return content.getvalue()
     return None
 
 

@@ -19,7 +19,7 @@ from .survey import Survey, some
 INCOMPLETE = 125
 REMEDIES = {
     124: "raise the rule's `runtime`",
-    INCOMPLETE: "adjust the rule's threads, `mem_mb` or `disk_mb` if the step didn't fit",
+    INCOMPLETE: "check the rule's threads, `mem_mb` and `disk_mb` if it didn't fit, or its `conda:` file if that failed",
     137: "raise the rule's `mem_mb` if it ran out of memory",
 }
 

@@ -5,12 +5,13 @@ read for code that is written in it. This file is sent alone, so it can't import
 """
 
 import inspect
+import io
 import os
 import pickle
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import suppress
 from pathlib import Path
@@ -25,6 +26,25 @@ BENCH_RECORD, BENCH_ITERATION = 13, 16
 SERVICE_INTERVAL = 0.2
 
 Member = dict[str, Any]
+
+
+class OrderedSet(set[object]):
+    """Keeps the order that a set has on the user's machine, where a rule's list of inputs may have been made from it."""
+
+    def __init__(self, items: list[object]) -> None:
+        super().__init__(items)
+        self.places = {item: place for place, item in enumerate(items)}
+
+    def __iter__(self) -> Iterator[object]:
+        return iter(sorted(super().__iter__(), key=lambda item: self.places.get(item, len(self.places))))
+
+    def __repr__(self) -> str:
+        return repr(set(self))
+
+
+class Unpickler(pickle.Unpickler):
+    def persistent_load(self, items: list[object]) -> OrderedSet:
+        return OrderedSet(items)
 
 
 def call(function: Callable[..., Any], values: dict[str, Any]) -> None:
@@ -66,7 +86,7 @@ def run(member: Member, workflow: Any) -> None:
         for name, value in member["variables"].items():
             # A value whose class is missing here stays as the Snakefile has computed it.
             with suppress(Exception):
-                rule.run_func.__globals__[name] = pickle.loads(value)
+                rule.run_func.__globals__[name] = Unpickler(io.BytesIO(value)).load()
 
     for name in member["awaited"]:
         while not os.path.exists(name):

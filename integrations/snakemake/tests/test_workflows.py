@@ -109,6 +109,13 @@ def test_a_step_gets_the_values_of_this_machine(node, data):
     assert Path("out").read_text() == "a b 2 a b 7\n"
 
 
+def test_a_set_has_the_same_order_as_on_this_machine(node):
+    body = "assert list(NAMES['all']) == params[0]; shell('touch out')"
+    rule("output: 'out'", "params: list(NAMES['all'])", f"run: {body}")
+    Path("Snakefile").write_text("NAMES = dict(all=set('abcdefghijklmnop'))\n" + Path("Snakefile").read_text())
+    success()
+
+
 def test_only_this_machine_retries_a_step(node):
     memory = "resources: mem_mb=lambda wildcards, attempt: 300 * attempt"
     rule("output: 'out'", "retries: 1", memory, "run: print('has', resources.mem_mb, flush=True); raise ValueError()")
