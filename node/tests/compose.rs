@@ -151,8 +151,10 @@ async fn links_that_leave_the_folder_need_consent() {
     let args = [&args[..], &["--allow", word(&key)]].concat();
     assert_eq!(node.json(&args).await.unwrap()["files"], json!({ "www/index.html": 4, word(&key): 7 }));
     assert!(node.expect(&args).await.unwrap().contains("sends www/index.html"));
+
+    // A link that makes a loop can't be replaced by copies, so the folder travels packed, with its links.
     symlink(".", folder.join("www/again")).unwrap();
-    refused(&node.command(&args).await.unwrap(), 1, &["more than 1024 files"]);
+    assert!(node.expect(&args).await.unwrap().contains("sends www ("));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -53,16 +53,12 @@ async fn refusals_speak_of_options_and_name_the_alternative() {
     fs::create_dir(&outside).unwrap();
     fs::write(outside.join("secret"), "x").unwrap();
     let mount = format!("-v {}:/etc/app:ro", outside.display());
-    let large = sandbox.path().join("large");
-    fs::write(&large, vec![0; 9 << 20]).unwrap();
-    let large = format!("-v {}:/data:ro", large.display());
     for (options, code, advice) in [
         ("--privileged", 1, "--privileged: privileged containers aren't supported: remove it"),
         ("--cap-add SYS_ADMIN", 1, "--cap-add: "),
         ("--device /dev/ttyUSB0", 1, "--device: "),
         ("-v /var/run/docker.sock:/var/run/docker.sock", 1, "--volume: the host's container engine"),
         (&mount, 1, "--allow"),
-        (&large, 1, "--mount type=image"),
         ("-v data:data", 2, "NAME:/PATH"),
         ("-v C:/data:/data", 2, "NAME:/PATH"),
         ("--net host", 2, "with -p"),

@@ -29,7 +29,7 @@ const HABITS: [(&[&str], &str); 19] = [
          make one reachable from other machines",
     ),
     (&["plan", "validate", "config", "diff"], "`tombolo submit --dry-run FILE` checks a file without running it"),
-    (&["attach", "ssh", "shell"], "`tombolo exec NAME -- sh` opens a shell in a container"),
+    (&["attach", "ssh"], "`tombolo shell` opens a shell on a provider, and `tombolo exec NAME -- sh` in a container"),
     (
         &["images", "image", "push", "pull", "login"],
         "`tombolo library` manages images; `tombolo library login` lets Docker push images to this node's library",
