@@ -14,6 +14,7 @@ use rear_proto::{
     operator::Quota,
     selector::{Field, Filter, WordTest},
 };
+use serde::{Deserialize, Serialize};
 
 pub use self::unmet::Unmet;
 pub(crate) use self::unmet::special_abilities;
@@ -36,7 +37,7 @@ pub struct Provider {
 }
 
 /// Whether this node can buy from a provider.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum Access {
     #[default]
     Open,
@@ -48,6 +49,7 @@ pub enum Access {
     /// A partner that shares no zone with this domain. It may still expose offers.
     Unshared,
     /// A partner whose state only a supernode knows.
+    #[serde(other)]
     Unknown,
 }
 

@@ -46,6 +46,9 @@ pub struct Allocation {
     pub workload: Option<Key>,
     /// Set if the allocation counts in the turns between the users of the buyer's domain.
     pub tenure: Option<Tenure>,
+    /// For a virtual node, the machine of this domain or the supernode of another domain that has the capacity. The
+    /// seller may be a supernode that only relays.
+    pub provider: Option<NodeId>,
 }
 
 /// A sale to another domain that this node may end after a notice.
@@ -198,6 +201,7 @@ impl Allocation {
             guest: None,
             workload: None,
             tenure: None,
+            provider: None,
         }
     }
 

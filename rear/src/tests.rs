@@ -252,6 +252,7 @@ pub(super) fn bought(number: u8, seller: NodeId) -> BoughtContract {
         id: contract(number),
         allocation: allocation(number),
         seller,
+        provider: seller,
         partition: resources("1", "1Gi"),
         price: rate("0.2EUR/h"),
         notice: None,

@@ -102,7 +102,7 @@ impl Buyer {
         // Deploy the router before telling REAR, because REAR starts the peering, which goes through the router.
         cx.emit(Effect::Network(entry.deploy_router(trace)));
         if let Some(request) = request {
-            cx.emit(Effect::Rear(ToRear::Signed { request, key, contract: entry.bought(), trace }));
+            cx.emit(Effect::Rear(ToRear::Signed { request, key, contract: entry.bought(me.domain), trace }));
         }
 
         contracts.start(cx.now, me, agenda, entry);

@@ -3,7 +3,7 @@
 mod renewals;
 
 use kernel::{
-    AllocationId, ContractId, Digest, Span, Time,
+    AllocationId, ContractId, Digest, DomainKey, NodeId, Span, Time,
     planted::{self, Bug},
 };
 use manager_messages::{BoughtContract, FoundContract, PeerOutcome, ToNetwork};
@@ -84,6 +84,18 @@ impl ContractEntry {
     /// Returns the endorsement of the seller's tunnel key.
     pub(crate) const fn endorsement(&self) -> &Endorsement {
         &self.endorsement
+    }
+
+    /// Returns the supernode of another domain that vouches for the provider, or else the seller. The two differ at a
+    /// member, which buys everything from other domains through its own supernode.
+    pub(crate) fn provider(&self, own_domain: DomainKey) -> NodeId {
+        if self.endorsement.domain() != Some(own_domain)
+            && let Endorsement::Supernode(endorsed) = &self.endorsement
+            && let Some(key) = endorsed.key.claimed()
+        {
+            return key.supernode;
+        }
+        self.order.seller
     }
 
     /// Returns the notice period, if the provider may preempt the contract.
@@ -177,11 +189,12 @@ impl ContractEntry {
     }
 
     /// Returns the summary of a bought contract for REAR.
-    pub(crate) fn bought(&self) -> BoughtContract {
+    pub(crate) fn bought(&self, own_domain: DomainKey) -> BoughtContract {
         BoughtContract {
             id: self.id,
             allocation: virtual_node(&self.name()),
             seller: self.order.seller,
+            provider: self.provider(own_domain),
             partition: self.order.partition,
             price: self.price,
             notice: self.notice(),

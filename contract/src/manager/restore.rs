@@ -155,7 +155,7 @@ impl Manager {
         let activate_by = if entry.record.was_active { lease_end } else { first_activation_by.max(lease_end) };
         let term_end = entry.ends();
         let router = entry.deploy_router(Trace::None);
-        let bought = entry.bought();
+        let bought = entry.bought(self.me.domain);
         let is_relayed = entry.record.link.is_some();
 
         // `start` counts the time limits from the contract's beginning, so replace two of them with the fresh lease.

@@ -4,10 +4,10 @@ use std::{collections::BTreeSet, ops::Range};
 
 use kernel::{AllocationId, ClockCorrection, ContractId, NodeId, Resources, Time};
 use manager_messages::{PartnerUsage, ToFederation};
-use rear_proto::{RecordError, Table, record::decode, user::UserName};
+use rear_proto::{RecordError, Table, membership::Role, record::decode, user::UserName};
 
 use super::{
-    account::Account,
+    account::{Account, Direction},
     backfill::Backfill,
     meters::{Meter, Meters},
     monthly,
@@ -189,8 +189,13 @@ impl Usage {
 
 /// Returns a meter for a contract that starts now. `None` if the contract isn't counted, which can happen at a relay.
 fn meter_for(now: Time, me: &ThisNode, contracts: &Contracts, id: &ContractId) -> Option<Meter> {
-    let record = &contracts.get(id)?.record;
+    let entry = contracts.get(id)?;
+    let record = &entry.record;
     let mut meter = Meter::of(record, now)?;
+    // A supernode signs receipts for its sums, so these must name the other party of its own contracts.
+    if meter.account.direction == Direction::Borrowed && me.role != Role::Supernode {
+        meter.account.peer = Some(entry.provider(me.domain));
+    }
     if let Some(link) = record.link {
         let joined = Meter::of(&contracts.get(&link.other)?.record, now)?;
         meter.account = meter.account.at_relay(record.abroad, joined.account)?;

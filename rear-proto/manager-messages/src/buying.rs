@@ -131,6 +131,8 @@ pub struct BoughtContract {
     pub allocation: AllocationId,
     /// The seller.
     pub seller: NodeId,
+    /// The supernode of the domain that has the capacity, if that is another domain. Otherwise, the seller.
+    pub provider: NodeId,
     /// The resources that were bought.
     pub partition: Resources,
     /// The price.

@@ -27,6 +27,7 @@ mod discovery;
 mod engine;
 mod federation;
 pub mod hosts;
+pub mod hours;
 mod lending;
 mod network;
 mod offers;

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use super::{Allocation, Expiry, KeptData, Role, Status};
 
 impl Record for Allocation {
-    const VERSION: u16 = 7;
+    const VERSION: u16 = 8;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
         // From version 5 on, each version only appends fields, so it is enough to append their defaults to the row.
@@ -19,6 +19,11 @@ impl Record for Allocation {
         if version == 6 {
             // `workload` and `tenure`.
             let missing = codec::encode(&(None::<Key>, None::<()>));
+            return Self::migrate(7, &[bytes, &missing].concat());
+        }
+        if version == 7 {
+            // `provider`, which the first start takes from the contract.
+            let missing = codec::encode(&None::<NodeId>);
             return codec::decode(&[bytes, &missing].concat()).map_err(|error| error.to_string());
         }
 

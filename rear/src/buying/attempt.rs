@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use kernel::{DomainKey, FlavourId, NodeId, Resources, Time};
+use kernel::{FlavourId, NodeId, Resources, Time};
 use manager_messages::ClusterId;
 use rear_proto::{Epoch, flavour::Party, lending::LendingTerms, local::Candidate, price::Rate};
 
@@ -16,7 +16,6 @@ use super::{packing::PackingCost, setbacks::Source};
 pub(crate) struct Attempt {
     pub(crate) seller: Party,
     pub(crate) flavour: FlavourId,
-    pub(crate) domain: DomainKey,
     /// The owner according to the seller, and the origin that all paths to the capacity share.
     pub(crate) capacity: (NodeId, FlavourId),
     pub(crate) source: Source,
@@ -57,7 +56,6 @@ impl Attempt {
             cluster: ClusterId::read(&flavour.properties),
             seller: flavour.provider,
             flavour: flavour.id,
-            domain: flavour.domain.key,
             capacity: (flavour.owner, flavour.origin),
             direct,
             detours: VecDeque::new(),
@@ -68,6 +66,11 @@ impl Attempt {
             partition,
             price,
         }
+    }
+
+    pub(crate) const fn owner(&self) -> NodeId {
+        let (owner, _) = self.capacity;
+        owner
     }
 
     /// Returns the id that all paths to the offer share.
@@ -97,8 +100,7 @@ impl Attempt {
     /// Returns the same order for the next of the other sellers.
     pub(crate) fn detour(mut self) -> Option<Self> {
         let seller = self.detours.pop_front()?;
-        let (owner, _) = self.capacity;
-        let direct = seller.node == owner;
+        let direct = seller.node == self.owner();
         Some(Self { direct, seller, is_detour: true, silent: false, is_plain: false, ..self })
     }
 

@@ -67,6 +67,12 @@ impl Buyer {
         if let Some(source) = request.source {
             self.sellers.note_sale(source);
         }
+        // Within this domain, only the offer says which machine is behind a relay.
+        let provider = match chosen {
+            Some(attempt) if attempt.is_of_domain() => attempt.owner(),
+            Some(_) | None => bought.provider,
+        };
+        let bought = BoughtContract { provider, ..bought };
 
         // A request that has returned to its data keeps the data's place. Otherwise, this order creates a new place.
         let earlier_data = request.search.as_ref().and_then(|search| search.data);
@@ -188,8 +194,9 @@ impl Buyer {
     fn ready(&mut self, cx: &mut Context<'_>, capacity: &Capacity, id: RequestId, data: Option<DataTerms>) {
         let Some(request) = self.requests.get_mut(&id) else { return };
         let Stage::Peering(allocation) = request.stage else { return };
-        let Some(Allocation { role: Role::VirtualNode { seller, price, .. }, contract: Some(contract), .. }) =
-            capacity.allocation(&allocation)
+        let Some(Allocation {
+            role: Role::VirtualNode { seller, price, .. }, contract: Some(contract), provider, ..
+        }) = capacity.allocation(&allocation)
         else {
             return;
         };
@@ -204,7 +211,7 @@ impl Buyer {
         cx.emit(Effect::Orchestrator(ToOrchestrator::Ready {
             request: id,
             contract: *contract,
-            provider: *seller,
+            provider: provider.unwrap_or(*seller),
             price: *price,
             notice: self.virtual_nodes.notice(&allocation),
             place: request.place,

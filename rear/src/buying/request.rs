@@ -14,7 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use kernel::{AllocationId, ContractId, DomainKey, FlavourId, Key, NodeId, Quantity, Resource, Resources, Span, Time};
+use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, Quantity, Resource, Resources, Span, Time};
 use manager_messages::{ClusterId, DataPlace, OfferQuery, Preferences, RemoteData, SearchOptions};
 use rear_proto::{
     Code, Flavour, Mode, Refusal, Selector, Trace, price::Rate, selector::Filter, story::Action, stub::Stub,
@@ -66,8 +66,6 @@ kernel::rebase!(Request: search);
 pub struct Choice {
     /// Number of suitable offers that the search has found.
     pub offers: usize,
-    /// The domain of the chosen offer.
-    pub domain: DomainKey,
 }
 
 /// The stage of a request.

@@ -180,7 +180,7 @@ impl Buyer {
         let Some(search) = &mut request.search else { return };
         search.current = Some(attempt.clone());
         let offers = search.tried.len().max(1) + search.queue.len() + search.postponed.len();
-        request.choice = Some(Choice { offers, domain: attempt.domain });
+        request.choice = Some(Choice { offers });
 
         let origin = request.origin.unwrap_or(Key([0; 16]));
         let key = self.orders.new_key(origin);

@@ -56,8 +56,11 @@ impl VirtualNodes {
         origin: Option<Key>,
     ) {
         let role = Role::VirtualNode { key, seller: bought.seller, price: bought.price, origin };
-        let allocation =
-            Allocation { contract: Some(bought.id), ..Allocation::new(bought.allocation, role, bought.partition) };
+        let allocation = Allocation {
+            contract: Some(bought.id),
+            provider: Some(bought.provider),
+            ..Allocation::new(bought.allocation, role, bought.partition)
+        };
         self.index(&allocation);
         if let Some(notice) = bought.notice {
             self.notices.insert(bought.allocation, notice);
@@ -114,6 +117,8 @@ impl VirtualNodes {
             // An allocation is stored in one batch with its contract, so it shouldn't be missing. If it is, no request
             // can claim the new allocation, whose origin is the order's key.
             self.allocate(cx, capacity, key, bought, Some(key));
+        } else if let Some(stored) = capacity.allocation(&allocation).filter(|stored| stored.provider.is_none()) {
+            capacity.put(cx, Allocation { provider: Some(bought.provider), ..stored.clone() });
         }
     }
 

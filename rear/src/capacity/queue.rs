@@ -264,6 +264,9 @@ impl Queue {
 
         offered.available = available;
         shown.write(&mut offered.properties);
+        if let Some(hours) = terms.hours_of(&offered) {
+            manager_messages::hours::announce(&mut offered.properties, hours);
+        }
         offered
     }
 

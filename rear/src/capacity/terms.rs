@@ -133,6 +133,12 @@ impl Terms {
         if self.can_reclaim(offered) { Some(notice) } else { None }
     }
 
+    /// Returns the hours in which other domains can use an offer, unless they always can.
+    pub(super) fn hours_of(&self, offered: &Flavour) -> Option<String> {
+        let hours = self.lending.hours.as_ref()?;
+        if runs_workloads(offered) { Some(hours.to_string()) } else { None }
+    }
+
     /// Returns whether sales of an offer may end early, for an owner or for a turn.
     pub(super) fn can_reclaim(&self, offered: &Flavour) -> bool {
         let is_marked_firm = offered.properties.additional.contains_key(FIRM_PROPERTY);

@@ -86,6 +86,7 @@ mod tests {
             guest: None,
             is_slot: false,
             tenure: None,
+            provider: None,
             is_stateless: false,
             workload: None,
             devices: Vec::new(),

@@ -300,6 +300,7 @@ impl ReplicaSet {
         let returns_to_data = replica.own_data().is_some() || (replica.needed_data().is_some() && has_results(replica));
         if returns_to_data && let Some(data) = &mut replica.data {
             data.is_gone = false;
+            data.node = node;
             // The data is within reach again, but the replica counts as preempted until it runs.
             if data.is_preempted {
                 data.is_preempted = false;
