@@ -32,7 +32,7 @@ async function user() {
   await page.getByRole("button", { name: "Run the example" }).click();
   await page.getByRole("heading", { name: "hello running" }).waitFor();
   await page.getByRole("button", { name: "Restart" }).waitFor();
-  const buttons = { overview: [], intents: ["New workload"], market: ["Search all nodes"], partners: [], usage: [], library: ["Copy"], domain: [], node: [] };
+  const buttons = { overview: [], intents: ["New workload"], machines: [], pool: [], market: ["Search all nodes"], partners: [], usage: [], library: ["Copy"], domain: [], node: [] };
   for (const [name, expected] of Object.entries(buttons)) {
     await go(page, name);
     await page.locator(`nav [aria-current][href="#/${name}"]`).waitFor();

@@ -1,6 +1,6 @@
 // Two operators share a zone and run a workload on it, with the mouse: sections 2 to 6 of docs/guides/operators.md in a real browser, with real
 // daemons. Also: no message in the console, no request to another host, no barrier that axe knows, and markup of strangers stays text.
-// Then a node with trouble (trouble.mjs), a large job (jobs.mjs), the log-in (sessions.mjs), and a loan (loans.mjs).
+// Then a node with trouble (trouble.mjs), a large job (jobs.mjs), the log-in (sessions.mjs), a loan (loans.mjs), and a pool (pools.mjs).
 //
 // Usage: node test.mjs PROGRAM; SCREENSHOTS=FOLDER keeps pictures of all pages; UI=daemon/api/ui tests changes without a build.
 
@@ -8,6 +8,7 @@ import assert from "node:assert/strict";
 import { act, end, enter, go, inspect, loaded, MARKUP, open, problems, run, start, until } from "./browser.mjs";
 import { jobs } from "./jobs.mjs";
 import { loans } from "./loans.mjs";
+import { pools } from "./pools.mjs";
 import { sessions } from "./sessions.mjs";
 import { trouble } from "./trouble.mjs";
 
@@ -200,6 +201,7 @@ try {
   await jobs("gamma");
   await sessions("gamma");
   await loans(OFFER);
+  await pools(OFFER);
 } catch (error) {
   problems.push(error.stack);
 }

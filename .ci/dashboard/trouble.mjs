@@ -1,9 +1,9 @@
-// A node with trouble: its operator offers capacity, finds the most urgent problem, and scales, restarts and deletes intents, with the
+// A node with trouble: its operator offers capacity, finds the most urgent problem, and scales, restarts, stops, starts and deletes intents, with the
 // mouse and with the keyboard alone. A screen on the wall shows the same problems.
 
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
-import { act, enter, go, inspect, loaded, open, run, submit, until } from "./browser.mjs";
+import { act, enter, go, inspect, inspectWidths, loaded, open, run, submit, until } from "./browser.mjs";
 
 /** A program that ends with code 1, because its input is missing. */
 const CRASH = { wasm: fileURLToPath(new URL("../../examples/batch.wasm", import.meta.url)), env: { INPUT: "missing.csv" } };
@@ -24,9 +24,9 @@ async function offer(page, node) {
 
 /** Waits until the problems are in the order of their urgency, each with its state and its reason. */
 async function ranking(page) {
-  const rows = [/^import.*failed.*code 1/, /^billing.*restarting.*code 1.*\d restart/, /^render.*waiting for capacity.*64/, /^clash.*another program is using port/];
+  const rows = [/^billing.*restarting.*code 1.*\d restart/, /^render.*waiting for capacity.*64/, /^clash.*another program is using port/, /^import.*failed.*code 1/];
   for (const [at, hasText] of rows.entries()) await problems(page).getByRole("listitem").nth(at).filter({ hasText }).waitFor();
-  await page.getByRole("heading", { name: "4 of 5 workloads aren't running" }).waitFor();
+  await page.getByRole("heading", { name: "3 of 4 workloads aren't running" }).waitFor();
 }
 
 async function overview(page, node) {
@@ -40,8 +40,7 @@ async function overview(page, node) {
   await ranking(page);
   await link(page, "web").waitFor();
   await page.getByRole("list", { name: "Capacity of this node" }).getByText("reserved out of 0.5 cores").waitFor();
-  const [first, all] = [await problems(page).boundingBox(), await page.getByRole("main").boundingBox()];
-  assert.ok(first.y - all.y < 50 && first.width > 0.9 * all.width, "the problems are first, in full width");
+  assert.deepEqual((await page.locator("main h2").allTextContents()).slice(0, 2), ["Running", "3 of 4 workloads aren't running"]);
   for (const [width, colorScheme] of [[390, "light"], [1200, "dark"]]) {
     await page.setViewportSize({ width, height: 800 });
     await page.emulateMedia({ colorScheme });
@@ -79,6 +78,11 @@ async function mouse(page, node) {
   await page.getByRole("heading", { name: "shop running" }).waitFor();
   const [response] = await Promise.all([page.waitForResponse("**/restart"), act(page, "Restart")]);
   assert.ok(response.ok(), "the node restarts the intent");
+  await act(page, "Stop");
+  await page.getByRole("heading", { name: "shop stopped" }).waitFor();
+  await inspectWidths(page, "stopped");
+  await act(page, "Start");
+  await page.getByRole("heading", { name: "shop running" }).waitFor();
   await link(page, "This node").click();
   await page.getByRole("figure", { name: "CPU 0.5 cores on offer" }).waitFor();
   await link(page, "Help").click();

@@ -130,4 +130,4 @@ pub use partners::{PartnerRequestView, PartnerRequests};
 pub use peers::{ClockProblem, Duplicate, Peers};
 pub use record::{owner, owner_role};
 pub use warning::{Warning, WarningKind};
-pub use zones::{Receipts, Zones, loan_zone};
+pub use zones::{Receipts, Zones, is_loan_name, loan_zone};

@@ -37,7 +37,7 @@ pub use receipts::Receipts;
 pub(crate) use receipts::{Offer, Task, USAGE};
 use replication::Replication;
 pub(crate) use successions::Successions;
-pub use terms::loan_zone;
+pub use terms::{is_loan_name, loan_zone};
 pub(crate) use waiting::AwaitedEvent;
 use waiting::WaitingOperator;
 

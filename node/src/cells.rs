@@ -205,6 +205,7 @@ pub(crate) fn short_node_id(node: &(impl Cell + ?Sized)) -> String {
 /// Lists federations by name, with the state of those that are not active.
 pub(crate) fn federation_names(federations: &[FederationState]) -> String {
     let name = |federation: &FederationState| match &federation.state {
+        _ if federation.has_left => format!("{} (left)", federation.name.cell()),
         FederationPhase::Activated => federation.name.cell(),
         state => format!("{} ({state})", federation.name.cell()),
     };

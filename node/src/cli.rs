@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `workloads` | `submit`, `job`, `intents`, `logs`, `exec`, `volume`, `stop` and the others that concern a workload |
 //! | `library` | `library`; and the local images and registry logins that workloads need |
-//! | `lending` | `lend`, `join`, `evict` |
+//! | `lending` | `lend`, `join`, `pool`, `evict` |
 //! | `partners` | `partner`, `federator`, `zone`, `subscription`, `federation` |
 //! | `market` | `discover`, `reserve`, `flavours` and other trading by hand; `usage` |
 //! | `node` | `init`, `run`, `node drain`, `node remove`, `domain` |
@@ -56,7 +56,7 @@ pub(crate) use arguments::global::{RoleArg, TableArgs, paths};
 use arguments::{docker_run, habits, help};
 use client::complete;
 pub use exit::{Exit, WrongUsage};
-use lending::{evict, join, lend};
+use lending::{evict, join, lend, pool};
 use library::local_images;
 use maintenance::{
     archive,
@@ -125,6 +125,13 @@ enum Command {
     /// Shows what this domain lends and what it borrows. Each amount is written as USED/LIMIT. A limit of `all` means
     /// that the borrower may use everything that the machine offers. Reserved resources count as used, even while idle.
     Loans(TableArgs),
+    /// List the machines that your workloads can use
+    ///
+    /// Shows the machines of your own lab, and those that you borrow by a loan or through a pool. Each amount is
+    /// written as FREE/TOTAL, where the total is at most your limit. Other labs don't reveal the names of their machines.
+    Machines(TableArgs),
+    /// Show your pool of labs, create one, invite a lab, or leave
+    Pool(Box<pool::PoolArgs>),
     /// Stop someone else's workload, and keep it off this machine
     ///
     /// The workload gets its usual grace period to shut down, and its volumes are kept. Its owner is told why, and the
@@ -171,7 +178,7 @@ enum Command {
     /// The shell is a job, and takes the options of `job run`. When you exit it, the files that you have changed come
     /// back. It survives a lost connection: pass its name with --name to attach again.
     Shell(Box<job::ShellArgs>),
-    /// Print the settings with which ssh, rsync and editors reach a shell
+    /// Print settings that let ssh, rsync and editors reach a shell
     ///
     /// Add them to ~/.ssh/config. Shells that you start afterwards bring OpenSSH and rsync along, and the one called
     /// NAME is the host NAME.tombolo.
@@ -520,6 +527,8 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
             intents::warn_of_lost_access(&global).await?;
             tables::show(&global, &tables::LOANS, &args).await
         }
+        Command::Machines(table) => tables::show(&global, &tables::MACHINES, &table).await,
+        Command::Pool(args) => Box::pin(pool::pool(&global, *args)).await,
         Command::Evict(args) => evict::evict(&global, args).await,
         Command::Join(args) => join::join(&global, args).await,
         Command::Init(args) => node::init(&global, args).await,

@@ -3,6 +3,7 @@
 mod data;
 mod exposure;
 mod limits;
+mod members;
 mod pools;
 mod read_only;
 mod repair;

@@ -15,7 +15,7 @@ use super::{
     },
     events, interconnect,
     lending::{availability, evictions, joining, loan_list, loans, pools},
-    library,
+    library, machines,
     market::{self, accounting},
     node::{self, doctor, overview, process, reachability},
     openapi,
@@ -188,6 +188,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
              its most recent finished attempt")
         .get(Operate, "/v1/intents/{id}/results", jobs::results, "The result of each finished attempt to run a job's tasks")
         .get(Operate, "/v1/intents/{id}/results/{digest}", jobs::archive, "Downloads a task's result archive")
+        .get(Operate, "/v1/intents/{id}/download", tasks::download, "Downloads the latest output and files of all tasks, as one tar archive")
         .get(Operate, "/v1/intents/{id}/scattered", jobs::scattered, "The input paths of a job that uses `--scatter`; \
              each file or folder is sent only to the tasks whose `--each` value is its path")
         .get(Operate, "/v1/intents/{id}/stored", jobs::stored, "Lists a job's checkpoints, and any missing or damaged results")
@@ -201,6 +202,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Operate, "/v1/intents/{id}/stop", jobs::stop, "Stops a job, but keeps its results")
         .post(Operate, "/v1/intents/{id}/retry", jobs::retry, "Retries the tasks of a job that have not succeeded")
         .group("Offers and contracts")
+        .list(Read, "/v1/machines", machines::list, "The machines that this node's workloads can use; this call asks other nodes for their offers")
         .list(Read, "/v1/flavours", market::flavours, "This node's offers")
         .post(Operate, "/v1/flavours", market::offer, "Offers capacity")
         .delete(Operate, "/v1/flavours/{id}", market::withdraw, "Withdraws an offer")

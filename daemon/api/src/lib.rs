@@ -13,6 +13,7 @@
 //! | `partners` | other domains: partners, zones, subscriptions and federations |
 //! | `interconnect` | the same, under the paths of the operators' federation interconnect |
 //! | `market` | offers, reservations, contracts, allocations and accounting |
+//! | `machines.rs` | the machines that this node can use |
 //! | `node` | this node and its domain: status, members, health and the daemon's process |
 //! | `callers` | tokens, logins and users |
 //! | `events` | changes that clients wait for |
@@ -21,6 +22,7 @@
 //! |---|---|
 //! | `access` | the scope that each route needs, and the rights of users |
 //! | `tables` | reading the agent's tables, and resolving names |
+//! | `supernode.rs`, `labs.rs` | what a member asks its supernode; the names of labs |
 //! | `answer.rs` | responses, and commands to the agent |
 //! | `operation.rs`, `openapi` | the OpenAPI description |
 //! | `ui.rs` | the dashboard's files |
@@ -31,14 +33,17 @@ mod callers;
 mod calls;
 mod events;
 mod interconnect;
+mod labs;
 mod lending;
 mod library;
+mod machines;
 mod market;
 mod node;
 mod openapi;
 mod operation;
 mod partners;
 mod submission;
+mod supernode;
 mod tables;
 mod ui;
 mod workloads;

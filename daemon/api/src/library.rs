@@ -30,6 +30,7 @@ use super::{
         CheckRevisionBody, Done, Fetched, FolderParts, FollowLibraryBody, ImportBody, LibraryFile, LibraryLogin,
         LibrarySubscription, PublishBody, Revision, RevisionBody, ShareItemBody, SubscriptionChanged, Uploaded,
     },
+    supernode,
     tables::resolve,
 };
 
@@ -207,6 +208,13 @@ pub(crate) async fn remove(state: State, Json(body): Json<RevisionBody>) -> Answ
 }
 
 pub(crate) async fn share(state: State, Json(body): Json<ShareItemBody>) -> Answer<Done> {
+    if !state.0.agent.read(|managers, _| supernode::is_supernode(managers)).await? {
+        let place = state.0.agent.read(|managers, _| supernode::place(managers)).await?;
+        return Err(Problem::malformed(format!(
+            "partners can only read the library of a supernode: publish and share the item {place}. Your own \
+             workloads can use it at any lab without that"
+        )));
+    }
     let partner = partner(&state, &body.partner).await?;
     let item = body.item.parse::<ItemName>()?;
     change(&state, Command::Share { item, partner, may_pass_on: body.may_pass_on }).await

@@ -22,6 +22,7 @@ use super::{
     State,
     answer::{Answer, unexpected},
     callers::caller::Caller,
+    labs::Labs,
     lending::{evictions, loans},
     schema::{self, AmountsBody, Deal, DiscoverBody, DrainBody, OfferBody, ReleaseBody, Renewed, ReserveBody, Scope},
     tables::resolve,
@@ -62,7 +63,10 @@ pub(crate) async fn discover(
     state: State,
     Json(body): Json<DiscoverBody>,
 ) -> Result<Page<schema::Discovered>, Problem> {
-    let selector = Selector::from_str(&body.selector).map_err(|error| Problem::malformed(error.to_string()))?;
+    let mut selector = Selector::from_str(&body.selector).map_err(|error| Problem::malformed(error.to_string()))?;
+    if !selector.filters.is_empty() {
+        Labs::read(&state).await?.translate_selector(&mut selector);
+    }
     let k = body.limit.unwrap_or(DISCOVER_LIMIT).clamp(1, DISCOVER_LIMIT);
     let command = Command::Discover { selector, k, explain: body.explain };
     match state.0.agent.command(command).await? {

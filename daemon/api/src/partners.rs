@@ -1,4 +1,4 @@
-//! Partners: the handlers, and their JSON.
+//! The calls that list, invite, suspend and remove partners.
 
 pub(super) mod federations;
 pub(super) mod invitations;
@@ -13,31 +13,24 @@ use daemon_http::{
     problem::Problem,
 };
 use daemon_views::page::{Page, small};
-use federation::{
-    interconnect::{PartnerLink, Phase, Role as Direction},
-    messages::PartnerView,
-};
-use kernel::{DomainKey, Time};
-use rear_proto::{
-    limits,
-    membership::Role,
-    partner::{PartnerState, PartnerToken},
-};
+use kernel::Time;
+use rear_proto::{limits, partner::PartnerToken};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::{
     State,
     answer::{Answer, unexpected},
-    schema::{
-        AcceptBody, EnumValue, Federator, ListedPartner, Partner, PartnerInviteBody, PartnerInvited, PartnerRemoved,
-        Partnership, Registrations, Supernode,
-    },
+    schema::{AcceptBody, ListedPartner, Partner, PartnerInviteBody, PartnerInvited, PartnerRemoved},
+    supernode,
 };
 
 /// Lists the partners.
 pub(crate) async fn list(state: State) -> Result<Page<Vec<ListedPartner>>, Problem> {
-    Ok(state.0.reader.table("partners", |managers, now| small(table(managers, now))).await?)
+    if let Some(report) = supernode::report(&state).await {
+        return Ok(Page::of(&report.partners));
+    }
+    Ok(state.0.reader.table("partners", |managers, now| small(daemon_views::partners::table(managers, now))).await?)
 }
 
 pub(crate) async fn invite(state: State, Json(body): Json<PartnerInviteBody>) -> Answer<PartnerInvited> {
@@ -103,180 +96,6 @@ pub(crate) async fn changed(state: &State, command: Command) -> Answer<Partner> 
 /// Returns the partner in the agent's response.
 async fn shown(state: &State, response: CommandResponse) -> Result<Partner, Problem> {
     let CommandResponse::Partner(view) = response else { return Err(unexpected(&response)) };
-    let query = move |managers: &Managers, now: Time| {
-        let link = managers.federation.interconnect().link(&view.domain.key);
-        partner(&view, link, role(managers, now), now)
-    };
+    let query = move |managers: &Managers, now: Time| daemon_views::partners::one(managers, now, &view);
     Ok(state.0.agent.read(query).await?)
-}
-
-/// Returns the rows of the table of partners.
-pub(super) fn table(managers: &Managers, now: Time) -> Vec<ListedPartner> {
-    let role = role(managers, now);
-    let interconnect = managers.federation.interconnect();
-    let known: Vec<_> = managers.federation.partners(now).collect();
-    let is_known = |domain: &DomainKey| known.iter().any(|view| view.domain.key == *domain);
-    let planned = interconnect.links().filter(|(domain, _)| !is_known(domain));
-    let planned = planned.map(|(domain, link)| planned_partner(managers, domain, link));
-    let known = known.iter().map(|view| partner(view, interconnect.link(&view.domain.key), role, now));
-    let listed = |partner: Partner| {
-        let failed_notifications = managers.federation.zones().failed_notifications(&partner.key);
-        ListedPartner {
-            failed_notifications,
-            told_in_vain: failed_notifications,
-            trouble: (managers.federation.zones().trouble(&partner.key).map(str::to_owned))
-                .or_else(|| certificate_end(interconnect.link(&partner.key)?, now))
-                // Anybody can cause this one, so it hides no other.
-                .or_else(|| managers.federation.zones().refused_caller(now, &partner.key).map(str::to_owned)),
-            partner,
-        }
-    };
-    known.chain(planned).map(listed).collect()
-}
-
-/// Returns the warning that the certificate of a partner that uses HTTP ends soon, or has ended.
-fn certificate_end(link: &PartnerLink, now: Time) -> Option<String> {
-    let end = link.web()?.certificates.near_end(now)?;
-    let when = match now.until(end).as_secs() / 86_400 {
-        _ if end < now => "has expired".to_owned(),
-        days @ 2.. => format!("expires in {days} days"),
-        _ => "expires within two days".to_owned(),
-    };
-    Some(format!(
-        "its certificate {when}, but this node will keep accepting it: ask the partner's operator to renew it"
-    ))
-}
-
-fn role(managers: &Managers, now: Time) -> Option<Role> {
-    managers.federation.status(now).map(|status| status.role)
-}
-
-/// Returns a partner that was only planned, or that uses HTTP.
-fn planned_partner(managers: &Managers, domain: &DomainKey, link: &PartnerLink) -> Partner {
-    let state = match (managers.federation.partner_requests().turned_down(domain), link.dial()) {
-        (Some(_), _) => Partnership::Rejected,
-        (None, Some(dial)) if dial.secret == [0; 16] => Partnership::Requested,
-        (None, _) => Partnership::Planned,
-    };
-    let registered = |role| link.federation(role) == Phase::Registered;
-    let uses = registered(Direction::Consumer);
-    let used_by = registered(Direction::Provider);
-    let is_active = link.web().is_some() && (uses || used_by);
-    Partner {
-        name: link.name().to_owned(),
-        domain: None,
-        key: *domain,
-        state: if is_active { Partnership::Active } else { state },
-        last_heard_s: None,
-        last_heard_at: None,
-        uses: Some(uses),
-        used_by,
-        barred: None,
-        supernodes: Vec::new(),
-        dealings: dealings(Some(link)),
-    }
-}
-
-/// Returns a partner that has connected to this domain.
-fn partner(view: &PartnerView, link: Option<&PartnerLink>, here: Option<Role>, now: Time) -> Partner {
-    let dealings = dealings(link);
-    let has_deregistered = link.is_some_and(|link| link.federation(Direction::Consumer) == Phase::Planned);
-    let supernodes = view.supernodes.iter().map(|(party, connected)| Supernode {
-        node: party.node,
-        addresses: party.addresses.clone(),
-        connected: *connected,
-    });
-    Partner {
-        name: view.name.clone(),
-        domain: Some(view.domain.name.clone()),
-        key: view.domain.key,
-        state: if dealings.has_left { Partnership::Left } else { partnership(view, here) },
-        last_heard_s: view.last_heard.map(|at| now.since(at).as_secs()),
-        last_heard_at: view.last_heard,
-        uses: view.grants_access.map(|grants| grants && !has_deregistered),
-        used_by: view.state == PartnerState::On && view.ban_reason.is_none() && !dealings.has_left,
-        barred: view.ban_reason.map(EnumValue::from),
-        supernodes: supernodes.collect(),
-        dealings,
-    }
-}
-
-/// Returns the registrations between the two domains, and the partner's description as an operator.
-fn dealings(link: Option<&PartnerLink>) -> Registrations {
-    Registrations {
-        registered: link.map(|link| link.federation(Direction::Consumer).into()),
-        registered_by: link.map(|link| link.federation(Direction::Provider).into()),
-        has_left: link.is_some_and(PartnerLink::has_left),
-        federator: link.and_then(PartnerLink::description).as_ref().map(Federator::from),
-        shares_all: link.is_some_and(|link| link.shares_all().is_some()),
-        their_zones: link.map(|link| link.offered().count()),
-        registered_zones: link.map(|link| link.offered().filter(|(zone, _)| link.granted(zone).is_some()).count()),
-    }
-}
-
-/// Returns the state of a partner: the decision of this domain's operator, or else whether the partner is reachable.
-///
-/// It is reachable while one of its supernodes is connected: pings detect dead connections. Only supernodes connect to
-/// partners; other nodes only know the operator's decision.
-fn partnership(view: &PartnerView, here: Option<Role>) -> Partnership {
-    match view.state {
-        PartnerState::Suspended => Partnership::Suspended,
-        PartnerState::Removed => Partnership::Removed,
-        PartnerState::On if here != Some(Role::Supernode) => Partnership::On,
-        PartnerState::On if view.supernodes.iter().any(|(_, connected)| *connected) => Partnership::Active,
-        PartnerState::On => Partnership::Silent,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use kernel::{DomainKey, NodeId};
-    use rear_proto::flavour::{Domain, Party};
-    use serde_json::json;
-
-    use super::*;
-
-    fn view(state: PartnerState, connected: &[bool]) -> PartnerView {
-        let party = Party { node: NodeId([1; 32]), addresses: vec!["/ip4/192.0.2.1/tcp/1".to_owned()] };
-        PartnerView {
-            name: "beta".to_owned(),
-            domain: Domain { key: DomainKey([2; 32]), name: "beta.example".to_owned() },
-            state,
-            grants_access: None,
-            last_heard: Some(Time(1_000)),
-            supernodes: connected.iter().map(|up| (party.clone(), *up)).collect(),
-            ban_reason: None,
-        }
-    }
-
-    #[test]
-    fn a_partners_state_is_the_operators_decision_or_its_reachability() {
-        use PartnerState::{On, Removed, Suspended};
-        let node = Some(Role::Node);
-        let supernode = Some(Role::Supernode);
-        for (state, connected, here, name) in [
-            (On, &[false, true][..], supernode, "Active"),
-            (On, &[false, false], supernode, "Silent"),
-            (On, &[], supernode, "Silent"),
-            (On, &[], node, "On"),
-            (Suspended, &[true], supernode, "Suspended"),
-            (Suspended, &[], node, "Suspended"),
-            (Removed, &[true], supernode, "Removed"),
-        ] {
-            assert_eq!(partnership(&view(state, connected), here).name(), name);
-        }
-    }
-
-    #[test]
-    fn a_partner_is_shown_with_all_that_is_promised_of_it() {
-        let shown = partner(&view(PartnerState::On, &[true]), None, Some(Role::Supernode), Time(4_500));
-        let supernode =
-            json!([{ "node": NodeId([1; 32]).to_string(), "addresses": ["/ip4/192.0.2.1/tcp/1"], "connected": true }]);
-        let all = json!({
-            "name": "beta", "domain": "beta.example", "key": DomainKey([2; 32]).to_string(), "state": "Active",
-            "lastHeardS": 3, "lastHeardAt": 1000, "uses": null, "usedBy": true, "supernodes": supernode, "barred": null, "registered": null,
-            "registeredBy": null, "hasLeft": false, "federator": null, "sharesAll": false,
-        });
-        assert_eq!(json!(shown), all);
-    }
 }

@@ -42,7 +42,7 @@ pub(super) async fn create(
     check_images(state, &intent).await?;
     let mut notes = Vec::from_iter((had_worker && intent.worker_mut().is_none()).then(|| WITHOUT_WORKER.to_owned()));
     if intent.job().is_some() {
-        let providers = state.0.agent.read(daemon_views::survey::providers).await?;
+        let providers = survey::known(state).await?;
         notes.extend(
             Diagnosis::of(&intent, &providers, daemon_host::clock::wall())
                 .filter(Diagnosis::is_permanent)

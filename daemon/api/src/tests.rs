@@ -29,7 +29,7 @@ const READ: &str = "
     GET    /v1/domain /v1/domain/members /v1/domain/names /v1/users /v1/ps /v1/loans /v1/evictions
     GET    /v1/partners /v1/partners/requests /v1/partners/known /v1/partners/{name}/leave-plan
     GET    /v1/federator /v1/zones /v1/subscriptions /v1/federations /v1/federations/{which}
-    GET    /v1/library /v1/library/subscriptions
+    GET    /v1/library /v1/library/subscriptions /v1/library/folders /v1/machines
     POST   /v1/discover /v1/sessions
     DELETE /v1/sessions";
 
@@ -41,7 +41,7 @@ const OPERATE: &str = "
     PUT    /v1/intents/{id}
     DELETE /v1/intents/{id} /v1/intents/{id}/data
     GET    /v1/intents/{id}/logs /v1/intents/{id}/exec /v1/intents/{id}/files /v1/intents/{id}/output
-    GET    /v1/intents/{id}/results /v1/intents/{id}/results/{digest}
+    GET    /v1/intents/{id}/results /v1/intents/{id}/results/{digest} /v1/intents/{id}/download
     GET    /v1/intents/{id}/tasks /v1/intents/{id}/tasks/{task}
     GET    /v1/intents/{id}/scattered /v1/intents/{id}/stored /v1/intents/{id}/checkpoints/{task}
     POST   /v1/intents/{id}/restore /v1/intents/{id}/files /v1/intents/{id}/restart /v1/intents/{id}/scale

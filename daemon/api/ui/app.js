@@ -7,11 +7,13 @@ import { Help } from "./help.js";
 import { Intent } from "./intent.js";
 import { Intents } from "./intents.js";
 import { Library } from "./library.js";
+import { Machines } from "./machines.js";
 import { Market } from "./market.js";
 import { ThisNode } from "./node.js";
 import { Overview } from "./overview.js";
 import { Partners } from "./partners.js";
 import { useClock } from "./parts.js";
+import { Pools } from "./pool.js";
 import { connection, isReduced, isScreen, logIn, logOut, user } from "./session.js";
 import { Usage } from "./usage.js";
 import { relative } from "./values.js";
@@ -21,10 +23,12 @@ import { html, render, useEffect, useState } from "./vendor/preact.js";
 const PAGES = {
   overview: ["Overview", Overview],
   intents: ["Workloads", Intents],
-  market: ["Market", Market],
-  partners: ["Partners", Partners],
+  machines: ["Machines", Machines],
+  pool: ["Pool", Pools],
   usage: ["Usage", Usage],
   library: ["Library", Library],
+  market: ["Market", Market],
+  partners: ["Partners", Partners],
   domain: ["Domain", Domain],
   node: ["This node", ThisNode],
   help: ["Help", Help],

@@ -2,6 +2,7 @@
 
 import { useApi, useReadings } from "./api.js";
 import { Chart, CPU, MEMORY, Trend } from "./chart.js";
+import { useLoans } from "./loans.js";
 import { Figure, Section } from "./parts.js";
 import { bytes, cores, count, isLive, plain, quantity, sum } from "./values.js";
 import { html } from "./vendor/preact.js";
@@ -25,6 +26,7 @@ export function Figures({ node }) {
   const flavours = useApi("/v1/flavours", "flavours").value;
   const contracts = useApi("/v1/contracts", "contracts").value?.filter(isLive);
   const history = useHistory();
+  const loans = useLoans();
   if (!flavours || !contracts) return html`<p class="soft">Loading…</p>`;
   const reserved = (title, name, write, resource) => {
     const total = sum(flavours, (it) => quantity(it.characteristics[name]));
@@ -43,6 +45,14 @@ export function Figures({ node }) {
         <${Trend} points=${pointsOf(history, CPU, kind)} />
       <//>`;
   };
+  // Loans belong to the whole domain, so they include the contracts of its other nodes.
+  const total = (title, direction, preposition) => {
+    const all = loans.filter((it) => it.direction === direction && quantity(it.used.cpu) > 0);
+    if (!all.length) return null;
+    const amount = (name) => sum(all, (it) => quantity(it.used[name]));
+    const labs = new Set(all.map((it) => it.partner)).size;
+    return html`<${Figure} title=${title} value=${cores(amount("cpu"))} text=${`${bytes(amount("memory"))}, ${preposition} ${count(labs, "lab")}`} />`;
+  };
   const hasOffer = flavours.length > 0;
   // A supernode buys what it sells: that is neither lent nor borrowed.
   const passed = contracts.filter((it) => it.role === "forwarder" && it.seller === node.id).length;
@@ -51,8 +61,8 @@ export function Figures({ node }) {
       ${hasOffer && reserved("CPU", "cpu", cores, CPU)}
       ${hasOffer && reserved("Memory", "memory", bytes, MEMORY)}
       ${flavours.some((it) => it.characteristics.gpu) && reserved("GPUs", "gpu", plain)}
-      ${(hasOffer || contracts.some((it) => it.role !== "consumer")) && traded("Lent", "provider", "lent", passed ? `relaying ${count(passed, "contract")}` : "to other nodes")}
-      ${traded("Borrowed", "consumer", "borrowed", "from other nodes")}
+      ${total("Lent", "lent", "to") ?? ((hasOffer || contracts.some((it) => it.role !== "consumer")) && traded("Lent", "provider", "lent", passed ? `relaying ${count(passed, "contract")}` : "to other nodes"))}
+      ${total("Borrowed", "borrowed", "from") ?? traded("Borrowed", "consumer", "borrowed", "from other nodes")}
     </ul>`;
 }
 

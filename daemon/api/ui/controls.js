@@ -1,9 +1,9 @@
-// The buttons that scale, restart, stop, retry and delete an intent.
+// The buttons that scale, restart, stop, start, retry and delete an intent.
 
 import { Act } from "./act.js";
 import { useApi } from "./api.js";
 import { useServices } from "./services.js";
-import { call } from "./session.js";
+import { call, download } from "./session.js";
 import { hasEnded } from "./states.js";
 import { count, options, word } from "./values.js";
 import { html } from "./vendor/preact.js";
@@ -32,6 +32,22 @@ const Stop = ({ intent }) => html`
   <${Act} label="Stop" isForUsers title=${`Stop ${intent.name}?`} isDanger text="Running tasks are interrupted, and no new ones start. The results so far are kept, and you can continue the job with Retry."
     command=${() => `tombolo job stop ${intent.id}`}
     run=${async () => void (await call("POST", `/v1/intents/${intent.id}/stop`))} />`;
+
+const StopServices = ({ intent }) => html`
+  <${Act} label="Stop" isForUsers title=${`Stop ${intent.name}?`} text="Its services release their cores and memory, but keep their data and addresses."
+    command=${() => `tombolo stop ${intent.id}`}
+    run=${async () => void (await call("POST", `/v1/intents/${intent.id}/services/stop`, { services: [] }))} />`;
+
+const StartServices = ({ intent }) => html`
+  <${Act} label="Start" isForUsers isMain title=${`Start ${intent.name}?`} text="Its stopped services start again, with their data."
+    command=${() => `tombolo start ${intent.id}`}
+    run=${async () => void (await call("POST", `/v1/intents/${intent.id}/services/start`, { services: [] }))} />`;
+
+const Download = ({ intent }) => html`
+  <${Act} label="Download results" isForUsers title=${`Download the results of ${intent.name}`} verb="Download"
+    text="The archive has the output and the files of every task that has ended. For results of several gigabytes, use the command instead."
+    command=${() => `tombolo job fetch ${intent.id}`}
+    run=${() => download(`/v1/intents/${intent.id}/download`, `${intent.name}.tar`)} />`;
 
 /** Limits can only change once the job has ended. */
 const NEW_LIMITS = [
@@ -74,6 +90,9 @@ export function Controls({ intent }) {
   return html`
     ${tasks && (tasks.ended ? tasks.succeeded < tasks.count : tasks.failed > 0) && html`<${Retry} intent=${intent} />`}
     ${tasks && !tasks.ended && html`<${Stop} intent=${intent} />`}
+    ${tasks && tasks.succeeded + tasks.failed > 0 && html`<${Download} intent=${intent} />`}
+    ${isService && intent.stopped?.length > 0 && html`<${StartServices} intent=${intent} />`}
+    ${isService && intent.state !== "stopped" && html`<${StopServices} intent=${intent} />`}
     ${names.length > 0 && html`<${Scale} intent=${intent} replicas=${replicas} />`}
     ${names.length > 0 && intent.workloads.some((it) => it.node) && html`<${Restart} intent=${intent} names=${services.map((it) => it.name)} />`}
     ${intent.phase !== "Deleted" && html`<${Delete} intent=${intent} />`}`;

@@ -22,6 +22,20 @@ const Resume = () => html`
   <${Act} label="Resume lending" verb="Resume" command=${() => "tombolo lend --resume"}
     run=${async () => void (await call("POST", "/v1/loans/resume"))} />`;
 
+/** The node reads hours without a time zone as UTC, so the browser adds its own. */
+function withZone(hours) {
+  if (!hours.trim()) return "always";
+  return hours === "always" || hours.includes("(")
+    ? hours
+    : `${hours} (${Intl.DateTimeFormat().resolvedOptions().timeZone})`;
+}
+
+export const SetHours = ({ hours }) => html`
+  <${Act} label="Set lending hours" verb="Save" needs="admin" text="Other labs can only use this machine during these hours. Your own lab always can."
+    fields=${[{ name: "hours", label: "Hours", value: hours ?? "", hint: "For example 19:00-08:00, Sat-Sun. Leave it empty to lend at all times." }]}
+    command=${(values) => `tombolo lend --hours ${word(withZone(values.hours))}`}
+    run=${async (values) => void (await call("POST", "/v1/loans/terms", { hours: withZone(values.hours) }))} />`;
+
 /** Several workloads may have the same name, so the contract says which one is meant. */
 const Evict = ({ guest: { owner, name, contract } }) => html`
   <${Act} label="Evict" title=${`Evict ${owner}'s ${name}?`} isDanger
@@ -100,7 +114,7 @@ export function Guests({ lending: { lent, paused, closed, resumesAt, hours, gues
   const isLender = lent || closed;
   if (!isLender && !hosted.length && !evictions.length) return null;
   return html`
-    <${Section} title="Borrowers" actions=${isLender && !isScreen() && html`<${paused ? Resume : Pause} />`}>
+    <${Section} title="Borrowers" actions=${isLender && !isScreen() && html`<${paused ? Resume : Pause} /><${SetHours} hours=${hours} />`}>
       ${
         closed &&
         html`<p role="status">

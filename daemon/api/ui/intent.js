@@ -37,7 +37,7 @@ function Workloads({ intent, usage, nameOf }) {
         html`<${Badge} state=${it.state} />${intent.workloads.length > 1 && it.problem && html`<br /><small><${Words} text=${it.problem} /></small>`}`,
     ],
     has((it) => it.restarts) && ["Restarts", (it) => it.restarts],
-    has((it) => it.node) && ["Machine", (it) => nameOf(it.node)],
+    has((it) => it.node) && ["Provider", (it) => nameOf(it.node)],
     readings.size > 0 && ["CPU", use(CPU)],
     readings.size > 0 && ["Memory", use(MEMORY)],
     has((it) => it.price) && ["Price", (it) => price(it.price)],

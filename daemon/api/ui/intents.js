@@ -5,7 +5,7 @@ import { useApi } from "./api.js";
 import { Words } from "./names.js";
 import { Age, Section, Table } from "./parts.js";
 import { user } from "./session.js";
-import { Badge, byUrgency, fullName, markStopped, progress, STATES, wordOf } from "./states.js";
+import { Badge, fullName, liveFirst, markStopped, progress, STATES, wordOf } from "./states.js";
 import { NewIntent } from "./submit.js";
 import { html, useState } from "./vendor/preact.js";
 
@@ -19,7 +19,7 @@ export function Intents() {
   chosen = wanted;
   const states = Map.groupBy(intents ?? [], (it) => it.state);
   const state = states.has(wanted) ? wanted : "";
-  const rows = (state ? states.get(state) : intents)?.toSorted(byUrgency);
+  const rows = (state ? states.get(state) : intents)?.toSorted(liveFirst);
   const names = Map.groupBy(intents ?? [], fullName);
   const columns = [
     [

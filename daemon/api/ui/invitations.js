@@ -15,10 +15,11 @@ export const InviteNode = () => html`
     fields=${[{ name: "role", label: "Role", choices: ROLES }]}
     command=${({ role }) => `tombolo domain invite${options({ role })}`}
     run=${async ({ role }) => {
-      const { command, warning } = await call("POST", "/v1/domain/invite", { role });
+      const { token, command, warning } = await call("POST", "/v1/domain/invite", { role });
       return {
         text: "Run this on the other machine within an hour. The invitation can only be used once.",
-        copy: command,
+        // Unlike `init`, `join` asks before it offers the machine, which may be somebody's laptop.
+        copy: role === "node" ? `tombolo join ${token}` : command,
         warning,
       };
     }} />`;

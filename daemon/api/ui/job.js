@@ -5,7 +5,7 @@ import { Output } from "./output.js";
 import { Bar, Section, Table } from "./parts.js";
 import { may } from "./session.js";
 import { progress, TaskBadge } from "./states.js";
-import { digits, span } from "./values.js";
+import { digits, span, word } from "./values.js";
 import { html, useRef, useState } from "./vendor/preact.js";
 
 const PAGE_SIZE = 10;
@@ -58,6 +58,8 @@ export function Tasks({ intent: { id, tasks }, nameOf }) {
   // The previous page stays until the next one arrives, so that the buttons don't move.
   const rows = useRef();
   if (value || error) rows.current = value?.tasks;
+  const command = useRef([]);
+  if (value) command.current = value.command;
   const output = useRef(null);
   if (!may("operate"))
     return html`<p class="soft">You need a login link with the operate scope to see the tasks and their output.</p>`;
@@ -81,6 +83,10 @@ export function Tasks({ intent: { id, tasks }, nameOf }) {
     <${Position} label="Page" value=${page} max=${pages} set=${setPage} />
     <button type="button" aria-label="Next page" disabled=${page >= pages} onClick=${() => setPage(page + 1)}>→</button>`;
   return html`
+    <dl class="pairs">
+      ${command.current.length > 0 && html`<dt>Command</dt><dd><code>${command.current.map(word).join(" ")}</code></dd>`}
+      ${tasks.images?.length > 0 && html`<dt>Image</dt><dd>${tasks.images.join(", ")}</dd>`}
+    </dl>
     <div class="halves tasks">
       <${Section} title="Tasks" actions=${pages > 1 && pager}>
         <${Table} data=${{ value: rows.current, error }} columns=${columns} label="Tasks" id=${(it) => it.task} empty="" />

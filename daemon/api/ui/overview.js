@@ -1,4 +1,4 @@
-// The first page: guests and problems, then loans, small figures, the intents that run, and the map. Users see the guests last.
+// The first page: the intents that run, guests and problems, then loans, small figures and the map. Users see the guests last.
 
 import { Links } from "./addresses.js";
 import { useApi } from "./api.js";
@@ -77,17 +77,18 @@ export function Overview({ node }) {
   const live = intents.filter((it) => ["running", "starting"].includes(it.state) && !hasTrouble(it)).sort(byUrgency);
   const steps =
     !isScreen() && (user() || !node.lending.lent) && html`<${NextSteps} map=${map} node=${node} intents=${intents} />`;
+  // A screen on the wall is there to show problems, so these come first on it.
+  const running = live.length > 0 && html`<${Running} live=${live} />`;
   const guests = html`<${Guests} lending=${node.lending} />`;
   return html`
+    ${!isScreen() && running}
     ${!user() && guests}
     <${Trouble} node=${node} map=${map} intents=${intents} live=${live} />
+    ${isScreen() && running}
     <${Loans} />
     <${Figures} node=${node} />
     ${!intents.length && steps}
-    <div class="halves">
-      ${live.length > 0 && html`<${Running} live=${live} />`}
-      <${Section} key="map" title="Nodes and partners" actions=${!isScreen() && html`<a href="#/domain">Details</a>`}><${NodeMap} map=${map} domain=${node.domain.name} /><//>
-    </div>
+    <${Section} key="map" title="Nodes and partners" actions=${!isScreen() && html`<a href="#/domain">Details</a>`}><${NodeMap} map=${map} domain=${node.domain.name} /><//>
     ${user() && guests}
     <${OwnGpus} node=${node} />
     ${intents.length > 0 && steps}`;

@@ -221,6 +221,8 @@ function Federations({ partners, domain }) {
 
 const yes = (value) => (value == null ? "unknown" : value ? "yes" : "no");
 
+const ourCapacity = ({ usedBy, ourZones }) => (usedBy && ourZones === 0 ? "nothing shared" : yes(usedBy));
+
 function theirCapacity({ uses, theirZones, registeredZones }) {
   if (uses && theirZones === 0) return "nothing shared";
   return uses && registeredZones === 0 ? "once you register a zone" : yes(uses);
@@ -235,13 +237,6 @@ export function Partners({ node }) {
   const isSupernode = node.role === "supernode";
   const loans = useLoans();
   const machineOf = ({ owner, zone }) => owner === "own" && loans.find((it) => it.zone === zone && it.machine)?.machine;
-  // Only supernodes know the zones, which may also be shared through a federation.
-  const isSharedWith = (name) =>
-    zones.value?.some(
-      (it) => it.owner === "own" && (it.federations?.length || it.partners?.some((user) => user.name === name)),
-    );
-  const ourCapacity = (it) =>
-    it.usedBy && it.theirZones != null && isSharedWith(it.name) === false ? "nothing shared" : yes(it.usedBy);
   return html`
     ${!isSupernode && html`<p class="soft">Supernodes manage partners and zones. ${node.supernodes.length ? `Open the dashboard of ${node.supernodes.map((it) => nameOf(it.node)).join(" or ")}.` : node.issuer ? html`This domain has no supernode. To make this node a supernode, set <code>role = "supernode"</code> in config.toml and restart it.` : html`This domain has no supernode. To add one, run <code>tombolo domain invite --role supernode</code> on the domain's first node.`}</p>`}
     <${Section} title="Partner domains" actions=${isSupernode && html`<${InvitePartner} /><${AcceptPartner} />`}>
@@ -253,11 +248,11 @@ export function Partners({ node }) {
           ],
           [
             "State",
-            (it) => html`<${State} name=${it.state} />${it.trouble && html`<br /><small>${it.trouble}</small>`}`,
+            (it) =>
+              html`<${State} name=${it.state} />${it.formerPool && html`<br /><small>no longer shares pool ${it.formerPool}</small>`}${it.trouble && html`<br /><small>${it.trouble}</small>`}`,
           ],
           ["Can use our capacity", ourCapacity],
-          // Only supernodes hear that from a partner.
-          ...(isSupernode ? [["We can use theirs", theirCapacity]] : []),
+          ["We can use theirs", theirCapacity],
           ["", (it) => isSupernode && html`<${PartnerActions} it=${it} />`],
         ]} />
     <//>

@@ -40,6 +40,8 @@ const GOOD = [
   "Shared",
   "ok",
   "connected",
+  "available",
+  "online",
   "yes",
 ];
 const BAD = [

@@ -190,3 +190,16 @@ export async function call(...request) {
     return send(...request);
   }
 }
+
+/** Saves a response as a file. A plain link can't do that, because it wouldn't carry the session's token. */
+export async function download(path, name) {
+  // This renews a session that has run out.
+  await call("GET", "/v1/status");
+  const response = await fetch(address(path), { headers: { Authorization: `Bearer ${token()}` } });
+  if (!response.ok) throw new Error((await response.json()).detail);
+  const link = document.createElement("a");
+  link.href = URL.createObjectURL(await response.blob());
+  link.download = name;
+  link.click();
+  URL.revokeObjectURL(link.href);
+}

@@ -39,6 +39,9 @@ export const byUrgency = (one, two) =>
   hasRun(two) - hasRun(one) ||
   (two.createdAt ?? 0) - (one.createdAt ?? 0);
 
+/** Compares intents for a list: those that should be running come before those that have ended. */
+export const liveFirst = (one, two) => hasEnded(one) - hasEnded(two) || byUrgency(one, two);
+
 /** The API calls every job with unfinished tasks failed. One that its user has stopped needs no attention. */
 export function markStopped(intent) {
   if (!intent?.tasks?.stopped) return intent;

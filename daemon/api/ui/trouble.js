@@ -1,4 +1,4 @@
-// The main subject of the overview: everything that doesn't run, with the reason, the most urgent first.
+// The problems on the overview: everything that doesn't run, with the reason, the most urgent first.
 
 import { useApi } from "./api.js";
 import { lostNodes } from "./map.js";
@@ -7,10 +7,11 @@ import { Link, Remedy } from "./parts.js";
 import { user } from "./session.js";
 import {
   Badge,
-  byUrgency,
   fullName,
+  hasEnded,
   hasFailedTasks,
   hasTrouble,
+  liveFirst,
   progress,
   Sign,
   STATES,
@@ -66,10 +67,13 @@ const WarningRow = ({ warning: { text, remedy } }) => html`
   </li>`;
 
 function headline(troubled, live, warnings) {
-  if (troubled.length === 1) return `${fullName(troubled[0])} isn't running`;
-  if (troubled.length) return `${troubled.length} of ${troubled.length + live.length} workloads aren't running`;
+  // Workloads that have failed for good are history: nobody expects them to run.
+  const stuck = troubled.filter((it) => !hasEnded(it));
+  if (stuck.length === 1) return `${fullName(stuck[0])} isn't running`;
+  if (stuck.length) return `${stuck.length} of ${stuck.length + live.length} workloads aren't running`;
   const failed = sum(live.filter(hasFailedTasks), (it) => it.tasks.failed);
   if (failed) return `${count(failed, "task")} failed`;
+  if (troubled.length) return `${count(troubled.length, "workload")} failed earlier`;
   if (warnings.length) return count(warnings.length, "warning");
   return live.length && live.every((it) => it.state === "running") ? "Everything is running" : "No problems";
 }
@@ -77,7 +81,7 @@ function headline(troubled, live, warnings) {
 /** `live` are the intents that run or start. */
 export function Trouble({ node, map, intents, live }) {
   const warnings = useWarnings(node, map);
-  const troubled = intents.filter(hasTrouble).sort(byUrgency);
+  const troubled = intents.filter(hasTrouble).sort(liveFirst);
   const states = [...Map.groupBy(troubled, (it) => it.state)];
   const hidden = states
     .filter(([, all]) => all.length > MOST_ROWS)

@@ -22,7 +22,7 @@ export function Volumes({ id, nameOf }) {
     ["Volume", (it) => it.name],
     ["State", (it) => (it.state === "InUse" ? "in use" : it.state.toLowerCase())],
     ["Used", use],
-    ["Machine", (it) => nameOf(it.node)],
+    ["Provider", (it) => nameOf(it.node)],
     ["Mounted at", (it) => it.mounts.map(({ service, path }) => `${service}:${path}`).join(", ")],
   ];
   return html`

@@ -13,11 +13,13 @@
 //! | `hold.rs` | at the provider: keeps a worker from starting tasks |
 //! | `store.rs` | the folder of a job, with its journal |
 //! | `index.rs`, `tail.rs` | finds a task's latest result; reads the end of its output |
+//! | `download.rs` | joins the results of all tasks into one archive |
 //! | `check.rs`, `checksum.rs` | finds results that are missing or damaged; damaged checkpoints |
 
 mod calls;
 mod check;
 mod checksum;
+mod download;
 mod hold;
 mod index;
 mod job;
@@ -37,7 +39,7 @@ use std::{
 use agent::Command;
 use daemon_channels::expose::Opener;
 use daemon_host::{clock::Clock, host::AgentHandle};
-use futures::future::BoxFuture;
+use futures::{future::BoxFuture, stream::BoxStream};
 use kernel::{Digest, IntentId, NodeId, RequestId, Time};
 use orchestrator::messages::{ExecutorReport, JobOrder, WorkerPlace};
 use parking_lot::Mutex;
@@ -276,6 +278,29 @@ impl Jobs {
             Ok((Entry { inline: Vec::new(), ..entry }, tails))
         });
         Box::pin(async move { Ok(reading.await?.pop().flatten()) })
+    }
+
+    /// Returns the pieces of a tar archive with the latest output and files of a job's `count` tasks, in a folder `name`.
+    pub async fn download(
+        &self,
+        intent: IntentId,
+        name: String,
+        count: u32,
+    ) -> BoxStream<'static, io::Result<Vec<u8>>> {
+        let length = self.job(intent).stored_beyond(0, Duration::ZERO).await;
+        let folder = self.folder(intent);
+        let inner = Arc::clone(&self.0);
+        download::stream(move |output| {
+            let tasks: Vec<u32> = (1..=count).collect();
+            let mut archive = tar::Builder::new(output);
+            for (task, offset) in tasks.iter().zip(inner.indexes.find(&folder, length, &tasks)?) {
+                let Some(offset) = offset else { continue };
+                let Some(entry) = index::entry_at(&folder, offset)? else { continue };
+                let place = if count == 1 { PathBuf::from(&name) } else { PathBuf::from(&name).join(task.to_string()) };
+                download::add_result(&mut archive, &place, &folder, &entry)?;
+            }
+            archive.finish()
+        })
     }
 
     async fn read_latest<T: Send + 'static>(

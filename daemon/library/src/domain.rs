@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use blob_store::manifest::Manifest;
 use daemon_schema::Federation;
+use daemon_views::report::Report;
 use federation::LibraryReader;
 use kernel::{Digest, FederationId, NodeId, Time};
 use rear_proto::{
@@ -11,6 +12,7 @@ use rear_proto::{
     library::{Blob, ItemName, LibraryAnswer, LibraryRequest, Reference, RevisionName, Target},
     membership::Role,
 };
+use serde::de::DeserializeOwned;
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use transport::Tunnel;
 
@@ -24,8 +26,10 @@ use super::{
 
 /// How long a supernode may take to prove that it has a blob.
 const LONGEST_PROOF: Duration = Duration::from_secs(3600);
-/// The most bytes of the federations of a domain.
-const MAX_FEDERATIONS: u64 = 64 << 20;
+/// The most bytes of the federations of a domain, or of a report.
+const MAX_JSON: u64 = 64 << 20;
+/// The item with which a member asks for a [`Report`].
+pub(super) const REPORT_ITEM: &str = "tombolo.domain-report";
 
 impl Library {
     /// Returns the manifest's digest of a revision in this node's library; if that has no such item, in one of a supernode.
@@ -159,8 +163,21 @@ impl Library {
     /// # Errors
     /// If no supernode answers.
     pub async fn federations(&self, which: Option<FederationId>) -> Result<Vec<Federation>, Refusal> {
-        let (mut stream, answer) = self.ask_supernodes(&LibraryRequest::Federations(which)).await?;
-        let LibraryAnswer::Blob(length @ 0..=MAX_FEDERATIONS) = answer else { return Err(Code::Malformed.into()) };
+        self.json_of_supernode(&LibraryRequest::Federations(which)).await
+    }
+
+    /// Returns what a supernode of this domain knows about its partners, loans and pools.
+    ///
+    /// # Errors
+    /// If no supernode answers, or all of them run an earlier version.
+    pub async fn report(&self) -> Result<Report, Refusal> {
+        let request = LibraryRequest::Blob { item: REPORT_ITEM.parse()?, digest: Digest([0; 32]), from: 0, length: 0 };
+        self.json_of_supernode(&request).await
+    }
+
+    async fn json_of_supernode<T: DeserializeOwned>(&self, request: &LibraryRequest) -> Result<T, Refusal> {
+        let (mut stream, answer) = self.ask_supernodes(request).await?;
+        let LibraryAnswer::Blob(length @ 0..=MAX_JSON) = answer else { return Err(Code::Malformed.into()) };
         let mut json = Vec::new();
         let mut body = (&mut stream).take(length);
         let reading = body.read_to_end(&mut json);

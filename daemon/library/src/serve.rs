@@ -8,7 +8,7 @@ use std::{
 use agent::Managers;
 use blob_store::manifest::MAX_BYTES;
 use daemon_schema::Federation;
-use daemon_views::federations::table_or_one;
+use daemon_views::{federations::table_or_one, report::Report};
 use federation::LibraryReader;
 use kernel::{ContractId, Digest, FlavourId, IntentId, NodeId, RequestId, Time};
 use rear_proto::{
@@ -76,6 +76,7 @@ impl Library {
         let (item, blob, is_own, transfer) = match decision {
             Decision::Answer(answer) => return send(stream, &answer).await,
             Decision::Federations(federations) => return send_json(stream, serde_json::to_vec(&federations)?).await,
+            Decision::Report(report) => return send_json(stream, serde_json::to_vec(&report)?).await,
             Decision::Tag(tag) => return send_json(stream, serde_json::to_vec(&tag)?).await,
             Decision::Grant { on, workload } => {
                 return match self.grant(on, workload).await {
@@ -265,6 +266,8 @@ enum Decision {
     Answer(LibraryAnswer),
     /// The reader is a node of the domain, and may read its federations.
     Federations(Vec<Federation>),
+    /// The reader is a node of the domain, and may know its partners, loans and pools.
+    Report(Report),
     /// The reader provides this place, and is about to pull an image for the workload.
     Grant {
         on: Placement,
@@ -355,6 +358,9 @@ fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequ
         }
         (LibraryRequest::Federations(which), LibraryReader::Member, _) => {
             Decision::Federations(table_or_one(managers, now, which.as_ref()))
+        }
+        (LibraryRequest::Blob { item, .. }, LibraryReader::Member, _) if item.as_ref() == domain::REPORT_ITEM => {
+            Decision::Report(Report::new(managers, now))
         }
         (LibraryRequest::Find(reference), reader, _) => Decision::Answer(domain::find(managers, reader, reference)),
         (LibraryRequest::Blob { item, digest, from, .. }, _, _) if item.as_ref() == DELETION_ITEM => {

@@ -143,6 +143,19 @@ open_enum! {
 }
 
 open_enum! {
+    /// The state of a domain in a pool.
+    LabState { Online = "online", Offline = "offline", Joining = "joining", Invited = "invited" }
+}
+
+open_enum! {
+    /// Whether a machine can take this node's workloads now.
+    MachineState {
+        Available = "available", Full = "full", Paused = "paused", Closed = "closed", Offline = "offline",
+        Draining = "draining", Suspended = "suspended",
+    }
+}
+
+open_enum! {
     /// The kind of token that a node has accepted.
     AcceptedKind from federation::TokenKind {
         Invitation = "invitation", Reply = "reply", Reconnection = "reconnection",

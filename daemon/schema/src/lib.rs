@@ -13,7 +13,7 @@
 //! |---|---|
 //! | `amounts.rs` | amounts of resources, and prices |
 //! | `status.rs`, `peers.rs`, `members.rs`, `overview.rs` | this node, connected nodes, nodes of its domain, and its customers |
-//! | `flavours.rs`, `discover.rs` | own and foreign offers, and search results |
+//! | `flavours.rs`, `discover.rs`, `machines.rs` | own and foreign offers; search results; usable machines |
 //! | `deals.rs`, `reservations.rs`, `contracts.rs`, `allocations.rs`, `routers.rs`, `ratings.rs` | agreements and their resources |
 //! | `intents.rs`, `explain.rs`, `logs.rs` | users' workloads, the reasons for their state, and their output |
 //! | `ps.rs` | running workloads, with their owners and their usage |
@@ -57,6 +57,7 @@ mod lending;
 mod library;
 mod loans;
 mod logs;
+mod machines;
 mod members;
 mod open_enum;
 mod overview;
@@ -99,9 +100,9 @@ pub use doctor::{Check, Checkup, Outcome};
 pub use domain::{DomainNode, DomainQuery, WholeDomain};
 pub use enums::{
     AcceptedKind, AllocationKind, AllocationStatus, Condition, ContractState, EngineState, FailureCause,
-    FederationPhase, FlavourKind, GpuFault, GpuState, GpuVendor, LoanDirection, LoanState, LogStream, NodeRole,
-    Partnership, PathKind, PeerRealm, Phase, PortProtocol, ProposalKind, Registration, ReplicaStatus, ReservationState,
-    RunState, VolumeState, ZoneState,
+    FederationPhase, FlavourKind, GpuFault, GpuState, GpuVendor, LabState, LoanDirection, LoanState, LogStream,
+    MachineState, NodeRole, Partnership, PathKind, PeerRealm, Phase, PortProtocol, ProposalKind, Registration,
+    ReplicaStatus, ReservationState, RunState, VolumeState, ZoneState,
 };
 pub use evictions::{EvictBody, Eviction};
 pub use explain::{ExplainedWorkload, Explanation, FailedCondition, MatchingOffer, TrafficPath};
@@ -133,6 +134,7 @@ pub use loans::{
     TokenAccepted,
 };
 pub use logs::{LogLine, Logs};
+pub use machines::Machine;
 pub use members::{InviteBody, Invited, Member, RejoinBody, Removed};
 pub use overview::{HostedWorkload, Map, MapDomain, MapNode, VirtualNode};
 pub use partners::{
@@ -141,7 +143,7 @@ pub use partners::{
     Supernode,
 };
 pub use peers::{Connection, Peer, Reachability};
-pub use pools::{Pool, PoolBody, PoolInvitation, PoolInvitationBody};
+pub use pools::{FormerLab, Pool, PoolBody, PoolInvitation, PoolInvitationBody, PoolLab, PoolRemoval};
 pub use problem::{ApiError, STOPPING};
 pub use process::DaemonProcess;
 pub use ps::{RunningWorkload, StoredWorkload};

@@ -18,7 +18,7 @@ pub struct Partner {
     pub key: DomainKey,
     /// The state of the partnership: `Active` (connected), `Silent` (unreachable), `On`, `Suspended`, `Removed` (ended
     /// by you) or `Left` (ended by the partner). A partner that has never connected is `Planned`, `Requested` or
-    /// `Rejected`. Nodes that aren't supernodes report `On` instead of `Active` or `Silent`.
+    /// `Rejected`. A node that can't ask its supernode reports `On` instead of `Active` or `Silent`.
     pub state: Partnership,
     /// Seconds since the partner's last message.
     #[schemars(transform = crate::volatile::mark)]
@@ -61,6 +61,10 @@ pub struct Registrations {
     /// Number of the partner's zones that this domain has registered to use.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub registered_zones: Option<usize>,
+    /// Number of zones that this domain shares with the partner. Only the supernode that manages the partnership
+    /// reports this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub our_zones: Option<usize>,
 }
 
 /// A supernode of a partner.
@@ -70,7 +74,7 @@ pub struct Supernode {
     pub node: NodeId,
     /// The supernode's addresses.
     pub addresses: Vec<String>,
-    /// Whether the supernode is connected to this node.
+    /// Whether the supernode is connected to this node or, if this node isn't a supernode, to its domain's.
     pub connected: bool,
 }
 
@@ -90,6 +94,9 @@ pub struct ListedPartner {
     /// A problem in communicating with the partner: either the latest changes couldn't be delivered, or part of its
     /// response couldn't be used.
     pub trouble: Option<String>,
+    /// The pool that the two domains no longer share, because one of them has left it; left out if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_pool: Option<String>,
 }
 
 /// The response to the removal of a partner.

@@ -1,10 +1,10 @@
 //! `/v1/pools`: groups of domains that each join with one invitation.
 
-use kernel::{FederationId, Span};
+use kernel::{Digest, FederationId, Span, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Reconnection;
+use super::{LabState, Reconnection};
 
 /// A pool that this domain belongs to or is joining. Other domains are listed under the names that you use for them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -32,16 +32,58 @@ pub struct Pool {
     pub invited: Vec<String>,
     /// The zones that this supernode lends to the pool.
     pub zones: Vec<String>,
+    /// The name under which the members know this domain; `null` until it has been admitted.
+    #[serde(default)]
+    pub own_name: Option<String>,
+    /// The members, including this domain, and the domains that are invited or joining.
+    #[serde(default)]
+    pub labs: Vec<PoolLab>,
+    /// The domains that have left the pool or were removed from it, the latest first.
+    #[serde(default)]
+    pub former_labs: Vec<FormerLab>,
+    /// The open proposals to remove a member.
+    #[serde(default)]
+    pub removals: Vec<PoolRemoval>,
 }
 
-impl From<federation::PoolView> for Pool {
-    fn from(pool: federation::PoolView) -> Self {
-        let federation::PoolView { id, name, founder, is_founder, is_member, members, joining, invited, zones } = pool;
-        let unmet = members.iter().filter(|(_, is_partner)| !is_partner).map(|(name, _)| name.clone()).collect();
-        let members = members.into_iter().map(|(name, _)| name).collect();
-        let zones = zones.keys().map(ToString::to_string).collect();
-        Self { id, name, founder, is_founder, is_member, members, unmet, joining, invited, zones }
-    }
+/// A domain in a pool.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PoolLab {
+    /// The domain's name, which works in `where`.
+    pub name: String,
+    /// Whether it is this domain.
+    pub is_own: bool,
+    /// Whether it has founded the pool.
+    pub is_founder: bool,
+    /// `online`, `offline`, `joining` (it waits for the members to admit it) or `invited`.
+    pub state: LabState,
+    /// Whether it lends machines to this domain or, if it is this domain, to the pool.
+    pub lends: bool,
+}
+
+/// A domain that is no longer in a pool.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FormerLab {
+    /// The domain's name.
+    pub name: String,
+    /// When its membership ended, in milliseconds since 1970.
+    pub left_at: Time,
+}
+
+/// An open proposal to remove a member of a pool.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PoolRemoval {
+    /// The member to remove.
+    pub lab: String,
+    /// The proposal's id.
+    pub proposal: Digest,
+    /// The members that have yet to vote.
+    pub waits_for: Vec<String>,
+    /// Whether this domain is one of them.
+    pub can_vote: bool,
 }
 
 /// The body of `POST /v1/pools`.

@@ -2,10 +2,10 @@
 
 use super::{
     Allocation, ApplicationBackups, Candidate, Contract, Eviction, Federation, Flavour, HostedVolume, HostedWorkload,
-    Intent, IntentEvent, IntroducedDomain, KeptFolder, Lending, LibrarySubscription, ListedPartner, LoanStatus, Member,
-    NodePoint, Obstacle, PartnershipRequest, Peer, Pool, Rating, Reachability, Receipt, ReplicaGpu, Reservation,
-    Revision, Router, RunningWorkload, Status, StoredWorkload, Subscription, Token, UsageSum, User, VirtualNode,
-    Volume, Zone,
+    Intent, IntentEvent, IntroducedDomain, KeptFolder, Lending, LibrarySubscription, ListedPartner, LoanStatus,
+    Machine, Member, NodePoint, Obstacle, PartnershipRequest, Peer, Pool, Rating, Reachability, Receipt, ReplicaGpu,
+    Reservation, Revision, Router, RunningWorkload, Status, StoredWorkload, Subscription, Token, UsageSum, User,
+    VirtualNode, Volume, Zone,
 };
 
 /// A row of a list.
@@ -78,6 +78,7 @@ rows! {
         "state" => Some(row.partner.state.name());
     LoanStatus, |row| "direction/partner/zone" => ("{}/{}/{}", row.direction, row.partner, row.zone),
         short: Some(row.partner.clone()), "state" => Some(row.state.name());
+    Machine, |row| "id" => ("{}", row.id), short: row.name.clone(), "state" => Some(row.state.name());
     Member, |row| "node" => ("{}", row.node);
     NodePoint, |row| "at" => ("{}", row.at.0);
     Obstacle, |row| "what" => ("{}", row.what);

@@ -6,7 +6,7 @@ use kernel::{DomainKey, IntentId, NodeId, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{EngineState, EnumValue, FederationPhase, Gpu, LendingStatus, NodeRole, WarningKind};
+use super::{EngineState, EnumValue, FederationPhase, Gpu, LendingStatus, NodeRole, Pool, WarningKind};
 
 /// The identity and state of this node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -50,6 +50,9 @@ pub struct Status {
     /// The federations that the domain belongs to, according to its supernodes.
     #[serde(default)]
     pub federations: Vec<FederationState>,
+    /// The pools that the domain belongs to or is joining, according to its supernodes.
+    #[serde(default)]
+    pub pools: Vec<Pool>,
     /// If the node is a catalogue, the number of offers that it stores for other domains.
     pub catalogued: usize,
     /// Number of the node's contracts in force.
@@ -163,6 +166,9 @@ pub struct FederationState {
     pub name: Option<String>,
     /// `Pending`, `Activated`, `Failed` or `Dissolved`.
     pub state: FederationPhase,
+    /// Whether this domain has left the federation, or was removed from it; left out if not.
+    #[serde(default, rename = "hasLeft", skip_serializing_if = "std::ops::Not::not")]
+    pub has_left: bool,
 }
 
 /// Another node that uses this node's key.

@@ -11,6 +11,9 @@ use super::{EnumValue, TaskResult};
 pub struct TaskPage {
     /// The tasks on this page.
     pub tasks: Vec<TaskStatus>,
+    /// The words of the command that each task runs, with placeholders such as `{}`; empty if that is the image's own.
+    #[serde(default)]
+    pub command: Vec<String>,
 }
 
 /// One task of a job.

@@ -11,14 +11,9 @@ use crate::providers::Names;
 pub fn of_intent(managers: &Managers, now: Time, id: &IntentId) -> Vec<IntentEvent> {
     let Some(view) = managers.orchestrator.intent(id) else { return Vec::new() };
     let names = Names::new(managers, now);
-    let providers = names.providers(&view);
+    let provider = |node: &NodeId| names.or_id(node);
     let shown = |Event { at, replica, change, count }: &Event| {
         let name = replica.as_deref().unwrap_or(&view.name);
-        let provider = |node: &NodeId| {
-            let is_there = view.workloads.iter().any(|workload| workload.name == name && workload.node == Some(*node));
-            let present = providers.names.get(name).filter(|_| is_there).cloned();
-            present.or_else(|| names.of(node)).unwrap_or_else(|| node.short().to_string())
-        };
         let (kind, warning, text) = match change {
             Change::Submitted => ("submitted", false, format!("{name} was submitted")),
             Change::Resumed => ("resumed", false, "this node restarted; earlier events were not kept".to_owned()),

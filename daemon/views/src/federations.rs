@@ -16,11 +16,18 @@ use rear_proto::{
 };
 
 /// Returns the names and states of all known federations.
-pub(crate) fn states(managers: &Managers) -> Vec<FederationState> {
+pub(crate) fn states(managers: &Managers, now: Time) -> Vec<FederationState> {
     let Some(governance) = managers.federation.governance() else { return Vec::new() };
-    let state =
-        |(id, state): (FederationId, Standing)| FederationState { name: name_of(governance, &id), state: state.into() };
-    governance.federations().map(state).collect()
+    let own = managers.federation.status(now).map(|status| status.domain.key);
+    let mut states = Vec::new();
+    for (id, state) in governance.federations() {
+        let has_left = match (membership(managers, &id), own) {
+            (Some(known), Some(own)) => known.former_members.contains_key(&own) && !known.members.contains_key(&own),
+            _ => false,
+        };
+        states.push(FederationState { name: name_of(governance, &id), state: state.into(), has_left });
+    }
+    states
 }
 
 /// Returns the name of a federation, also of a proposed one.

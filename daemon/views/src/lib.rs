@@ -6,7 +6,8 @@
 //! | the tables that sled holds | `listings.rs`, `stored_listings.rs` |
 //! | events of intents | `events.rs` |
 //! | warnings | `warnings.rs`, `kept.rs`, `lost_access.rs` |
-//! | capacity | `capacity.rs`, `survey.rs`, `lending.rs` |
+//! | capacity | `capacity.rs`, `survey.rs`, `machines.rs`, `lending.rs` |
+//! | other domains, and what a supernode tells its members about them | `partners.rs`, `loans.rs`, `pools.rs`, `report.rs` |
 //! | hours and costs | `accounting.rs` |
 //! | names and addresses of other nodes | `providers.rs`, `connections.rs` |
 
@@ -20,11 +21,16 @@ pub mod jobs;
 mod kept;
 pub mod lending;
 pub mod listings;
+pub mod loans;
 pub mod lost_access;
+pub mod machines;
 pub mod page;
+pub mod partners;
+pub mod pools;
 pub mod ports;
 pub mod providers;
 pub mod ps;
+pub mod report;
 pub mod stored_listings;
 pub mod survey;
 pub mod tables;

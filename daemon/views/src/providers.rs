@@ -5,7 +5,7 @@ use std::{cell::OnceCell, collections::BTreeMap};
 use agent::Managers;
 use kernel::{DomainKey, NodeId, Time};
 use orchestrator::IntentView;
-use rear_proto::user::UserName;
+use rear_proto::{Flavour, user::UserName};
 
 /// The names of nodes: a partner's name stands for all its nodes.
 pub struct Names<'a> {
@@ -57,18 +57,27 @@ impl<'a> Names<'a> {
         self.partners().by_key.get(domain).cloned()
     }
 
-    /// Returns the providers of an intent. The node of a replica may be a supernode that only relays.
+    /// Returns the name of a node, or the end of its id if it has none.
+    pub fn or_id(&self, node: &NodeId) -> String {
+        self.of(node).unwrap_or_else(|| node.short())
+    }
+
+    /// Returns the node by which people know an offer: its machine in this domain, or a supernode of the partner that
+    /// has it. The offer itself may only name the supernode that relays it.
+    pub fn provider_of(&self, offer: &Flavour) -> NodeId {
+        let supernodes = &self.partners().supernodes;
+        if supernodes.contains_key(&offer.owner) {
+            return offer.owner;
+        }
+        let of_partner = supernodes.iter().find(|(_, domain)| **domain == offer.domain.key);
+        of_partner.map_or(offer.owner, |(node, _)| *node)
+    }
+
+    /// Returns the providers of an intent.
     pub fn providers(&self, view: &IntentView) -> Providers {
+        let names = view.workloads.iter().filter_map(|replica| Some((replica.name.clone(), self.of(&replica.node?)?)));
         let requests = self.managers.orchestrator.requests_of(&view.id);
-        let choices: BTreeMap<_, _> =
-            requests.filter_map(|(replica, request)| Some((replica, self.managers.rear.choice(request)?))).collect();
-        let names = view.workloads.iter().filter_map(|replica| {
-            let node = replica.node?;
-            let domain = choices.get(&*replica.name).map(|choice| choice.domain);
-            let partner = domain.and_then(|domain| self.of_partner(&domain));
-            Some((replica.name.clone(), partner.or_else(|| self.of(&node))?))
-        });
-        let offers = choices.values().map(|choice| choice.offers).max();
+        let offers = requests.filter_map(|(_, request)| Some(self.managers.rear.choice(request)?.offers)).max();
         Providers {
             offers: offers.and_then(|offers| offers.try_into().ok()),
             names: names.collect(),

@@ -7,7 +7,7 @@ use std::{
 
 use agent::Managers;
 use daemon_schema::{Amounts, RunState, RunningWorkload, StoredWorkload};
-use kernel::{AllocationId, IntentId, NodeId, Time};
+use kernel::{AllocationId, IntentId, Time};
 use orchestrator::view::Condition;
 use rear_proto::{application::ApplicationName, local::Placement};
 use vfabric::{Deployment, HostedProgram, Occupant, Program, ProgramState, messages::Instance};
@@ -117,10 +117,8 @@ fn elsewhere(managers: &Managers, names: &Names<'_>, me: &str, id: IntentId) -> 
         .or(managers.federation.rosters().node_user())
         .map(|user| user.to_string());
     let rows = orchestrator.workloads(&id).into_iter().filter_map(|replica| {
-        let (workload, request) = *deployed.get(replica.name.as_str())?;
+        let (workload, _) = *deployed.get(replica.name.as_str())?;
         let node = replica.contract.and(replica.node).or(replica.silence.map(|silence| silence.node))?;
-        let choice = request.and_then(|request| managers.rear.choice(request));
-        let partner = choice.and_then(|choice| names.of_partner(&choice.domain));
         let contract = replica.contract.and_then(|contract| managers.contract.contract(&contract));
         let state = match replica.standing.condition {
             Condition::Done | Condition::Failed => return None,
@@ -136,7 +134,7 @@ fn elsewhere(managers: &Managers, names: &Names<'_>, me: &str, id: IntentId) -> 
             user: user.clone(),
             own: true,
             intent: Some(id),
-            provider: Some(partner.unwrap_or_else(|| node_name(names, &node))),
+            provider: Some(names.or_id(&node)),
             contract: replica.contract,
             state,
             // The contract of a virtual node is older than its pods.
@@ -180,7 +178,7 @@ pub fn owner(managers: &Managers, names: &Names<'_>, allocation: AllocationId) -
         }
         // The buyer may be a supernode of this domain that only relays.
         None if is_abroad => names.of(&buyer).filter(|_| managers.federation.own_domain().name(&buyer).is_none()),
-        None => return Some(node_name(names, &buyer)),
+        None => return Some(names.or_id(&buyer)),
     };
     Some(partner.unwrap_or_else(|| OTHER_DOMAIN.to_owned()))
 }
@@ -200,10 +198,6 @@ pub fn user(managers: &Managers, instance: &Instance) -> Option<String> {
 
 fn intent(managers: &Managers, Instance { allocation, workload }: &Instance) -> Option<IntentId> {
     managers.orchestrator.requester(managers.vfabric.consumer().request_at(Placement::Local(*allocation), workload)?)
-}
-
-fn node_name(names: &Names<'_>, node: &NodeId) -> String {
-    names.of(node).unwrap_or_else(|| node.short())
 }
 
 /// Returns each image once, those of the main containers first.

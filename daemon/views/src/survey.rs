@@ -7,33 +7,76 @@ use federation::messages::PartnerView;
 use kernel::{DomainKey, NodeId, Resources, Time};
 use orchestrator::survey::{Access, Offer, Provider};
 use rear_proto::{Flavour, flavour::Partitionable, local::Side, membership::Role, operator::Quota};
+use serde::{Deserialize, Serialize};
 
-use crate::capacity::runs_workloads;
+use crate::{capacity::runs_workloads, pools::formerly_shared};
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Seller {
+/// A provider other than this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Seller {
     Domain(DomainKey),
     Member(NodeId),
 }
 
-/// Returns this node, unless it never offers anything, and all other providers.
-pub fn providers(managers: &Managers, now: Time) -> Vec<Provider> {
-    this_node(managers).into_iter().chain(others(managers, now)).collect()
+/// What is known about a provider, apart from its offers. A supernode knows more than the other nodes.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Terms {
+    seller: Seller,
+    name: String,
+    access: Access,
+    /// The zones that a partner lends to this domain, by name.
+    zones: BTreeMap<String, ZoneUse>,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+struct ZoneUse {
+    limit: Resources,
+    /// What this node has bought there. A supernode also buys for its members.
+    used: Resources,
+}
+
+/// Returns this node, unless it never offers anything, and all other providers. `reported` are the terms from this
+/// node's supernode, if it has asked one.
+pub fn providers(managers: &Managers, now: Time, reported: &[Terms]) -> Vec<Provider> {
+    this_node(managers).into_iter().chain(others(managers, now, reported).into_values()).collect()
+}
+
+/// Returns the terms of the partners and of the other members.
+pub(crate) fn terms(managers: &Managers, now: Time) -> Vec<Terms> {
+    let federation = &managers.federation;
+    let plain = |seller, name, access| Terms { seller, name, access, zones: BTreeMap::new() };
+    let mut partners = BTreeMap::new();
+    for (key, name) in crate::providers::partner_names(managers, now) {
+        partners.insert(key, plain(Seller::Domain(key), name, Access::Open));
+    }
+    partners.extend(federation.partners(now).map(|view| (view.domain.key, partner(managers, now, view))));
+
+    let mut all: Vec<_> = partners.into_values().collect();
+    for member in federation.members().filter(|member| !member.revoked && member.role != Role::Catalogue) {
+        let access = if member.connected { Access::Open } else { Access::Offline };
+        all.push(plain(Seller::Member(member.node), member.name.unwrap_or_else(|| member.node.short()), access));
+    }
+    all
 }
 
 /// Returns the partners, the other members, and any other domain with a known offer.
-pub fn others(managers: &Managers, now: Time) -> Vec<Provider> {
+pub(crate) fn others(managers: &Managers, now: Time, reported: &[Terms]) -> BTreeMap<Seller, Provider> {
     let Managers { federation, discovery, .. } = managers;
-    let named = |name| Provider { name, ..Provider::default() };
-    let partners = crate::providers::partner_names(managers, now).into_iter();
-    let mut all: BTreeMap<_, _> = partners.map(|(key, name)| (Seller::Domain(key), named(name))).collect();
-    all.extend(federation.partners(now).map(|view| (Seller::Domain(view.domain.key), partner(managers, view))));
-    for member in federation.members().filter(|member| !member.revoked && member.role != Role::Catalogue) {
-        let access = if member.connected { Access::Open } else { Access::Offline };
-        let name = member.name.unwrap_or_else(|| member.node.short());
-        all.insert(Seller::Member(member.node), Provider { access, ..named(name) });
+    let own = federation.status(now);
+    let mut known: BTreeMap<_, _> = terms(managers, now).into_iter().map(|terms| (terms.seller, terms)).collect();
+    for terms in reported {
+        let is_this_node = own.as_ref().is_some_and(|own| terms.seller == Seller::Member(own.node));
+        let is_connected = known.get(&terms.seller).is_some_and(|own_terms| own_terms.access == Access::Open);
+        if !is_this_node && !is_connected {
+            known.insert(terms.seller, terms.clone());
+        }
     }
-    let own = federation.status(now).map(|own| own.domain.key);
+
+    let mut all = BTreeMap::new();
+    for Terms { seller, name, access, zones } in known.values() {
+        let limits = zones.values().map(|zone| zone.limit).collect();
+        all.insert(*seller, Provider { name: name.clone(), access: *access, limits, ..Provider::default() });
+    }
     let down: BTreeSet<_> =
         discovery.endpoints().filter(|endpoint| !endpoint.up).map(|endpoint| endpoint.node).collect();
     for view in discovery.candidates(now) {
@@ -41,25 +84,34 @@ pub fn others(managers: &Managers, now: Time) -> Vec<Provider> {
         if !runs_workloads(view.flavour) || down.contains(&provider.node) {
             continue;
         }
-        let (limit, used) = match discovery.zone_of(&provider.node, *id) {
-            Some(zone) => (limits(managers, domain.key).remove(zone), used_in_zone(managers, provider.node, zone)),
-            None => (Some(Quota::whole().limit), Resources::default()),
+        let is_own = own.as_ref().is_some_and(|own| own.domain.key == domain.key);
+        let seller = if is_own { Seller::Member(*owner) } else { Seller::Domain(domain.key) };
+        let zone = match discovery.zone_of(&provider.node, *id) {
+            Some(zone) => known.get(&seller).and_then(|terms| terms.zones.get(zone)).copied(),
+            None => Some(ZoneUse { limit: Quota::whole().limit, used: Resources::default() }),
         };
-        let seller = if own == Some(domain.key) {
-            all.entry(Seller::Member(*owner)).or_insert_with(|| named(owner.short()))
-        } else {
-            all.entry(Seller::Domain(domain.key)).or_insert_with(|| named(domain.name.clone()))
-        };
-        if seller.access != Access::Suspended {
-            seller.offers.push(Offer { flavour: view.flavour.clone(), round_trip_ms: view.round_trip_ms, limit, used });
+        let entry = all.entry(seller).or_insert_with(|| Provider {
+            name: if is_own { owner.short() } else { domain.name.clone() },
+            ..Provider::default()
+        });
+        // A member keeps the offers of a partner for a while after its supernode has lost that partner.
+        let is_gone = !is_own && entry.access == Access::Offline;
+        if entry.access != Access::Suspended && !is_gone {
+            entry.offers.push(Offer {
+                flavour: view.flavour.clone(),
+                round_trip_ms: view.round_trip_ms,
+                limit: zone.map(|zone| zone.limit),
+                used: zone.map(|zone| zone.used).unwrap_or_default(),
+            });
         }
     }
-    all.into_iter()
-        .map(|(seller, provider)| Provider { is_of_domain: matches!(seller, Seller::Member(_)), ..provider })
-        .collect()
+    for (seller, provider) in &mut all {
+        provider.is_of_domain = matches!(seller, Seller::Member(_));
+    }
+    all
 }
 
-fn this_node(managers: &Managers) -> Option<Provider> {
+pub(crate) fn this_node(managers: &Managers) -> Option<Provider> {
     let offer = |mut flavour: Flavour| {
         // A node can take any amount of its own capacity.
         flavour.policies.partitionable = Some(Partitionable::default());
@@ -78,37 +130,43 @@ fn this_node(managers: &Managers) -> Option<Provider> {
     })
 }
 
-fn partner(managers: &Managers, view: PartnerView) -> Provider {
-    let limits: Vec<_> = limits(managers, view.domain.key).into_values().collect();
+fn partner(managers: &Managers, now: Time, view: PartnerView) -> Terms {
+    let zones = zones(managers, &view);
     let access = if managers.federation.own_domain().role() != Role::Supernode {
         // Only supernodes talk to partners.
         Access::Unknown
     } else if view.ban_reason.is_some() || view.grants_access == Some(false) {
         Access::Suspended
+    } else if zones.is_empty() && formerly_shared(managers, now, &view.domain.key).is_some() {
+        Access::Unshared
     } else if view.supernodes.iter().all(|(_, is_connected)| !is_connected) {
         Access::Offline
-    } else if limits.is_empty() {
+    } else if zones.is_empty() {
         Access::Unshared
     } else {
         Access::Open
     };
-    Provider { name: view.name, access, limits, ..Provider::default() }
+    Terms { seller: Seller::Domain(view.domain.key), name: view.name, access, zones }
 }
 
-/// Returns this domain's limits at a partner, by zone.
-fn limits(managers: &Managers, partner: DomainKey) -> BTreeMap<&str, Resources> {
-    let Some(link) = managers.federation.interconnect().link(&partner) else { return BTreeMap::new() };
-    link.offered().filter_map(|(zone, _)| Some((zone.as_str(), link.granted(zone)?.quota.limit))).collect()
-}
-
-/// Returns what this node has bought from a seller in one of the seller's zones. A supernode also buys for its members.
-fn used_in_zone(managers: &Managers, seller: NodeId, zone: &str) -> Resources {
-    let mut used = Resources::default();
-    for contract in managers.contract.contracts() {
-        let is_bought_there = contract.state.is_live() && contract.role == Side::Consumer && contract.seller == seller;
-        if is_bought_there && managers.discovery.zone_of(&seller, contract.flavour) == Some(zone) {
-            used = used.saturating_add(&contract.partition);
+/// Returns the zones that a partner has granted to this domain.
+fn zones(managers: &Managers, partner: &PartnerView) -> BTreeMap<String, ZoneUse> {
+    let mut zones = BTreeMap::new();
+    let Some(link) = managers.federation.interconnect().link(&partner.domain.key) else { return zones };
+    for (zone, _) in link.offered() {
+        if let Some(grant) = link.granted(zone) {
+            zones.insert(zone.to_string(), ZoneUse { limit: grant.quota.limit, used: Resources::default() });
         }
     }
-    used
+    for contract in managers.contract.contracts() {
+        if contract.state.is_live()
+            && contract.role == Side::Consumer
+            && partner.supernodes.iter().any(|(party, _)| party.node == contract.seller)
+            && let Some(name) = managers.discovery.zone_of(&contract.seller, contract.flavour)
+            && let Some(zone) = zones.get_mut(name)
+        {
+            zone.used = zone.used.saturating_add(&contract.partition);
+        }
+    }
+    zones
 }

@@ -141,8 +141,8 @@ impl Manager {
             return Err(Refusal::new(Code::NotFound, format!("{name} has no unused invitation to pool {pool}")));
         }
         let text = format!(
-            "{name} has already joined pool {pool}: propose its removal with `tombolo federation propose remove {pool} \
-             --member {name}`, or keep it off your own machines with `tombolo partner suspend {name}`"
+            "{name} has already joined pool {pool}: vote to remove it with `tombolo pool remove {name}`, or \
+             keep it off your own machines with `tombolo partner suspend {name}`"
         );
         Err(Refusal::new(Code::Closed, text))
     }

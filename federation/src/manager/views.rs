@@ -41,6 +41,8 @@ pub struct IntroducedDomain {
 pub struct PoolView {
     pub id: FederationId,
     pub name: String,
+    /// The name under which the members know this domain; `None` until it has been admitted.
+    pub own_name: Option<String>,
     /// `None` if the founder has left.
     pub founder: Option<String>,
     pub is_founder: bool,
@@ -118,6 +120,7 @@ impl Manager {
         Some(PoolView {
             id,
             name,
+            own_name: membership.and_then(|pool| pool.members.get(&own_key)).map(|own| own.domain.name.clone()),
             founder: founder_name,
             is_founder: founder.is_some_and(|founder| founder.key == own_key),
             is_member: self.federations.belongs_to(&id, &own_key),

@@ -115,11 +115,19 @@ impl Zones {
     }
 }
 
+const LOAN_PREFIX: &str = "machine-";
+
 /// Returns the name of the zone in which a machine is lent.
 ///
 /// The name contains a digest of the node's id, because borrowers see the name, and must not learn the id itself.
 pub fn loan_zone(node: &NodeId) -> String {
-    format!("machine-{}", &Digest::of(node.as_bytes()).to_string()[..8])
+    format!("{LOAN_PREFIX}{}", &Digest::of(node.as_bytes()).to_string()[..8])
+}
+
+/// Returns whether a partner's zone has a name that [`loan_zone`] could have made, which means nothing to people.
+pub fn is_loan_name(zone: &str) -> bool {
+    let Some(digest) = zone.strip_prefix(LOAN_PREFIX) else { return false };
+    digest.len() == 8 && digest.bytes().all(|digit| digit.is_ascii_hexdigit())
 }
 
 /// Returns whether a zone is one in which a machine is lent.

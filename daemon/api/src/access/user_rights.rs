@@ -31,7 +31,7 @@ const ALWAYS: &str = "
     GET    /v1/intents /v1/volumes /v1/hosted/volumes /v1/hosted/data /v1/backups /v1/users /v1/ps /v1/loans /v1/usage
     GET    /v1/evictions /v1/flavours /v1/candidates /v1/reservations /v1/contracts /v1/allocations /v1/routers /v1/ratings
     GET    /v1/domain /v1/domain/members /v1/domain/names /v1/partners /v1/partners/requests /v1/partners/known
-    GET    /v1/federator /v1/zones /v1/subscriptions /v1/federations /v1/federations/{which} /v1/pools
+    GET    /v1/federator /v1/zones /v1/subscriptions /v1/federations /v1/federations/{which} /v1/pools /v1/machines
     GET    /v1/library /v1/library/subscriptions /v1/library/blobs/{digest}
     POST   /v1/intents /v1/applications /v1/manifests /v1/modules /v1/bundles /v1/inputs /v1/local-images
     POST   /v1/library/folders /v1/library/parts /v1/architectures
@@ -42,7 +42,7 @@ const OWN_INTENT: &str = "
     GET    /v1/intents/{id} /v1/intents/{id}/explain /v1/intents/{id}/events /v1/intents/{id}/usage
     GET    /v1/intents/{id}/gpus /v1/intents/{id}/scale /v1/intents/{id}/services
     GET    /v1/intents/{id}/logs /v1/intents/{id}/exec /v1/intents/{id}/files /v1/intents/{id}/output
-    GET    /v1/intents/{id}/results /v1/intents/{id}/results/{digest}
+    GET    /v1/intents/{id}/results /v1/intents/{id}/results/{digest} /v1/intents/{id}/download
     GET    /v1/intents/{id}/tasks /v1/intents/{id}/tasks/{task}
     GET    /v1/intents/{id}/scattered /v1/intents/{id}/stored /v1/intents/{id}/checkpoints/{task}
     PUT    /v1/intents/{id}

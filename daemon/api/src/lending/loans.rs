@@ -140,7 +140,7 @@ pub(crate) async fn limit(
         }
         None => state.0.agent.read(move |managers, _| managers.federation.loan_limit(&zone, to.as_deref())).await??,
     };
-    Ok(axum::Json(LoanLimit { limit: zones::limits(&limit) }))
+    Ok(axum::Json(LoanLimit { limit: daemon_views::loans::limits(&limit) }))
 }
 
 /// Ends a loan, and the borrower's contracts on the machine.
@@ -332,14 +332,14 @@ async fn find(state: &State, zone: &ZoneId, borrower: Borrower<'_>) -> Result<(O
     let is_named = |name: &str| matches!(borrower, Borrower::Named(Some(to)) if to == name);
     let named = loans.into_iter().filter(|loan| loan.pool.is_none() || is_named(&loan.borrower)).map(|loan| Loan {
         to: loan.borrower,
-        limit: zones::limits(&loan.limit),
+        limit: daemon_views::loans::limits(&loan.limit),
         partner: loan.is_partner,
         joined: loan.has_joined,
         invited_until: loan.invited_until,
         is_pool: false,
     });
     let pools = pools.into_iter().filter_map(|pool| {
-        let limit = zones::limits(pool.zones.get(zone)?);
+        let limit = daemon_views::loans::limits(pool.zones.get(zone)?);
         Some(Loan { to: pool.name, limit, partner: true, joined: true, invited_until: None, is_pool: true })
     });
     let mut others: Vec<Loan> = named.chain(pools).collect();

@@ -4,7 +4,10 @@ use daemon_http::{
     body::{Json, Path},
     problem::Problem,
 };
-use daemon_views::page::{Page, small};
+use daemon_views::{
+    page::{Page, small},
+    pools,
+};
 use federation::commands::OperatorCommand;
 use rear_proto::limits;
 
@@ -13,13 +16,14 @@ use crate::{
     answer::{Answer, operate},
     partners::invitations,
     schema::{Pool, PoolBody, PoolInvitation, PoolInvitationBody, Reconnection},
+    supernode,
 };
 
 pub(crate) async fn list(state: State) -> Result<Page<Vec<Pool>>, Problem> {
-    let read = |managers: &agent::Managers, _| {
-        small(managers.federation.pools().into_iter().map(Pool::from).collect::<Vec<_>>())
-    };
-    Ok(state.0.reader.table("pools", read).await?)
+    if let Some(report) = supernode::report(&state).await {
+        return Ok(Page::of(&report.pools));
+    }
+    Ok(state.0.reader.table("pools", |managers, now| small(pools::table(managers, now))).await?)
 }
 
 pub(crate) async fn found(state: State, Json(PoolBody { name }): Json<PoolBody>) -> Answer<Pool> {
@@ -64,5 +68,8 @@ pub(crate) async fn uninvite(state: State, Path((pool, name)): Path<(String, Str
 }
 
 async fn find(state: &State, name: String) -> Result<Pool, Problem> {
-    Ok(state.0.agent.read(move |managers, _| managers.federation.find_pool(&name)).await??.into())
+    let read = move |managers: &agent::Managers, now| {
+        managers.federation.find_pool(&name).map(|view| pools::one(managers, now, view))
+    };
+    Ok(state.0.agent.read(read).await??)
 }

@@ -19,7 +19,6 @@ use rear_proto::{
 use crate::{
     State,
     answer::Answer,
-    partners,
     schema::{Amounts, DomainQuery, HostedWorkload, Lending, Map, MapDomain, MapNode, Rate, VirtualNode, WholeDomain},
 };
 
@@ -69,7 +68,7 @@ fn read_map(managers: &Managers, now: Time) -> Map {
     let members =
         members.map(|member| node(member.node, member.name, member.role.name(), member.connected, member.last_heard));
     let live: Vec<_> = managers.contract.contracts().filter(|contract| contract.state.is_live()).collect();
-    let domains = partners::table(managers, now).into_iter().map(|partner| {
+    let domains = daemon_views::partners::table(managers, now).into_iter().map(|partner| {
         let partner = partner.partner;
         let is_with = |node: NodeId| partner.supernodes.iter().any(|supernode| supernode.node == node);
         let bought = live.iter().filter(|contract| contract.role == Side::Consumer);

@@ -17,7 +17,6 @@ use rear_proto::{
     Code, Extensions, Refusal,
     flavour::Domain,
     governance::{Change, FederationRules, Policy},
-    membership::Role,
 };
 use serde::Deserialize as _;
 
@@ -29,6 +28,7 @@ use crate::{
         CreateFederationBody, Federation, FederationDeleted, FederationPhase, FederationState, NodeRole, ProposeBody,
         Proposed, Status, StatuteBody, VoteBody,
     },
+    supernode,
     tables::resolve::{self, NamedObject},
 };
 
@@ -66,23 +66,27 @@ async fn of_supernode(state: &State, which: Option<FederationId>) -> Result<Opti
     })))
 }
 
-/// Adds the federations to the status of a node that is no supernode, if one tells them at once.
+/// Adds the federations and pools to the status of a node that is no supernode, if one tells them at once.
 pub(crate) async fn added_to_status(state: &State, page: Page<[Status; 1]>) -> Page<[Status; 1]> {
     let rows: serde_json::Value = serde_json::from_slice(&page.clone().into_bytes()).unwrap_or_default();
     let Ok(mut status) = Status::deserialize(&rows[0]) else { return page };
     let can_ask =
         status.role != Some(NodeRole::Supernode) && status.supernodes.iter().any(|supernode| supernode.connected);
-    // The members of a federation are partners.
-    if !can_ask || status.partners == 0 {
+    if !can_ask {
         return page;
     }
-    let Ok(Ok(Some(known))) = tokio::time::timeout(STATUS_TIMEOUT, of_supernode(state, None)).await else {
-        return page;
-    };
-    status.federations = known
-        .into_iter()
-        .map(|federation| FederationState { name: federation.name, state: federation.state })
-        .collect();
+    if let Some(report) = supernode::report(state).await {
+        status.federations = report.federations;
+        status.pools = report.pools;
+    } else if let Ok(Ok(Some(known))) = tokio::time::timeout(STATUS_TIMEOUT, of_supernode(state, None)).await {
+        // A supernode of an earlier version gives no report.
+        let state = |federation: Federation| FederationState {
+            name: federation.name,
+            state: federation.state,
+            has_left: false,
+        };
+        status.federations = known.into_iter().map(state).collect();
+    }
     Page::of(&[status])
 }
 
@@ -211,12 +215,11 @@ pub(crate) async fn delete(state: State, Path(which): Path<String>) -> Answer<Fe
 
 /// Plain nodes only read the federations of their domain.
 async fn check_supernode(state: &State) -> Result<(), Problem> {
-    if state.0.agent.read(|managers, _| managers.federation.own_domain().role() == Role::Supernode).await? {
+    if state.0.agent.read(|managers, _| supernode::is_supernode(managers)).await? {
         return Ok(());
     }
-    let text = "only a supernode can propose and vote for its domain: run this command on a supernode (`tombolo peers` lists \
-         the supernodes)";
-    Err(Problem::not_found(text))
+    let place = state.0.agent.read(|managers, _| supernode::place(managers)).await?;
+    Err(Problem::not_found(format!("only a supernode can propose and vote for its domain: run this command {place}")))
 }
 
 async fn govern(state: &State, act: FederationAction) -> Answer<Proposed> {

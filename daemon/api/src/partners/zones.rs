@@ -7,6 +7,7 @@ use daemon_http::{
     body::{Json, Path, parsed},
     problem::Problem,
 };
+use daemon_views::loans::{limits, used};
 use daemon_views::{
     federations::name_of,
     page::{Page, small},
@@ -15,7 +16,7 @@ use federation::{
     commands::OperatorCommand,
     interconnect::{PartnerLink, Phase, Role},
 };
-use kernel::{DomainKey, FederationId, NodeId, Quantity, Resource, Resources, Time};
+use kernel::{DomainKey, FederationId, NodeId, Quantity, Resources, Time};
 use rear_proto::{
     Extensions, membership,
     operator::{self, Country, Geo, Nodes, Quota, ZoneId, ZoneInfo},
@@ -26,8 +27,8 @@ use crate::{
     State,
     answer::{Answer, done, make_secret, operate},
     schema::{
-        Amounts, Done, FederationShareBody, Federator, FederatorBody, Limits, OfferedZone, OwnFederator, OwnZone,
-        PartnerBody, Secret, ShareBody, Zone, ZoneBody, ZoneFederation, ZoneMembers, ZoneState, ZoneUser,
+        Amounts, Done, FederationShareBody, Federator, FederatorBody, OfferedZone, OwnFederator, OwnZone, PartnerBody,
+        Secret, ShareBody, Zone, ZoneBody, ZoneFederation, ZoneMembers, ZoneState, ZoneUser,
     },
     tables::resolve,
 };
@@ -331,13 +332,6 @@ fn user(managers: &Managers, partner: &DomainKey, link: &PartnerLink, zone: &Zon
     }
 }
 
-/// Returns what a partner has reserved in a zone, or the storage that it really occupies on this machine if that is more.
-pub(crate) fn used(managers: &Managers, partner: &DomainKey, zone: &ZoneId) -> Resources {
-    let reserved = managers.federation.zones().taken(partner, zone);
-    let whole_mebibytes = managers.rear.occupied_by(*partner, zone).to_units() >> 20 << 20;
-    Resources { storage: kernel::Quantity::bytes(whole_mebibytes).max(reserved.storage), ..reserved }
-}
-
 /// Returns a zone with the fields that all zones have.
 fn zone_at(info: &ZoneInfo, owner: &str, state: ZoneState) -> Zone {
     let country = info.country.map(|country| country.to_string());
@@ -367,12 +361,6 @@ fn members(nodes: &Nodes) -> ZoneMembers {
         Nodes::Listed(nodes) => ZoneMembers::Listed(nodes.iter().copied().collect()),
         Nodes::Labelled { name, value } => ZoneMembers::Labelled(format!("{name}={value}")),
     }
-}
-
-/// Returns the amounts of the limited resources.
-pub(crate) fn limits(resources: &Resources) -> Limits {
-    let limited = Resource::ALL.into_iter().filter(|resource| resources.of(*resource) != Quota::UNLIMITED);
-    limited.map(|resource| (resource.name().into(), resources.of(resource))).collect()
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, time::Duration};
 
 use agent::Managers;
 use daemon_http::body::Json;
-use daemon_views::survey::others;
 use kernel::Digest;
 use orchestrator::{
     Destination, build_architectures,
@@ -31,7 +30,8 @@ pub(crate) async fn plan(state: State, Json(body): Json<LocalImagesBody>) -> Ans
     let all = if available.is_empty() { Vec::new() } else { survey::take(&state).await? };
     let decide = move |managers: &Managers, now| {
         let orchestrator = &managers.orchestrator;
-        let others = others(managers, now);
+        let mut others = daemon_views::survey::providers(managers, now, &[]);
+        others.retain(|provider| !provider.is_this_node);
         let destination = match &names {
             Some(names) => orchestrator.destination(&intent, names),
             None => orchestrator.named(&intent.full_name()),

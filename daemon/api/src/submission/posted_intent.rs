@@ -15,7 +15,7 @@ use runtime::CacheError;
 use serde_json::Value;
 
 use super::documents;
-use crate::{State, answer::of_cache, callers::ownership};
+use crate::{State, answer::of_cache, callers::ownership, labs::Labs};
 
 /// How long the container engine may take to name an image.
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -32,9 +32,16 @@ pub(crate) async fn read(state: &State, posted: Value) -> Result<Intent, Problem
 }
 
 /// Finds the images and files of an intent in the library, and notes which images its other references mean on this machine.
-/// A job without files does without workers if only providers without them suit it. Refuses networks that this domain does not belong to.
+/// A job without files does without workers if only providers without them suit it. Refuses networks that this domain does
+/// not belong to, and labs that don't exist.
 pub(crate) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Problem> {
     crate::partners::network_names::check(state, intent).await?;
+    let place = &mut intent.place;
+    if !place.domains.is_empty() || !place.not_domains.is_empty() {
+        let labs = Labs::read(state).await?;
+        labs.resolve(&mut place.domains)?;
+        place.not_domains.iter_mut().for_each(|name| labs.translate(name));
+    }
     if let Some(library) = &state.0.library {
         library.pin(intent, &state.0.cache).await?;
         // An image of the library may turn out to be a component, which has no disk.

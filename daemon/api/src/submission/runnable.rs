@@ -43,7 +43,7 @@ async fn check_architectures(state: &State, intent: &Intent) -> Result<(), Probl
     {
         return Ok(());
     }
-    let known = state.0.agent.read(daemon_views::survey::providers).await?;
+    let known = survey::known(state).await?;
     if unsuitable(intent, &architectures(&known)).is_none() {
         return Ok(());
     }
@@ -95,8 +95,8 @@ pub(crate) async fn check_runtimes(state: &State, intent: &Intent) -> Result<(),
     };
     let is_full = providers.iter().flat_map(|provider| &provider.offers).any(|offer| runs(&offer.flavour, RUNTIME));
     let may_return = providers.iter().any(|provider| provider.offers.is_empty() && (is_patient || is_away(provider)));
-    let has_others = |managers: &Managers, now| !daemon_views::survey::others(managers, now).is_empty();
-    if is_full || may_return || intent.job().is_some() && state.0.agent.read(has_others).await? {
+    let has_others = providers.iter().any(|provider| !provider.is_this_node);
+    if is_full || may_return || intent.job().is_some() && has_others {
         return Ok(());
     }
     let name = &container.name;

@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use agent::{Command, Managers};
 use daemon_http::problem::Problem;
+use daemon_views::survey::Terms;
 use kernel::Time;
 use orchestrator::{
     messages::ExecutorReport,
@@ -12,7 +13,7 @@ use orchestrator::{
 use rear_proto::{Selector, limits::MAX_LIST};
 use tokio::time::{sleep, timeout};
 
-use crate::State;
+use crate::{State, supernode};
 
 /// How old the reason for a wait can get. A survey costs about as much as a search.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
@@ -22,15 +23,32 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const ACCESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Asks other nodes for all their offers, including full ones.
-pub(crate) async fn take(state: &State) -> Result<Vec<Provider>, Problem> {
+pub(crate) async fn ask(state: &State) -> Result<(), Problem> {
     let all = Command::Discover { selector: Selector::default(), k: MAX_LIST as usize, explain: true };
     state.0.agent.command(all).await?;
-    Ok(state.0.agent.read(daemon_views::survey::providers).await?)
+    Ok(())
+}
+
+/// Returns all providers, with their current offers.
+pub(crate) async fn take(state: &State) -> Result<Vec<Provider>, Problem> {
+    ask(state).await?;
+    known(state).await
+}
+
+/// Returns all providers, with the offers that this node already knows.
+pub(crate) async fn known(state: &State) -> Result<Vec<Provider>, Problem> {
+    let reported = reported_terms(state).await;
+    Ok(state.0.agent.read(move |managers, now| daemon_views::survey::providers(managers, now, &reported)).await?)
+}
+
+/// Returns what this node's supernode knows about the providers.
+pub(crate) async fn reported_terms(state: &State) -> Vec<Terms> {
+    supernode::report(state).await.map(|report| report.providers).unwrap_or_default()
 }
 
 /// Returns the known offers. Other nodes are only asked if a provider that is online has none among them.
 pub(crate) async fn recall(state: &State) -> Result<Vec<Provider>, Problem> {
-    let known = state.0.agent.read(daemon_views::survey::providers).await?;
+    let known = known(state).await?;
     let is_unknown =
         |provider: &Provider| !provider.is_this_node && provider.access == Access::Open && provider.offers.is_empty();
     if known.iter().any(is_unknown) { take(state).await } else { Ok(known) }

@@ -1,7 +1,5 @@
-//! Explains why an intent waits, or why it runs where it does. `remedies.rs` finds the changes that would let it run, and
-//! `partners.rs` those at partners.
+//! Explains why an intent waits, or why it runs where it does. `remedies.rs` finds the changes that would let it run.
 
-mod partners;
 mod paths;
 mod remedies;
 
@@ -10,8 +8,9 @@ use std::{collections::BTreeMap, time::Duration};
 use agent::{Command, CommandResponse, Managers};
 use daemon_host::clock::{self, Stopwatch};
 use daemon_http::{body::Path, problem::Problem};
+use daemon_views::{partners, providers::Names, survey};
 use discovery::messages::{Discovered, Why};
-use kernel::{DomainKey, IntentId, NodeId, Time};
+use kernel::{ContractId, DomainKey, IntentId, NodeId, Time};
 use orchestrator::{IntentView, Need, Phase, intent::LocalBuild, view::Tie};
 use rear_proto::{
     Code, Flavour, Selector,
@@ -24,6 +23,7 @@ use crate::{
     State,
     answer::{Answer, unexpected},
     schema::{ExplainedWorkload, Explanation, FailedCondition, MatchingOffer},
+    supernode,
     tables::resolve,
 };
 
@@ -76,10 +76,12 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
     for (selector, local_build, tie, replicas) in groups.into_iter().take(MAX_SEARCHES) {
         let placed = view.workloads.iter().filter(|workload| replicas.contains(&workload.name));
         let nodes = placed.clone().filter_map(|workload| workload.node).collect();
-        let contracts = placed.filter_map(|workload| workload.contract).collect();
+        let contracts: Vec<_> = placed.clone().filter_map(|workload| workload.contract).collect();
         let paths = paths::of(state, contracts).await?;
+        let places: Vec<_> = placed.map(|workload| (workload.node, workload.contract)).collect();
+        let disconnected = state.0.agent.read(move |managers, _| lost_members(managers, &places)).await?;
         let explained = workload(state, selector, local_build, tie, replicas, nodes, &view).await?;
-        workloads.push(ExplainedWorkload { paths, ..explained });
+        workloads.push(ExplainedWorkload { paths, disconnected, ..explained });
     }
     // Once a lender is making room, this node's own queue no longer decides when the intent starts.
     let position = move |managers: &Managers, _| {
@@ -101,6 +103,18 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
         schedules: daemon_views::tables::schedules(&view.schedules, clock::wall()),
         workloads,
     }))
+}
+
+/// Returns the members that replicas depend on, and that aren't connected. That is the seller of a replica's contract,
+/// which may relay for the node that runs the replica.
+fn lost_members(managers: &Managers, places: &[(Option<NodeId>, Option<ContractId>)]) -> Vec<NodeId> {
+    let mut sellers = Vec::new();
+    for (node, contract) in places {
+        let contract = contract.and_then(|contract| managers.contract.contract(&contract));
+        sellers.extend(contract.map(|contract| contract.seller).or(*node));
+    }
+    let lost = managers.federation.members().filter(|member| !member.connected && !member.revoked);
+    lost.map(|member| member.node).filter(|node| sellers.contains(node)).collect()
 }
 
 fn unknown(id: &IntentId) -> Problem {
@@ -128,6 +142,10 @@ async fn workload(
         other => return Err(unexpected(&other)),
     };
     let Discovered { candidates, ruled_out, .. } = found;
+    let (partner_remedies, reported) = match supernode::report(state).await {
+        Some(report) => (Some(report.remedies), report.providers),
+        None => (None, Vec::new()),
+    };
     let wanted = selector.clone();
     let matching = candidates.clone();
     let read = move |managers: &Managers, now: Time| {
@@ -138,12 +156,13 @@ async fn workload(
             .filter_map(|endpoint| Some((endpoint.node, endpoint.round_trip_ms?)))
             .collect();
         let lost = managers.federation.members().filter(|member| !member.connected && !member.revoked);
+        let removal = managers.federation.own_domain().removal().map(|warning| warning.to_string()).into_iter();
         let neighbours = Neighbours {
             own,
             lost: lost.map(|member| member.node).collect(),
             names: managers.federation.own_domain().names(),
             latencies,
-            partners: partners::remedies(managers, now),
+            partners: removal.chain(partner_remedies.unwrap_or_else(|| partners::remedies(managers, now))).collect(),
         };
         // An intent that waits uses own capacity as soon as it is free, but one that has given up doesn't.
         let own = managers.rear.flavours().filter(|_| has_given_up);
@@ -159,8 +178,9 @@ async fn workload(
     ranked.retain(|offer| is_there(&offer.candidate));
     let excluded = ruled_out.into_iter().filter(|(_, why)| matches!(why, Why::Mismatch(_)));
     let all = candidates.into_iter().chain(excluded.map(|(candidate, _)| candidate)).filter(is_there);
-    let surveyed =
-        state.0.agent.read(daemon_views::survey::others).await?.into_iter().flat_map(|provider| provider.offers);
+    let mut surveyed = state.0.agent.read(move |managers, now| survey::providers(managers, now, &reported)).await?;
+    surveyed.retain(|provider| !provider.is_this_node);
+    let surveyed = surveyed.into_iter().flat_map(|provider| provider.offers);
     let limits: BTreeMap<_, _> = surveyed.filter_map(|offer| Some((offer.flavour.id, offer.limit?))).collect();
     let offers = all.map(|Candidate { flavour, .. }| Offer {
         place: neighbours.place(&flavour),
@@ -178,7 +198,6 @@ async fn workload(
     let own_capacity = own.iter().map(|(fit, flavour)| remedies::capacity(flavour, &fit.partition));
     let capacity = ranked.iter().map(|offer| remedies::capacity(&offer.candidate.flavour, &offer.fit.partition));
     let capacity: usize = own_capacity.chain(capacity).sum();
-    let disconnected = nodes.iter().filter(|node| neighbours.lost.contains(node)).copied().collect();
     let lost = neighbours.lost.iter().take(MAX_LOST).map(|node| neighbours.member(node));
     let mut lost: Vec<_> = lost.map(|name| format!("start this domain's node {name}: it is not connected")).collect();
     if state.0.agent.read(|managers, _| managers.rear.is_draining()).await? {
@@ -203,15 +222,20 @@ async fn workload(
     };
     let known = offers.len() + own.len();
     let own = own.into_iter().map(|(fit, flavour)| (flavour.provider.node, fit.price, "own capacity".to_owned()));
-    let others =
-        ranked.into_iter().map(|offer| (offer.candidate.flavour.provider.node, offer.fit.price, offer.why.to_string()));
+    let name_offers = move |managers: &Managers, now| {
+        let names = Names::new(managers, now);
+        let best = ranked.into_iter().take(MAX_MATCHING);
+        best.map(|offer| (names.provider_of(&offer.candidate.flavour), offer.fit.price, offer.why.to_string()))
+            .collect()
+    };
+    let others: Vec<_> = state.0.agent.read(name_offers).await?;
     let matching = own.chain(others).take(MAX_MATCHING);
     let matching = matching.map(|(node, price, why)| MatchingOffer { node, price: (&price).into(), why });
     let failed = remedies::failed(&selector, &offers).into_iter();
     Ok(ExplainedWorkload {
         replicas,
         nodes,
-        disconnected,
+        disconnected: Vec::new(),
         paths: Vec::new(),
         selector: selector.to_string(),
         offers: known,
@@ -238,7 +262,7 @@ struct Neighbours {
 impl Neighbours {
     /// Names the provider of an offer: a node of this domain, or a partner.
     fn place(&self, flavour: &Flavour) -> String {
-        let node = flavour.provider.node;
+        let node = flavour.owner;
         match self.own {
             Some((me, _)) if me == node => "this node".to_owned(),
             Some((_, domain)) if domain == flavour.domain.key => self.member(&node),

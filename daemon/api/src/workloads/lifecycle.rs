@@ -7,6 +7,7 @@ use super::jobs;
 use crate::{
     State,
     answer::Answer,
+    labs::Labs,
     schema::{MoveBody, ServiceNames, Submitted},
 };
 
@@ -19,7 +20,9 @@ pub(crate) async fn start(state: State, Path(id): Path<String>, Json(body): Json
 }
 
 pub(crate) async fn move_to(state: State, Path(id): Path<String>, Json(body): Json<MoveBody>) -> Answer<Submitted> {
-    change(&state, &id, UserCommand::Move(body.to)).await
+    let mut lab = body.to;
+    Labs::read(&state).await?.resolve(std::slice::from_mut(&mut lab))?;
+    change(&state, &id, UserCommand::Move(lab)).await
 }
 
 async fn change(state: &State, id: &str, control: UserCommand) -> Answer<Submitted> {

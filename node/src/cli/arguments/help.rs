@@ -10,14 +10,14 @@ use clap::{Command, CommandFactory as _};
 use crate::cli::Cli;
 
 /// The commands that `tombolo --help` lists.
-const EVERYDAY: [&str; 19] = [
-    "demo", "init", "run", "lend", "join", "submit", "job", "shell", "ps", "intents", "logs", "exec", "volume", "stop",
-    "start", "delete", "status", "doctor", "ui",
+const EVERYDAY: [&str; 18] = [
+    "demo", "init", "run", "lend", "join", "pool", "machines", "submit", "job", "shell", "ps", "logs", "exec",
+    "volume", "delete", "status", "doctor", "ui",
 ];
 
 /// The heading of each group, and its commands in the order in which people need them.
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("Start", &["demo", "lend", "join", "loans", "init", "run", "ui"]),
+    ("Start", &["demo", "lend", "join", "pool", "machines", "loans", "init", "run", "ui"]),
     (
         "Run workloads",
         &[

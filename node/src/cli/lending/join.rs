@@ -164,7 +164,7 @@ async fn describe_loan(
     if offers.is_empty() {
         let text = format!(
             "{name}, which has no free capacity to share right now\n`{}` will list its offers when it does",
-            global.command("tombolo discover")
+            global.command("tombolo machines")
         );
         return Ok(terminal::print_line(&fact("partner", &text))?);
     }
@@ -270,5 +270,5 @@ async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow
     for offer in own.iter().filter(|offer| offer.characteristics.runtimes.is_some()) {
         terminal::print_line(&fact("offers", &capacity(&offer.characteristics.base.0, &[offer])))?;
     }
-    Ok(terminal::print_line(&fact("next", &global.command("tombolo discover")))?)
+    Ok(terminal::print_line(&fact("next", &global.command("tombolo machines")))?)
 }

@@ -172,7 +172,7 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
     // A cluster's offers come and go with its free capacity.
     let has_offer =
         node.status.cluster.is_some() || offers.iter().any(|offer| offer.characteristics.runtimes.is_some());
-    let lends = args.to.is_none() || is_new && !args.no_offer && (has_offer || args.has_terms());
+    let lends = !args.no_offer && (args.to.is_none() || is_new && (has_offer || args.has_terms()));
     if !lends && args.has_terms() && node.can_be_supernode() {
         let text = format!(
             "an invitation to a pool can't set lending terms: set the terms for all members with `tombolo lend --pool \
@@ -199,7 +199,10 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
         None => None,
     };
     if global.json() {
-        return terminal::print_json(&invited.or(lent));
+        return match invited.or(lent) {
+            Some(response) => terminal::print_json(&response),
+            None => terminal::print_json(&pool::find(&client, name).await?),
+        };
     }
     let pool: Pool = pool::find(&client, name).await?;
     setup::print_fact("pool", &pool::describe(&pool, is_new));
@@ -309,7 +312,38 @@ async fn print_availability(node: &ReadyNode<'_>) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The options of `tombolo pool create`.
+#[derive(Debug, Args)]
+pub(crate) struct CreatePoolArgs {
+    /// The pool's name
+    #[arg(value_parser = pool::name)]
+    name: String,
+    /// Don't lend this machine, for example because it is a small server that only connects the labs
+    #[arg(long, conflicts_with_all = ["cpu", "memory", "gpu", "storage", "price", "reach", "registry", "data_sets"])]
+    no_offer: bool,
+    /// Don't ask for confirmation if your lab is already in a pool, and don't offer to start the node at boot
+    #[arg(short, long)]
+    yes: bool,
+    #[command(flatten)]
+    amounts: LimitArgs,
+    #[command(flatten)]
+    machine: machine::MachineArgs,
+    #[command(flatten)]
+    new: NewNode,
+}
+
+impl From<CreatePoolArgs> for LendArgs {
+    fn from(CreatePoolArgs { name, no_offer, yes, amounts, machine, new }: CreatePoolArgs) -> Self {
+        Self { pool: Some(name), no_offer, yes, amounts, machine, new, ..Self::default() }
+    }
+}
+
 impl LendArgs {
+    /// Returns the arguments that invite a lab to a pool.
+    pub(super) fn invitation(pool: String, lab: String, ttl: Span, replace: bool) -> Self {
+        Self { pool: Some(pool), to: Some(lab), ttl, replace, ..Self::default() }
+    }
+
     fn body(&self) -> Result<LoanBody, WrongUsage> {
         // Even an empty change tells the daemon that this command isn't meant to replace a lost invitation.
         let has_change = !self.amounts.is_empty() || self.availability.has_terms() || self.machine.has_terms();

@@ -63,6 +63,8 @@ async fn invite(global: &Global, role: Role, user: Option<UserName>, ttl: Span) 
     let body = InviteBody { role: Some(role), ttl: Some(ttl), user };
     let response = Client::find(global)?.post("/v1/domain/invite", &body).await?;
     let Invited { token, command, warning, .. } = response::read(&response)?;
+    // Unlike `init`, `join` asks before it offers the machine, which may be somebody's laptop.
+    let command = if role == Role::Node { Some(format!("tombolo join {token}")) } else { command };
     let invitation = Invitation { token, command, warning, place: format!("on the other machine within {ttl}") };
     invitation.print(global, &response)
 }

@@ -5,6 +5,7 @@ mod evictions;
 mod intents;
 mod library;
 mod loans;
+mod machines;
 mod market;
 mod nodes;
 mod partners;
@@ -24,6 +25,7 @@ pub(crate) use self::{
     intents::{INTENTS, JOBS},
     library::{KEPT_FOLDERS, LIBRARY, LIBRARY_SUBSCRIPTIONS},
     loans::LOANS,
+    machines::{LABS, MACHINES},
     market::{ALLOCATIONS, CANDIDATES, CONTRACTS, FLAVOURS, RATINGS, RESERVATIONS, ROUTERS},
     nodes::{MEMBERS, PEERS, STATUS, TOKENS},
     partners::{

@@ -97,6 +97,11 @@ impl PortOption {
     }
 }
 
+/// Parses `--where`, in which a name alone stands for `domain=NAME`.
+pub(super) fn parse_place(text: &str) -> Result<Selector, <Selector as FromStr>::Err> {
+    if rear_proto::limits::partner_name(text).is_ok() { format!("domain={text}").parse() } else { text.parse() }
+}
+
 /// Returns the constraints that the option `--where` means.
 pub(super) fn constraints(selector: Selector) -> anyhow::Result<Constraints> {
     let mut place = Constraints::default();

@@ -1,15 +1,19 @@
-//! The tasks of a job by their current state: a page of them, or a single one with its output.
+//! The tasks of a job by their current state: a page of them, a single one with its output, or the results of all.
 
 use std::{fmt::Display, sync::Arc};
 
 use agent::Managers;
+use axum::body::Body;
 use daemon_http::{
     body::{Path, UrlQuery, parsed},
     problem::Problem,
 };
 use daemon_jobs::{Entry, Tail, Values};
 use kernel::IntentId;
-use orchestrator::view::TasksView;
+use orchestrator::{
+    intent::{Image, Intent},
+    view::TasksView,
+};
 use rear_proto::{Code, Refusal};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -63,7 +67,26 @@ pub(crate) async fn list(
     let numbers = page.iter().map(|(task, _)| *task).collect();
     let entries = jobs(&state)?.latest(id, numbers).await.map_err(unreadable)?;
     let rows = page.into_iter().zip(entries).map(|((task, progress), entry)| snapshot.status(task, progress, entry));
-    Ok(axum::Json(TaskPage { tasks: rows.collect() }))
+    let command = state.0.agent.read(move |managers, _| managers.orchestrator.definition(&id).map(command)).await?;
+    Ok(axum::Json(TaskPage { tasks: rows.collect(), command: command.unwrap_or_default() }))
+}
+
+fn command(intent: &Intent) -> Vec<String> {
+    let Some((job, _)) = intent.job() else { return Vec::new() };
+    if let Image::Pod(pod) = &job.workload.image
+        && let Some(container) = pod.containers.first()
+    {
+        return [&container.command[..], &container.args].concat();
+    }
+    job.workload.args.clone()
+}
+
+pub(crate) async fn download(state: State, Path(id): Path<String>) -> Result<Body, Problem> {
+    let id = resolve::intent(&state, &id).await?;
+    let count = super::tasks(&state, id).await?.count;
+    let name = state.0.agent.read(move |managers, _| managers.orchestrator.name(&id).map(str::to_owned)).await?;
+    let pieces = jobs(&state)?.download(id, name.unwrap_or_default(), count).await;
+    Ok(Body::from_stream(pieces))
 }
 
 pub(crate) async fn show(state: State, Path((id, task)): Path<(String, String)>) -> Answer<TaskDetails> {

@@ -45,6 +45,18 @@ const EXAMPLES: &[(&str, &[Example])] = &[
         ],
     ),
     (
+        "pool",
+        &[
+            ("Create a pool, and lend this machine to its labs", "pool create campus"),
+            ("Invite another lab", "pool invite carla"),
+            ("See who is in the pool", "pool"),
+        ],
+    ),
+    (
+        "machines",
+        &[("See what you can use now", "machines"), ("Only list the machines with room", "machines --state available")],
+    ),
+    (
         "submit",
         &[
             ("Run a container, and reach its port from this machine", "submit --image nginx --port 80"),

@@ -51,7 +51,7 @@ pub(super) async fn joined(
         _ => format!("from {}, whose operators can read the data of your workloads", lenders.join(", ").cell()),
     };
     let facts =
-        [("pool", pool::describe(&pool, false)), ("borrows", borrows), ("next", global.command("tombolo discover"))];
+        [("pool", pool::describe(&pool, false)), ("borrows", borrows), ("next", global.command("tombolo machines"))];
     Ok(facts
         .iter()
         .try_for_each(|(label, text)| terminal::print_line(&crate::cli::output::facts::fact(label, text)))?)

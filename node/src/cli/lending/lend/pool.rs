@@ -14,21 +14,21 @@ use crate::cli::{
 };
 
 /// Parses the name or the id of a pool.
-pub(super) fn name(text: &str) -> Result<String, &'static str> {
+pub(in crate::cli) fn name(text: &str) -> Result<String, &'static str> {
     let is_valid = limits::partner_name(text).is_ok() || text.parse::<kernel::FederationId>().is_ok();
     is_valid
         .then(|| text.to_owned())
         .ok_or("use up to 63 lower-case letters, digits and hyphens, starting and ending with a letter or digit")
 }
 
-fn is_meant(pool: &Pool, name: &str) -> bool {
+pub(in crate::cli) fn is_meant(pool: &Pool, name: &str) -> bool {
     pool.name == name || name.len() >= 8 && pool.id.to_string().starts_with(name)
 }
 
 pub(in crate::cli) async fn find(client: &Client, name: &str) -> anyhow::Result<Pool> {
     let pools: Vec<Pool> = client.read("/v1/pools").await?;
     let pool = pools.into_iter().find(|pool| is_meant(pool, name));
-    pool.context("this domain is no longer in the pool: see `tombolo federation show`")
+    pool.context("this domain is no longer in the pool: see `tombolo pool`")
 }
 
 /// Returns whether a pool has to be founded. If the domain is in other pools, the name may be mistyped, so it asks first.
@@ -68,7 +68,7 @@ pub(super) fn invitations(pool: &str) -> Result<ApiPath, ApiError> {
     Ok(ApiPath::from("/v1/pools").push_name("--pool", pool)?.push("invitations"))
 }
 
-pub(super) async fn uninvite(global: &Global, pool: &str, to: &str) -> anyhow::Result<()> {
+pub(in crate::cli) async fn uninvite(global: &Global, pool: &str, to: &str) -> anyhow::Result<()> {
     let response = Client::find(global)?.delete(invitations(pool)?.push_name("--to", to)?).await?;
     response::print_response(global, &response, |pool: Pool| {
         format!("withdrew the invitation for {to} to join pool {}", pool.name.cell())
@@ -81,7 +81,7 @@ pub(in crate::cli) fn describe(pool: &Pool, is_new: bool) -> String {
     let founder = pool.founder.cell();
     let list = |names: &[String]| names.join(", ").cell();
     let mut lines = vec![match &pool.members[..] {
-        _ if is_new => format!("{name}, newly created; you can now invite members"),
+        _ if is_new => format!("{name}, newly created; you can now invite labs with `tombolo pool invite NAME`"),
         _ if !pool.is_member => {
             format!(
                 "{name}, which you will join once half of its members have come online to confirm; until then, you \
@@ -92,6 +92,7 @@ pub(in crate::cli) fn describe(pool: &Pool, is_new: bool) -> String {
         members if pool.is_founder || pool.founder.is_none() => format!("{name}, with {}", list(members)),
         members => format!("{name}, with {}; {founder} can invite new members", list(members)),
     }];
+    lines.extend(pool.own_name.as_ref().map(|own| format!("your lab is called {} there", own.cell())));
     for (names, text) in [
         (&pool.unmet, "not partners yet"),
         (&pool.joining, "waiting to join until half of the members have come online to confirm"),
@@ -100,9 +101,7 @@ pub(in crate::cli) fn describe(pool: &Pool, is_new: bool) -> String {
         lines.extend((!names.is_empty() && pool.is_member).then(|| format!("{text}: {}", list(names))));
     }
     if !pool.joining.is_empty() && pool.members.len() > 1 {
-        lines.push(format!(
-            "to remove a member that is gone for good, run `tombolo federation propose remove {name} --absent --member NAME`"
-        ));
+        lines.push("to remove a lab that is gone for good, run `tombolo pool remove NAME --absent`".to_owned());
     }
     lines.join("\n")
 }

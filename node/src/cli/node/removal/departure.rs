@@ -115,8 +115,8 @@ async fn leave_pools(client: &Client, partners: &[Partner]) -> anyhow::Result<()
             terminal::eprint_line(&format!("leaving pool {name}"));
         } else {
             terminal::eprint_line(&format!(
-                "note: no other member of pool {name} is online, so ask one of them to run `tombolo federation propose \
-                 remove {name} --absent --member NAME` with your lab's name"
+                "note: no other member of pool {name} is online, so ask one of them to run `tombolo pool remove NAME \
+                 --absent` with your lab's name"
             ));
         }
     }

@@ -1,8 +1,12 @@
 //! The text shown instead of an empty table: which command adds an entry, or which node has the entries.
 
 use daemon::api::schema::{NodeRole, Status};
+use kernel::NodeId;
 
-use crate::cli::{Global, cells::Cell, client::Client};
+use crate::{
+    cli::{Global, cells::Cell, client::Client},
+    names,
+};
 
 /// Describes a table for the case that it has no entries.
 #[derive(Debug, Clone, Copy)]
@@ -54,7 +58,7 @@ impl EmptyTable {
                 format!("this node isn't a supernode of domain {domain}, and only supernodes have this list")
             }
         };
-        let nodes: Vec<_> = status.supernodes.iter().map(|supernode| supernode.node.to_string()).collect();
+        let nodes: Vec<_> = status.supernodes.iter().map(|supernode| name_or_id(supernode.node)).collect();
         Some(if nodes.is_empty() {
             format!("{what}; this node doesn't know any of the domain's supernodes")
         } else {
@@ -63,9 +67,14 @@ impl EmptyTable {
     }
 }
 
+fn name_or_id(node: NodeId) -> String {
+    let id = node.to_string();
+    names::of(&id).unwrap_or(id)
+}
+
 #[cfg(test)]
 mod tests {
-    use kernel::{DomainKey, NodeId};
+    use kernel::DomainKey;
     use serde_json::json;
 
     use super::*;

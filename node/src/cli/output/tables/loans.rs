@@ -17,7 +17,7 @@ pub(crate) const LOANS: Table<LoanStatus> = Table {
     empty: EmptyTable {
         text: "this domain isn't lending to anyone, and has no open invitations",
         remedy: Some("tombolo lend"),
-        kept: EntriesAt::SupernodesOnly,
+        kept: EntriesAt::AddedBySupernodes("has no known loans, and only a supernode can lend or borrow"),
     },
     columns: &[
         ("LOAN", name),

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     cells::{Cell, ago, connected_count, duration, federation_names, short_node_id, size},
-    cli::output::{gpus, guests},
+    cli::output::{gpus, guests, pools},
     terminal::Narrowing::{Cut, Hide},
 };
 
@@ -35,7 +35,9 @@ pub(crate) const STATUS: Table<Status> = Table {
         let kept =
             (status.kept > 0).then(|| format!("storing {size}data from stopped workloads: see `tombolo ps --disk`"));
         let lending = status.lending.iter().flat_map(guests::summary);
-        let lines = status.gpus.iter().enumerate().map(gpus::own).chain(lending).chain(kept).chain(jobs(status));
+        let own_gpus = status.gpus.iter().enumerate().map(gpus::own);
+        let pools = status.pools.iter().flat_map(pools::summary);
+        let lines = own_gpus.chain(pools).chain(lending).chain(kept).chain(jobs(status));
         lines.reduce(|above, line| format!("{above}\n{line}"))
     },
     ..Table::PLAIN

@@ -2,7 +2,7 @@
 
 use daemon::api::schema::{
     Federation, FederationMember, FederationNetwork, IntroducedDomain, ListedPartner, OwnFederator, Partner,
-    PartnershipRequest, Proposal, SignedDecision, Subscription, Zone, ZoneState,
+    Partnership, PartnershipRequest, Proposal, SignedDecision, Subscription, Zone, ZoneState,
 };
 
 use super::{
@@ -26,14 +26,30 @@ pub(crate) const PARTNERS: Table<ListedPartner> = Table {
         ("DOMAIN", |row| row.partner.domain.cell()),
         ("STATE", |row| row.partner.state.cell() + if trouble(row).is_some() { " (trouble)" } else { "" }),
         ("HEARD", |row| ago(row.partner.last_heard_s)),
-        ("MAY USE OURS", |row| row.partner.used_by.cell()),
+        ("MAY USE OURS", our_zones),
         ("WE MAY USE THEIRS", |row| their_zones(&row.partner)),
-        ("SUPERNODES UP", |row| connected_count(row.partner.supernodes.iter().map(|node| node.connected))),
+        ("SUPERNODES UP", |row| supernodes_up(&row.partner)),
     ],
     narrowings: &[Hide("SUPERNODES UP"), Hide("DOMAIN")],
-    note: |row| Some(format!("{}: {}", row.partner.name, crate::terminal::escape_controls(trouble(row)?))),
+    note: |row| match (trouble(row), &row.former_pool) {
+        (Some(trouble), _) => Some(format!("{}: {}", row.partner.name, trouble.cell())),
+        (None, Some(pool)) => Some(format!("{}: you no longer share pool {}", row.partner.name, pool.cell())),
+        (None, None) => None,
+    },
     ..Table::PLAIN
 };
+
+fn our_zones(ListedPartner { partner, former_pool, .. }: &ListedPartner) -> String {
+    let has_lost_access = former_pool.is_some() && partner.dealings.our_zones == Some(0);
+    (partner.used_by && !has_lost_access).cell()
+}
+
+fn supernodes_up(partner: &Partner) -> String {
+    if partner.state == Partnership::On {
+        return "unknown".to_owned();
+    }
+    connected_count(partner.supernodes.iter().map(|node| node.connected))
+}
 
 /// Returns the trouble with a partner that has no connected nodes, whose state would otherwise hide it.
 fn trouble(listed: &ListedPartner) -> Option<&str> {

@@ -126,8 +126,8 @@ pub(crate) struct RunArgs {
     /// The job's priority in this node's queue: low, normal or high
     #[arg(long, default_value = "normal")]
     priority: Priority,
-    /// Placement conditions, such as 'domain=ben, gpu-memory>=24Gi'
-    #[arg(long = "where", value_name = "SELECTOR")]
+    /// The name of a lab, or placement conditions such as 'domain=ben, gpu-memory>=24Gi'
+    #[arg(long = "where", value_name = "SELECTOR", value_parser = crate::cli::workloads::options::parse_place)]
     place: Option<Selector>,
     /// The maximum price of each of the job's containers, such as 0.5EUR/h
     #[arg(long, value_name = "PRICE")]

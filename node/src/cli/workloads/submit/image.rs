@@ -70,9 +70,9 @@ pub(super) struct ImageArgs {
     replicas: u16,
     #[command(flatten)]
     variables: Variables,
-    /// Placement conditions, such as 'domain=ben, gpu-memory>=24Gi'. When you submit files, each condition given here
-    /// overrides a condition of the same kind in those files
-    #[arg(long = "where", value_name = "SELECTOR", help_heading = None::<&str>)]
+    /// The name of a lab, or placement conditions such as 'domain=ben, gpu-memory>=24Gi'. When you submit files, each
+    /// condition given here overrides a condition of the same kind in those files
+    #[arg(long = "where", value_name = "SELECTOR", value_parser = crate::cli::workloads::options::parse_place, help_heading = None::<&str>)]
     place: Option<Selector>,
     /// The maximum price of each replica, such as 0.5EUR/h
     #[arg(long, value_name = "PRICE")]

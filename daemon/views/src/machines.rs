@@ -1,0 +1,97 @@
+//! The machines that this node's workloads can use, from a survey of the providers.
+
+use std::collections::BTreeSet;
+
+use agent::Managers;
+use daemon_schema::{Amounts, Machine, MachineState, Rate};
+use kernel::{Resources, Time};
+use orchestrator::survey::{Access, Offer, Provider};
+use rear_proto::{
+    Kind,
+    folders::DATA_SET,
+    lending::{LendingTerms, NoticeCause},
+};
+
+use crate::survey::{self, Seller, Terms};
+
+/// Returns the machines of this domain, whose name is `own_lab`, and then those of the others by their names.
+pub fn table(managers: &Managers, now: Time, reported: &[Terms], own_lab: &str) -> Vec<Machine> {
+    let mut rows = Vec::new();
+    if let Some(this_node) = survey::this_node(managers) {
+        let name = managers.federation.own_domain().display_name();
+        rows.extend(of_provider(&Provider { name, ..this_node }, own_lab));
+    }
+    let laptops = managers.federation.rosters().member_users();
+    for (seller, provider) in survey::others(managers, now, reported) {
+        let is_expected = match seller {
+            Seller::Domain(_) => !provider.limits.is_empty(),
+            // A member without offers may have none to make. If it is offline, only its user shows that.
+            Seller::Member(node) => provider.access == Access::Offline && !laptops.contains_key(&node),
+        };
+        if is_expected || !provider.offers.is_empty() {
+            rows.extend(of_provider(&provider, own_lab));
+        }
+    }
+    rows.sort_by_cached_key(|row| (!row.is_own_lab, row.lab.clone(), !row.is_this_machine, row.name.clone()));
+    rows
+}
+
+/// Returns a row for each offer, or a single row that says why there is none.
+fn of_provider(provider: &Provider, own_lab: &str) -> Vec<Machine> {
+    let without_offer = Machine {
+        id: provider.name.clone(),
+        lab: if provider.is_of_domain { own_lab.to_owned() } else { provider.name.clone() },
+        is_own_lab: provider.is_of_domain,
+        name: provider.is_of_domain.then(|| provider.name.clone()),
+        is_this_machine: provider.is_this_node,
+        state: match provider.access {
+            Access::Offline | Access::Unknown => MachineState::Offline,
+            Access::Suspended => MachineState::Suspended,
+            Access::Open | Access::Draining | Access::Unshared => MachineState::Draining,
+        },
+        free: Amounts(Resources::default()),
+        total: None,
+        gpu_model: None,
+        price: None,
+        hours: None,
+        resumes_at: None,
+        data_sets: Vec::new(),
+    };
+    if provider.offers.is_empty() {
+        return vec![without_offer];
+    }
+
+    // Several supernodes may pass on the same offer.
+    let mut origins = BTreeSet::new();
+    let offers = provider.offers.iter().filter(|offer| origins.insert(offer.flavour.origin));
+    offers.map(|offer| with_offer(without_offer.clone(), offer)).collect()
+}
+
+fn with_offer(mut row: Machine, Offer { flavour, limit, .. }: &Offer) -> Machine {
+    let total = limit.map_or(flavour.base, |limit| flavour.base.min(&limit));
+    // Pauses and hours only apply to other domains.
+    let closed = LendingTerms::read(&flavour.properties).closed.filter(|_| !row.is_own_lab);
+    let free = if closed.is_some() { Resources::default() } else { flavour.available.min(&total) };
+
+    row.id = flavour.origin.to_string();
+    row.state = match closed {
+        Some(closed) if closed.cause == NoticeCause::Hours => MachineState::Closed,
+        Some(_) => MachineState::Paused,
+        None if free.cpu.is_zero() || free.memory.is_zero() => MachineState::Full,
+        None => MachineState::Available,
+    };
+    row.resumes_at = closed.and_then(|closed| closed.until);
+    row.free = Amounts(free);
+    row.total = Some(Amounts(total));
+    let is_charged = !row.is_this_machine && flavour.price.amount.0 > 0;
+    row.price = flavour.price_of(&total).filter(|_| is_charged).map(|rate| Rate::from(&rate));
+    if !row.is_own_lab {
+        row.hours = manager_messages::hours::read(&flavour.properties).map(str::to_owned);
+        row.name = flavour.properties.additional.get("zone").filter(|zone| !federation::is_loan_name(zone)).cloned();
+    }
+    if let Kind::K8Slice(slice) = &flavour.kind {
+        row.gpu_model.clone_from(&slice.gpu_model);
+        row.data_sets = slice.runtimes.iter().filter_map(|word| word.strip_prefix(DATA_SET)).map(Into::into).collect();
+    }
+    row
+}
