@@ -527,7 +527,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
             intents::warn_of_lost_access(&global).await?;
             tables::show(&global, &tables::LOANS, &args).await
         }
-        Command::Machines(table) => tables::show(&global, &tables::MACHINES, &table).await,
+        Command::Machines(table) => pool::machines(&global, &table).await,
         Command::Pool(args) => Box::pin(pool::pool(&global, *args)).await,
         Command::Evict(args) => evict::evict(&global, args).await,
         Command::Join(args) => join::join(&global, args).await,

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use agent::Managers;
 use daemon_http::problem::Problem;
-use daemon_views::{pools, providers::partner_names};
+use daemon_views::{pools, providers::partner_names, survey};
 use kernel::{DomainKey, Time};
 use rear_proto::{
     Selector,
@@ -25,6 +25,8 @@ pub(crate) struct Labs {
     aliases: Vec<String>,
     /// The partners, and the domains that are invited to become one.
     others: BTreeSet<String>,
+    /// The partners that have left a pool, and so run nothing for this domain any more.
+    former: BTreeSet<String>,
     /// Whether there can be no further labs. A member that has just joined may have yet to hear of the partners.
     is_complete: bool,
 }
@@ -35,6 +37,7 @@ impl Labs {
         if let Some(report) = supernode::report(state).await {
             labs.others.extend(report.partners.into_iter().map(|listed| listed.partner.name));
             labs.others.extend(report.loans.into_iter().map(|loan| loan.partner));
+            labs.former.extend(survey::former_labs(&report.providers).map(str::to_owned));
             labs.add_pools(report.pools);
             labs.is_complete = true;
         }
@@ -51,6 +54,7 @@ impl Labs {
             domain: federation.status(now).map(|own| own.domain.name).unwrap_or_default(),
             aliases: Vec::new(),
             others,
+            former: survey::former_labs(&survey::terms(managers, now)).map(str::to_owned).collect(),
             is_complete: supernode::is_supernode(managers) || (is_founder && !has_supernode),
         };
         labs.add_pools(pools::table(managers, now));
@@ -95,17 +99,25 @@ impl Labs {
     /// Translates the labs that a workload may use, and refuses them if none of them exists.
     pub(crate) fn resolve(&self, allowed: &mut [String]) -> Result<(), Problem> {
         allowed.iter_mut().for_each(|name| self.translate(name));
-        let exists = |name: &String| {
-            self.domain.eq_ignore_ascii_case(name) || self.is_other(name) || name.parse::<DomainKey>().is_ok()
-        };
-        if allowed.is_empty() || !self.is_complete || allowed.iter().any(exists) {
+        if allowed.is_empty() || !self.is_complete || allowed.iter().any(|name| self.can_run_at(name)) {
             return Ok(());
         }
         let mut names = format!("{} (your own)", self.own());
-        for other in &self.others {
+        for other in self.others.difference(&self.former) {
             names.push_str(", ");
             names.push_str(other);
         }
-        Err(Problem::malformed(format!("there is no domain called '{}': choose from {names}", allowed.join("' or '"))))
+        let problem = match allowed.iter().find(|name| self.is_other(name)) {
+            Some(former) => format!("'{former}' is no longer in a pool with your lab"),
+            None => format!("there is no domain called '{}'", allowed.join("' or '")),
+        };
+        Err(Problem::malformed(format!("{problem}: choose from {names}")))
+    }
+
+    fn can_run_at(&self, name: &str) -> bool {
+        let has_left = self.former.iter().any(|former| former.eq_ignore_ascii_case(name));
+        self.domain.eq_ignore_ascii_case(name)
+            || (self.is_other(name) && !has_left)
+            || name.parse::<DomainKey>().is_ok()
     }
 }

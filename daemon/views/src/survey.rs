@@ -26,6 +26,9 @@ pub struct Terms {
     access: Access,
     /// The zones that a partner lends to this domain, by name.
     zones: BTreeMap<String, ZoneUse>,
+    /// Whether the partner lends nothing any more, because it or this domain has left their pool.
+    #[serde(default)]
+    has_left: bool,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -41,10 +44,21 @@ pub fn providers(managers: &Managers, now: Time, reported: &[Terms]) -> Vec<Prov
     this_node(managers).into_iter().chain(others(managers, now, reported).into_values()).collect()
 }
 
+/// Returns the names of the partners that are no longer in a pool with this domain.
+pub fn former_labs(terms: &[Terms]) -> impl Iterator<Item = &str> {
+    terms.iter().filter(|terms| terms.has_left).map(|terms| terms.name.as_str())
+}
+
+/// Returns the supernodes of this domain that aren't connected. Nothing can be bought through them.
+fn lost_supernodes(managers: &Managers) -> BTreeSet<NodeId> {
+    let lost = managers.federation.members().filter(|member| member.role == Role::Supernode && !member.connected);
+    lost.map(|member| member.node).collect()
+}
+
 /// Returns the terms of the partners and of the other members.
-pub(crate) fn terms(managers: &Managers, now: Time) -> Vec<Terms> {
+pub fn terms(managers: &Managers, now: Time) -> Vec<Terms> {
     let federation = &managers.federation;
-    let plain = |seller, name, access| Terms { seller, name, access, zones: BTreeMap::new() };
+    let plain = |seller, name, access| Terms { seller, name, access, zones: BTreeMap::new(), has_left: false };
     let mut partners = BTreeMap::new();
     for (key, name) in crate::providers::partner_names(managers, now) {
         partners.insert(key, plain(Seller::Domain(key), name, Access::Open));
@@ -73,12 +87,12 @@ pub(crate) fn others(managers: &Managers, now: Time, reported: &[Terms]) -> BTre
     }
 
     let mut all = BTreeMap::new();
-    for Terms { seller, name, access, zones } in known.values() {
+    for Terms { seller, name, access, zones, .. } in known.values() {
         let limits = zones.values().map(|zone| zone.limit).collect();
         all.insert(*seller, Provider { name: name.clone(), access: *access, limits, ..Provider::default() });
     }
-    let down: BTreeSet<_> =
-        discovery.endpoints().filter(|endpoint| !endpoint.up).map(|endpoint| endpoint.node).collect();
+    let mut down = lost_supernodes(managers);
+    down.extend(discovery.endpoints().filter(|endpoint| !endpoint.up).map(|endpoint| endpoint.node));
     for view in discovery.candidates(now) {
         let Flavour { id, owner, provider, domain, .. } = view.flavour;
         if !runs_workloads(view.flavour) || down.contains(&provider.node) {
@@ -95,7 +109,8 @@ pub(crate) fn others(managers: &Managers, now: Time, reported: &[Terms]) -> BTre
             ..Provider::default()
         });
         // A member keeps the offers of a partner for a while after its supernode has lost that partner.
-        let is_gone = !is_own && entry.access == Access::Offline;
+        let has_left = known.get(&seller).is_some_and(|terms| terms.has_left);
+        let is_gone = !is_own && (entry.access == Access::Offline || has_left);
         if entry.access != Access::Suspended && !is_gone {
             entry.offers.push(Offer {
                 flavour: view.flavour.clone(),
@@ -132,12 +147,13 @@ pub(crate) fn this_node(managers: &Managers) -> Option<Provider> {
 
 fn partner(managers: &Managers, now: Time, view: PartnerView) -> Terms {
     let zones = zones(managers, &view);
+    let has_left = zones.is_empty() && formerly_shared(managers, now, &view.domain.key).is_some();
     let access = if managers.federation.own_domain().role() != Role::Supernode {
         // Only supernodes talk to partners.
         Access::Unknown
     } else if view.ban_reason.is_some() || view.grants_access == Some(false) {
         Access::Suspended
-    } else if zones.is_empty() && formerly_shared(managers, now, &view.domain.key).is_some() {
+    } else if has_left {
         Access::Unshared
     } else if view.supernodes.iter().all(|(_, is_connected)| !is_connected) {
         Access::Offline
@@ -146,7 +162,7 @@ fn partner(managers: &Managers, now: Time, view: PartnerView) -> Terms {
     } else {
         Access::Open
     };
-    Terms { seller: Seller::Domain(view.domain.key), name: view.name, access, zones }
+    Terms { seller: Seller::Domain(view.domain.key), name: view.name, access, zones, has_left }
 }
 
 /// Returns the zones that a partner has granted to this domain.

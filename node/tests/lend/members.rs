@@ -64,6 +64,12 @@ async fn a_laptop_shows_partners_loans_and_machines_as_its_server_does() {
     let share = laptop.0.command(&["library", "share", "notes", "--partner", "bio"]).await.unwrap();
     refused(&share, 1, &["publish and share the item on"]);
     refused(&laptop.0.command(&["pool", "leave", "--yes"]).await.unwrap(), 1, &["run this command on"]);
+    refused(&laptop.0.command(&["pool", "create", "other"]).await.unwrap(), 1, &["run this command on"]);
+    assert_eq!(laptop.0.json(&["flavours"]).await.unwrap(), json!([]));
+
+    chem.run(&["node", "stop"]).await;
+    until(async || machines(&laptop).await == ["chem-srv offline"]).await;
+    assert!(laptop.run(&["loans"]).await.contains("isn't connected"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -86,7 +92,7 @@ async fn labs_remove_another_by_a_vote_and_leave_after_a_question() {
     let sandbox = support::sandbox();
     let [bio, chem, laptop] = campus(&sandbox).await;
     let astro = Machine::new(&sandbox, "astro");
-    astro.first(&["join", &bio.run(&["pool", "invite", "astro"]).await]).await;
+    astro.first(&["join", &bio.run(&["pool", "invite", "astro"]).await, "--lend"]).await;
     until(async || laptop.run(&["status"]).await.contains("pool campus: chem (yours), astro, bio")).await;
 
     refused(&bio.0.command(&["pool", "remove", "astor", "--yes"]).await.unwrap(), 1, &["choose from astro, chem"]);
@@ -94,10 +100,13 @@ async fn labs_remove_another_by_a_vote_and_leave_after_a_question() {
     until(async || chem.run(&["status"]).await.contains("to agree, run `tombolo pool remove astro`")).await;
     chem.run(&["pool", "remove", "astro", "--yes"]).await;
     until(async || laptop.run(&["status"]).await.contains("astro left pool campus")).await;
+    let file = page(&sandbox, "page");
+    let too_late = laptop.0.command(&["submit", "--where", "astro", file.to_str().unwrap()]).await.unwrap();
+    refused(&too_late, 1, &["'astro' is no longer in a pool", "choose from chem (your own), bio"]);
     until(async || astro.run(&["status"]).await.contains("campus (left)")).await;
 
     refused(&chem.0.command(&["pool", "leave"]).await.unwrap(), 1, &["stops your lab's workloads", "--yes"]);
-    assert_eq!(chem.run(&["pool", "leave", "--yes"]).await, "left pool campus");
+    assert_eq!(chem.run(&["pool", "leave", "--yes"]).await.trim(), "left pool campus");
     until(async || bio.run(&["status"]).await.contains("chem left pool campus")).await;
     until(async || machines(&laptop).await == ["chem-srv available"]).await;
     assert!(laptop.run(&["status"]).await.contains("campus (left)"));

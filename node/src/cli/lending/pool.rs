@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::lend::{self, CreatePoolArgs, LendArgs, partner_name, pool};
 use crate::cli::{
-    Global,
+    Global, TableArgs,
     cells::{Cell as _, listed, short_node_id},
     client::{Client, api_path::ApiPath, complete},
     exit::WrongUsage,
@@ -79,7 +79,15 @@ enum PoolCommand {
 pub(crate) async fn pool(global: &Global, PoolArgs { pool: name, command }: PoolArgs) -> anyhow::Result<()> {
     match command.unwrap_or(PoolCommand::Show) {
         PoolCommand::Show => show(global, name.as_deref()).await,
-        PoolCommand::Create(args) => lend::lend(global, (*args).into()).await,
+        PoolCommand::Create(args) => {
+            // Without a running node, `lend` creates or starts one.
+            if let Ok(client) = Client::find(global)
+                && let Ok(status) = status(&client).await
+            {
+                check_is_in_charge(&client, &status).await?;
+            }
+            lend::lend(global, (*args).into()).await
+        }
         PoolCommand::Invite { lab, ttl, replace } => {
             let pool = to_change(&Client::find(global)?, name.as_deref()).await?;
             lend::lend(global, LendArgs::invitation(pool.id.to_string(), lab, ttl, replace)).await
@@ -90,6 +98,16 @@ pub(crate) async fn pool(global: &Global, PoolArgs { pool: name, command }: Pool
             remove(global, name.as_deref(), &lab, &removal, yes).await
         }
     }
+}
+
+/// Runs `tombolo machines`.
+pub(crate) async fn machines(global: &Global, args: &TableArgs) -> anyhow::Result<()> {
+    if tables::is_cut_off(&status(&Client::find(global)?).await?) {
+        terminal::eprint_line(
+            "note: your lab's supernode isn't connected, so you can't use the machines of other labs now",
+        );
+    }
+    tables::show(global, &tables::MACHINES, args).await
 }
 
 async fn show(global: &Global, name: Option<&str>) -> anyhow::Result<()> {
@@ -129,9 +147,7 @@ async fn status(client: &Client) -> anyhow::Result<Status> {
 
 /// Explains why there is no pool to show.
 async fn no_pool(client: &Client) -> anyhow::Result<String> {
-    let status = status(client).await?;
-    let is_cut_off = !status.supernodes.is_empty() && status.supernodes.iter().all(|supernode| !supernode.connected);
-    if status.role != Some(NodeRole::Supernode) && is_cut_off {
+    if tables::is_cut_off(&status(client).await?) {
         bail!("only your lab's supernode knows its pools, and it isn't connected: run `tombolo doctor`");
     }
     Ok("your lab isn't in a pool: create one with `tombolo pool create NAME`, or ask a pool's founder for an invitation"
@@ -147,14 +163,19 @@ async fn to_change(client: &Client, name: Option<&str>) -> anyhow::Result<Pool> 
         );
     }
     let Some(pool) = pools.pop() else { bail!(no_pool(client).await?) };
-    let status = status(client).await?;
+    check_is_in_charge(client, &status(client).await?).await?;
+    Ok(pool)
+}
+
+/// Refuses a change at a member of a domain that has a supernode.
+async fn check_is_in_charge(client: &Client, status: &Status) -> anyhow::Result<()> {
     if status.role != Some(NodeRole::Supernode)
         && let Some(supernode) = status.supernodes.first()
     {
         client.learn_names().await;
-        bail!("only your lab's supernode can change the pool: run this command on {}", short_node_id(&supernode.node));
+        bail!("only your lab's supernode can change its pools: run this command on {}", short_node_id(&supernode.node));
     }
-    Ok(pool)
+    Ok(())
 }
 
 fn confirm(consequence: &str, question: &str) -> anyhow::Result<()> {

@@ -21,6 +21,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 pub(crate) use self::{
+    empty::is_cut_off,
     evictions::EVICTIONS,
     intents::{INTENTS, JOBS},
     library::{KEPT_FOLDERS, LIBRARY, LIBRARY_SUBSCRIPTIONS},

@@ -3,7 +3,7 @@
 use anyhow::bail;
 use clap::Args;
 use daemon::{
-    api::schema::{Condition, Intent, MoveBody, ServiceNames, Submitted},
+    api::schema::{Condition, Intent, MoveBody, Pool, ServiceNames, Status, Submitted},
     clock::Stopwatch,
 };
 use kernel::{IntentId, Span};
@@ -122,6 +122,7 @@ pub(crate) async fn move_to(global: &Global, args: MoveArgs) -> anyhow::Result<(
     let mut client = PatientClient::find(global)?;
     let Submitted { id } =
         read(&client.now().post(intents::path(&args.id)?.push("move"), &MoveBody { to: args.to.clone() }).await?)?;
+    let destination = domain_of_lab(client.now(), &args.to).await?;
     terminal::eprint_line(
         "note: the new provider recreates the containers from their images, so files outside volumes are not moved",
     );
@@ -130,7 +131,7 @@ pub(crate) async fn move_to(global: &Global, args: MoveArgs) -> anyhow::Result<(
     if let Some(failure) = move_failure {
         bail!("{}: {}", name.cell(), failure.cell());
     }
-    if !domains.contains(&args.to) {
+    if !domains.contains(&args.to) && !domains.contains(&destination) {
         bail!("{}: the move to {} was overridden by another command", name.cell(), args.to.cell());
     }
     terminal::eprint_line(
@@ -144,6 +145,16 @@ pub(crate) async fn move_to(global: &Global, args: MoveArgs) -> anyhow::Result<(
         }
     }
     Ok(())
+}
+
+/// Returns the name of a lab's domain, by which intents know it. That of the user's own lab may differ from its name in a pool.
+async fn domain_of_lab(client: &Client, lab: &str) -> anyhow::Result<String> {
+    let pools: Vec<Pool> = client.read("/v1/pools").await.unwrap_or_default();
+    if !pools.iter().any(|pool| pool.own_name.as_deref() == Some(lab)) {
+        return Ok(lab.to_owned());
+    }
+    let status = client.read::<Vec<Status>>("/v1/status").await?.pop();
+    Ok(status.and_then(|status| status.domain.name).unwrap_or_default())
 }
 
 async fn wait(global: &Global, client: &Client, id: IntentId, timeout: Span) -> anyhow::Result<()> {

@@ -99,7 +99,8 @@ impl PortOption {
 
 /// Parses `--where`, in which a name alone stands for `domain=NAME`.
 pub(super) fn parse_place(text: &str) -> Result<Selector, <Selector as FromStr>::Err> {
-    if rear_proto::limits::partner_name(text).is_ok() { format!("domain={text}").parse() } else { text.parse() }
+    let name = text.to_ascii_lowercase();
+    if rear_proto::limits::partner_name(&name).is_ok() { format!("domain={name}").parse() } else { text.parse() }
 }
 
 /// Returns the constraints that the option `--where` means.

@@ -61,10 +61,18 @@ impl EmptyTable {
         let nodes: Vec<_> = status.supernodes.iter().map(|supernode| name_or_id(supernode.node)).collect();
         Some(if nodes.is_empty() {
             format!("{what}; this node doesn't know any of the domain's supernodes")
+        } else if is_cut_off(status) {
+            format!("this list is kept by {}, which isn't connected: run `tombolo doctor`", nodes.join(" and "))
         } else {
             format!("{what}: run this command on {} (`tombolo peers` shows its address)", nodes.join(" or "))
         })
     }
+}
+
+/// Returns whether a node is a member whose supernodes are all out of reach.
+pub(crate) fn is_cut_off(status: &Status) -> bool {
+    let are_all_lost = status.supernodes.iter().all(|supernode| !supernode.connected);
+    status.role != Some(NodeRole::Supernode) && !status.supernodes.is_empty() && are_all_lost
 }
 
 fn name_or_id(node: NodeId) -> String {
