@@ -90,7 +90,9 @@ impl Model {
                 (contract.order.claimed(), Some(ContractId::from(signed.digest())), None)
             }
             Response::Reserved(signed) => {
-                let Some(reserved) = signed.claimed() else { return };
+                let Some(reserved) = signed.claimed().filter(|reserved| !is_forwarded(world, node, reserved)) else {
+                    return;
+                };
                 (reserved.order.claimed(), None, Some(reserved.at + reserved.purchase_within))
             }
             _ => return,
@@ -236,6 +238,13 @@ impl Model {
         }
         Ok(())
     }
+}
+
+/// Returns whether a node has only passed a hold on. Unlike a contract, a hold doesn't say so itself.
+fn is_forwarded(world: &World, node: NodeNo, reserved: &rear_proto::contract::Reserved) -> bool {
+    let (Some(managers), Some(order)) = (world.managers(node), reserved.order.claimed()) else { return false };
+    let mut holds = managers.contract.reservations(world.clock(node));
+    holds.any(|hold| hold.buyer == order.buyer && hold.id == order.key && hold.part == contract::Part::Forwarder)
 }
 
 /// Returns the flavour of an order, if it is one of the node's own.
