@@ -191,7 +191,7 @@ impl RunningNode {
                 oci_runtime: Some(runtime.oci_runtime.clone()).filter(|name| !name.is_empty()),
             };
             let names = Names { node: id, domain: domain.name.clone() };
-            let workloads = WorkloadExecutor::new(
+            let mut workloads = WorkloadExecutor::new(
                 names,
                 Arc::clone(&backends),
                 agent_handle.clone(),
@@ -212,6 +212,14 @@ impl RunningNode {
             );
             tunnels.join_networks(agent_handle.clone(), id);
             platform.network.0.connect(agent_handle.clone(), tunnels.clone(), Arc::clone(&backends), saved_services);
+            let provider = agent.managers().vfabric.provider();
+            for instance in provider.stored() {
+                if platform.network.0.has_saved_permit(&instance)
+                    && let Some(workload) = provider.survivor(&instance)
+                {
+                    workloads.restore_network(instance, workload.clone());
+                }
+            }
             let expose = Expose::new(
                 platform.port_binder,
                 public_ports.clone(),

@@ -229,6 +229,15 @@ impl WorkloadExecutor {
         }
     }
 
+    /// Restores the network of a guest's pod that has outlived the previous run of this node, until its customer returns.
+    pub fn restore_network(&mut self, instance: Instance, workload: Deployment) {
+        let within = workload.resources;
+        if let Ok(pod) = pod::pod(&instance, workload, within, true, &self.policy, self.names.domain.clone()) {
+            let backends = Arc::clone(&self.backends);
+            self.enqueue(instance, async move { backends.for_pods().restore_network(pod).await });
+        }
+    }
+
     /// Changes the options of an instance.
     pub fn adjust(&mut self, instance: Instance, options: DataOptions) {
         let backends = Arc::clone(&self.backends);

@@ -214,6 +214,8 @@ mutations! {
     CountTwice = "count-twice",
     /// A member of a pool approves the partnership request of a former member by itself.
     ApproveFormer = "approve-former",
+    /// A provider accepts a link from a workload that its customer's permit doesn't name.
+    LinkAnyPeer = "link-any-peer",
 }
 
 impl From<Bug> for Mutation {

@@ -38,7 +38,7 @@
 //! | file | purpose |
 //! |---|---|
 //! | `manager.rs`, `messages.rs`, `config.rs` | virtual routers; their inputs and effects; their settings |
-//! | `networks.rs` | names and connections in the networks of federations, which need no contract |
+//! | `networks.rs` | names and connections in the networks of federations, and links between the providers of one intent |
 
 pub mod config;
 mod manager;
@@ -46,5 +46,5 @@ pub mod messages;
 pub mod networks;
 
 pub use config::Config;
-pub use manager::{Manager, RouterView};
+pub use manager::{Manager, RouterView, Sales};
 pub use messages::{Effect, Input};

@@ -106,7 +106,35 @@ pub struct RouterView {
     pub bytes_down: u64,
 }
 
+/// The channels of the contracts that this node has sold.
+pub struct Sales<'a> {
+    routers: &'a BTreeMap<ContractId, Router>,
+    suspended: &'a BTreeSet<NodeId>,
+}
+
+impl Sales<'_> {
+    /// Returns this node's secret key for the channel of a contract; `None` if it has ended, or its buyer is suspended.
+    pub fn secret(&self, contract: &ContractId) -> Option<[u8; 32]> {
+        let destination = &self.routers.get(contract)?.destination;
+        let Destination::Local(route) = destination else { return None };
+        if route.side != Side::Provider || destination.is_sold_to(self.suspended) {
+            return None;
+        }
+        Some(route.secret)
+    }
+}
+
 impl Manager {
+    /// Returns the networks, together with the table of this manager that they read.
+    pub const fn networks_and_sales(&mut self) -> (&mut Networks, Sales<'_>) {
+        (&mut self.networks, Sales { routers: &self.routers, suspended: &self.suspended })
+    }
+
+    /// Returns the other end's public key for the channel of a contract that ends at this node.
+    pub fn remote_key(&self, contract: &ContractId) -> Option<[u8; 32]> {
+        Some(self.local_route(contract)?.remote_key)
+    }
+
     /// Creates a manager without routers. `signer` has the node's key, from which each router's secret is derived.
     pub fn new(config: Config, signer: Signer) -> Self {
         Self {

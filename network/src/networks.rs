@@ -15,6 +15,8 @@
 //! under contracts, but the streams between the ends have no contract. The Federation Manager knows who may open such
 //! streams. Nothing here is stored.
 //!
+//! The same streams and announcements also connect the providers of one intent's workloads: see `links.rs`.
+//!
 //! | file | purpose |
 //! |---|---|
 //! | `interface.rs` | inputs, actions, and the tables of other managers |
@@ -26,6 +28,7 @@
 
 mod directory;
 mod interface;
+mod links;
 mod members;
 mod sharing;
 mod supernode;
@@ -35,10 +38,14 @@ pub mod wire;
 use std::{collections::BTreeMap, fmt};
 
 use kernel::{ClockCorrection, NodeId, Rebase as _, Span, Ticket, Timers, Wake};
+pub use manager_messages::ServedPort;
 use rear_proto::{Code, Refusal, Signer};
 
-pub use self::interface::{Action, Call, Hop, Input, Members, Replica, Reply, SharedPorts, Tables, Task};
 use self::wire::{Connection, Request, Response};
+pub use self::{
+    interface::{Action, Call, Guest, Hop, Input, Members, Replica, Reply, SharedPorts, Tables, Task},
+    links::{Grant, MAX_PEERS, Peer, Permit},
+};
 
 /// Time between two checks of an open connection. A connection ends at most this long after its domain or its workload
 /// has left the network.
@@ -52,6 +59,7 @@ pub struct Networks {
     followed: BTreeMap<String, using::Followed>,
     directory: directory::Directory,
     members: members::MemberNames,
+    links: links::Links,
     /// The calls that follow names, each with its networks.
     followers: BTreeMap<Ticket, Vec<String>>,
     /// The calls that wait for the names of other members.
@@ -72,6 +80,8 @@ enum Right {
     Forwards { peer: NodeId, connection: Connection },
     /// An intent of this node shares the port.
     Shares(Connection),
+    /// The connection is a link between two workloads of a customer.
+    Link(links::Part),
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -84,6 +94,10 @@ enum Timer {
     Poll(String),
     /// Checks whether this connection is still allowed.
     Check(Ticket),
+    /// Tests the path to the provider with this key.
+    Probe([u8; 32]),
+    /// Stops the wait for that path.
+    Patience([u8; 32]),
 }
 
 impl Networks {
@@ -94,6 +108,7 @@ impl Networks {
             followed: BTreeMap::new(),
             directory: directory::Directory::default(),
             members: members::MemberNames::default(),
+            links: links::Links::default(),
             followers: BTreeMap::new(),
             surveys: BTreeMap::new(),
             connections: BTreeMap::new(),
@@ -111,6 +126,8 @@ impl Networks {
                 }
             }
             Input::Closed(ticket) => self.forget(ticket),
+            Input::Permit(guest, permit) => self.hold_permit(tables, guest, permit),
+            Input::Response { task: Task::Search(key), from, response } => self.searched(tables, key, from, response),
             Input::Response { task: Task::Announcement, from, response } => self.announced(tables, from, &response),
             Input::Response { task: Task::Call(ticket), from, response } if self.surveys.contains_key(&ticket) => {
                 self.surveyed(tables, ticket, from, response);
@@ -126,6 +143,8 @@ impl Networks {
                 Timer::Settle | Timer::Refresh => self.announce(tables, timer),
                 Timer::Poll(network) => self.poll(tables, network),
                 Timer::Check(ticket) => self.check(tables, ticket),
+                Timer::Probe(key) => self.probe(tables, key),
+                Timer::Patience(key) => self.lose_patience(key),
             }
         }
     }
@@ -148,6 +167,10 @@ impl Networks {
             Call::Peer(peer, Request::List { network }) => self.list(tables, ticket, peer, network)?,
             Call::Peer(peer, Request::Connect(connection)) => self.forward(tables, ticket, peer, connection)?,
             Call::Peer(peer, Request::Deliver(connection)) => self.deliver(tables, ticket, peer, connection)?,
+            Call::Peer(peer, Request::Locate { name }) => self.locate(tables, ticket, peer, &name)?,
+            Call::Peer(peer, Request::Link(link)) => self.serve_link(tables, ticket, peer, link)?,
+            Call::Link { guest, token, port } => self.open_link(tables, ticket, &guest, token, port)?,
+            Call::Paths(guest) => self.follow_paths(ticket, guest),
             Call::List(network) => self.fetch(tables, Task::Call(ticket), network),
             Call::Follow(networks) => self.follow(tables, ticket, networks),
             Call::Connect { replica, name, port, client } => {
@@ -161,7 +184,7 @@ impl Networks {
     fn attempt(&mut self, tables: &dyn Tables, task: Task, nodes: &[NodeId], request: Request, timeout: Span) {
         let Some((&to, others)) = nodes.split_first() else {
             let refusal = Refusal::new(Code::Unavailable, "no supernode of the domain is connected");
-            return self.conclude(tables, task, Response::Refused(refusal));
+            return self.conclude(tables, task, &request, None, Response::Refused(refusal));
         };
 
         let hop = Hop { task: task.clone(), to, request, timeout };
@@ -170,7 +193,9 @@ impl Networks {
             Task::Call(ticket) if self.connections.contains_key(&ticket) => {
                 Action::Reply(ticket, Reply::Dial(hop.clone()))
             }
-            Task::Call(_) | Task::Poll(_) | Task::Announcement => Action::Send(hop.clone()),
+            Task::Call(_) | Task::Poll(_) | Task::Announcement | Task::Probe(_) | Task::Search(_) => {
+                Action::Send(hop.clone())
+            }
         };
         self.actions.push(action);
         self.attempts.insert(task, (hop, others.to_vec()));
@@ -187,12 +212,22 @@ impl Networks {
         if matches!(response, Response::Refused(_)) && !others.is_empty() {
             self.attempt(tables, task, &others, hop.request, hop.timeout);
         } else {
-            self.conclude(tables, task, response);
+            self.conclude(tables, task, &hop.request, Some(from), response);
         }
     }
 
     /// Passes the response of the last attempt to its task.
-    fn conclude(&mut self, tables: &dyn Tables, task: Task, mut response: Response) {
+    fn conclude(
+        &mut self,
+        tables: &dyn Tables,
+        task: Task,
+        request: &Request,
+        from: Option<NodeId>,
+        mut response: Response,
+    ) {
+        if let Request::Link(link) = request {
+            return self.link_concluded(tables, task, *link, from, response);
+        }
         if let Response::Names(names) = &mut response {
             // This node's own supernode sends full names, which have two labels.
             names.retain(|entry| entry.is_valid(2));
@@ -209,7 +244,7 @@ impl Networks {
             }
             (Task::Call(ticket), response) if !self.connections.contains_key(&ticket) => self.finish(ticket, response),
             // The call of an accepted connection stays open, so that a refusal can end the connection later.
-            (Task::Call(_) | Task::Announcement, _) => {}
+            (Task::Call(_) | Task::Announcement | Task::Probe(_) | Task::Search(_), _) => {}
         }
     }
 
@@ -245,6 +280,7 @@ impl Networks {
             Right::Shares(connection) => {
                 sharing::replicas(&tables.shared(), connection)?;
             }
+            Right::Link(part) => self.verify_link(tables, part)?,
         }
         Ok(())
     }
@@ -258,6 +294,7 @@ impl Networks {
     fn forget(&mut self, ticket: Ticket) {
         self.followers.remove(&ticket);
         self.surveys.remove(&ticket);
+        self.links.forget(ticket);
         self.connections.remove(&ticket);
         self.attempts.remove(&Task::Call(ticket));
         self.timers.cancel(&Timer::Check(ticket));

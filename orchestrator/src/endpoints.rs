@@ -4,3 +4,4 @@ pub(crate) mod addresses;
 mod all_ports;
 mod backends;
 pub(crate) mod names;
+pub(crate) mod remote_replicas;

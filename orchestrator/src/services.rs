@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use kernel::IntentId;
+use manager_messages::RemoteReplica;
 use rear_proto::local::{LocalPort, Placement};
 
 use crate::intent::{Port, Protocol};
@@ -87,6 +88,8 @@ pub struct Services {
     /// The namespace in the services' full names.
     pub namespace: String,
     pub services: Vec<ServiceView>,
+    /// The replicas that run at providers, which can connect them without this node.
+    pub replicas: Vec<RemoteReplica>,
     /// The networks that the replica uses.
     pub networks: Vec<String>,
     /// The names that members share in these networks.

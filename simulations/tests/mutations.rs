@@ -106,7 +106,8 @@ const fn hunt(bug: Bug, scenario: &'static str, seeds: u64) -> MutationSearch {
 }
 
 /// Bugs that no shipped scenario can find, with the reason.
-const OUT_OF_REACH: &[(Mutation, &str)] = &[];
+const OUT_OF_REACH: &[(Mutation, &str)] =
+    &[(Mutation::LinkAnyPeer, "scenarios carry no streams, so the test `agents::networks::links` finds it")];
 
 /// Calls `make` for each item on all processors; the results are in the order of the items.
 fn each<A: Sync, B: Send>(of: &[A], make: impl Fn(&A) -> B + Sync) -> Vec<B> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use federation::NetworkAccess;
-use kernel::{NodeId, Time};
+use kernel::{ContractId, NodeId, Time};
 use network::networks::{Action, Input, Members, Networks, Replica, SharedPorts, Tables, wire};
 use orchestrator::services::{Backend, PortView};
 use rear_proto::{Refusal, membership::Role};
@@ -46,7 +46,8 @@ impl Agent {
     /// Calls the networks with read access to the tables of the other managers.
     pub(super) fn with_networks(&mut self, now: Time, call: impl FnOnce(&mut Networks, &dyn Tables)) {
         let Managers { network, federation, orchestrator, vfabric, .. } = &mut self.managers;
-        call(&mut network.networks, &OtherManagers { now, federation, orchestrator, vfabric });
+        let (networks, sales) = network.networks_and_sales();
+        call(networks, &OtherManagers { now, sales, federation, orchestrator, vfabric });
         self.changed[ManagerId::Network as usize] = true;
     }
 }
@@ -55,6 +56,7 @@ impl Agent {
 /// messages like this.
 struct OtherManagers<'a> {
     now: Time,
+    sales: network::Sales<'a>,
     federation: &'a federation::Manager,
     orchestrator: &'a orchestrator::Manager,
     vfabric: &'a vfabric::Manager,
@@ -71,6 +73,14 @@ impl Tables for OtherManagers<'_> {
 
     fn supernodes(&self) -> Vec<NodeId> {
         self.federation.usable_supernodes(self.now)
+    }
+
+    fn partners(&self) -> Vec<NodeId> {
+        self.federation.partner_supernodes(self.now)
+    }
+
+    fn secret_of_sale(&self, contract: &ContractId) -> Option<[u8; 32]> {
+        self.sales.secret(contract)
     }
 
     fn access(&self, peer: &NodeId, network: &str) -> Result<Option<Members>, Refusal> {

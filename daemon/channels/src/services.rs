@@ -14,9 +14,10 @@ use daemon_host::{host::AgentHandle, stored::StoredMap};
 use driver::backend::Connection;
 use futures::{FutureExt as _, future::BoxFuture};
 use kernel::{ContractId, Key};
+use network::networks::Guest;
 use orchestrator::{intent::Protocol, services::Backend};
 use parking_lot::Mutex;
-use rear_proto::local::Placement;
+use rear_proto::{extensions::Extended as _, local::Placement};
 use runtime::{MorePorts, Name, NamedPort, Names, Neighbours, Network, Replicas, Route, Stream};
 use tokio::sync::watch;
 use vfabric::messages::Instance;
@@ -27,7 +28,7 @@ use crate::{
     tunnel::{
         Tunnels,
         more_ports::{ListedMore, MoreList},
-        service_list::{ListedBackend, ListedPort, ServiceList},
+        service_list::{ListedBackend, ListedPort, PERMIT, ServiceList},
         services::Rotation,
     },
 };
@@ -66,6 +67,8 @@ struct KnownServices {
     more: MoreList,
     /// Replicas of the list that run on this node, by token.
     here: BTreeMap<Key, String>,
+    /// The contract of a customer's workload. After a restart, the agent doesn't know it until the customer is back.
+    contract: Option<ContractId>,
 }
 
 impl KnownServices {
@@ -96,8 +99,40 @@ impl ServiceNetwork {
         let _ = self.parts.set(Parts { agent, tunnels, backends, saved });
     }
 
+    /// Returns whether an instance had links to other providers when this node last heard from its customer.
+    pub fn has_saved_permit(&self, instance: &Instance) -> bool {
+        let saved = self.parts.get().and_then(|parts| parts.saved.get(&instance.to_string()));
+        saved.is_some_and(|saved| saved.has_permit())
+    }
+
     fn known(&self, id: &str) -> Option<Arc<KnownServices>> {
         self.workloads.lock().get(id).and_then(|known| known.borrow().clone())
+    }
+
+    async fn user_of(&self, parts: &Parts, id: &str) -> Option<User> {
+        match self.known(id).and_then(|known| known.contract) {
+            Some(contract) => Some(User::Customer(contract, Instance::parse(id)?)),
+            None => parts.user_of(id).await,
+        }
+    }
+
+    /// Passes each new permit of a customer's workload on, and notes the workload in `holder` meanwhile; never ends.
+    async fn pass_permits(&self, id: &str, mut known: Known, holder: &mut Option<Guest>) {
+        let mut passed = None;
+        while let Some(parts) = self.parts.get()
+            && let Some(instance) = Instance::parse(id)
+            && known.changed().await.is_ok()
+        {
+            let Some(latest) = known.borrow_and_update().clone() else { continue };
+            let Some(contract) = latest.contract else { continue };
+            let permit = latest.list.get(PERMIT);
+            if permit != passed {
+                let guest = holder.insert(guest(contract, instance));
+                parts.tunnels.hold_permit(guest.clone(), permit.clone()).await;
+                passed = permit;
+            }
+        }
+        std::future::pending().await
     }
 
     /// Stores each change in the services of a customer's workload; never ends.
@@ -112,11 +147,27 @@ impl ServiceNetwork {
         std::future::pending().await
     }
 
+    /// Forgets the services and the permit of a workload, unless a later run of it has already replaced them.
+    async fn forget(&self, id: &str, known: &Known, holder: Option<Guest>) {
+        {
+            let mut workloads = self.workloads.lock();
+            if !workloads.get(id).is_some_and(|latest| latest.same_channel(known)) {
+                return;
+            }
+            workloads.remove(id);
+        }
+        if let Some(parts) = self.parts.get()
+            && let Some(guest) = holder
+        {
+            parts.tunnels.hold_permit(guest, None).await;
+        }
+    }
+
     /// Follows the services of one workload for ever.
     async fn follow(&self, id: &str, known: &watch::Sender<Option<Arc<KnownServices>>>) {
         let Some(parts) = self.parts.get() else { return };
         if let Some(saved) = parts.saved.get(&id.to_owned())
-            && parts.is_terminating(id).await
+            && (parts.is_terminating(id).await || parts.is_survivor(id).await)
         {
             known.send_replace(Some(Arc::new(saved.into())));
             return std::future::pending().await;
@@ -134,12 +185,12 @@ impl ServiceNetwork {
                         let list = parts.tunnels.list(&services, None);
                         let here = BTreeMap::new();
                         let more = MoreList::of(&list);
-                        known.send_replace(Some(Arc::new(KnownServices { list, more, here })));
+                        known.send_replace(Some(Arc::new(KnownServices { list, more, here, contract: None })));
                         (seen, pause) = (Some(services), PAUSES.0);
                     }
                 }
-                Some(User::Customer(contract, Instance { workload, .. })) => {
-                    let has_learned = Self::follow_customer(parts, id, contract, &workload, known).await;
+                Some(User::Customer(contract, instance)) => {
+                    let has_learned = Self::follow_customer(parts, &guest(contract, instance), known).await;
                     pause = if has_learned { PAUSES.0 } else { pause };
                 }
             }
@@ -150,17 +201,13 @@ impl ServiceNetwork {
     }
 
     /// Follows the services of a customer's workload until the connection ends; returns whether it learned any.
-    async fn follow_customer(
-        parts: &Parts,
-        id: &str,
-        contract: ContractId,
-        workload: &str,
-        known: &watch::Sender<Option<Arc<KnownServices>>>,
-    ) -> bool {
+    async fn follow_customer(parts: &Parts, guest: &Guest, known: &watch::Sender<Option<Arc<KnownServices>>>) -> bool {
+        let Guest { contract, workload, instance: id } = guest;
+        let contract = *contract;
         let (lists, latest) = watch::channel(None);
         let receiving = async move {
             let changed = |list| drop(lists.send_replace(Some(list)));
-            parts.tunnels.follow_services(contract, workload, changed).await
+            parts.tunnels.follow_services(guest, changed).await
         };
         let store = |list: ServiceList| {
             let storing = async move {
@@ -170,7 +217,7 @@ impl ServiceNetwork {
                 }
                 let more = MoreList::of(&list);
                 let here = parts.find_here(contract, &list, &more).await;
-                known.send_replace(Some(Arc::new(KnownServices { list, more, here })));
+                known.send_replace(Some(Arc::new(KnownServices { list, more, here, contract: Some(contract) })));
             };
             storing.boxed()
         };
@@ -180,6 +227,10 @@ impl ServiceNetwork {
         }
         has_learned
     }
+}
+
+fn guest(contract: ContractId, instance: Instance) -> Guest {
+    Guest { contract, instance: instance.to_string(), workload: instance.workload }
 }
 
 /// Runs `store` for the latest value until the sender is gone, and for its last one also then; returns whether there was any.
@@ -205,6 +256,12 @@ impl Parts {
             .read(move |managers, _| managers.vfabric.provider().is_terminating(&instance))
             .await
             .unwrap_or_default()
+    }
+
+    async fn is_survivor(&self, id: &str) -> bool {
+        let Some(instance) = Instance::parse(id) else { return false };
+        let reading = self.agent.read(move |managers, _| managers.vfabric.provider().survivor(&instance).is_some());
+        reading.await.unwrap_or_default()
     }
 
     async fn connect(&self, protocol: Protocol, instance: &str, port: u16) -> Option<Box<dyn Stream>> {
@@ -280,13 +337,17 @@ impl Network for WorkloadNetwork {
                     }
                 }
             };
+            let saving = network.save_changes(&id, sender.subscribe());
+            let mut holder = None;
+            let permitting = network.pass_permits(&id, sender.subscribe(), &mut holder);
             tokio::select! {
                 () = network.follow(&id, &sender) => {}
-                () = network.save_changes(&id, sender.subscribe()) => {}
+                () = saving => {}
+                () = permitting => {}
                 () = copying => {}
                 () = output.closed() => {}
             }
-            network.workloads.lock().remove(&id);
+            network.forget(&id, &sender.subscribe(), holder).await;
         });
         if let Ok(Ok(services)) = tokio::time::timeout(FIRST_TIMEOUT, known.wait_for(Option::is_some)).await {
             names.send_replace(Arc::new(services.as_ref().map(|known| names_of(&known.list)).unwrap_or_default()));
@@ -334,7 +395,7 @@ impl WorkloadNetwork {
     /// Returns each replica behind a name with all ports: its id if it runs on this node.
     async fn find_replicas(&self, id: &str, name: &str) -> Option<Vec<Option<String>>> {
         let parts = self.0.parts.get()?;
-        let contract = match parts.user_of(id).await? {
+        let contract = match self.0.user_of(parts, id).await? {
             User::Customer(contract, _) => contract,
             User::Own(Instance { allocation, workload }) => {
                 let services = parts.tunnels.services_of(Placement::Local(allocation), &workload, None).await?;

@@ -87,7 +87,7 @@ use daemon_library::Library;
 use futures::future::BoxFuture;
 use kernel::{ContractId, Digest, NodeId, Span};
 use network::messages::{RelayRoute, Route};
-pub use network::networks::Action as NetworkAction;
+pub use network::networks::{Action as NetworkAction, wire::Path as LinkPath};
 use orchestrator::intent::Protocol;
 use rear_proto::{
     Refusal,
@@ -99,7 +99,7 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use transport::Grouping;
 use virtual_node::ClusterServices;
 
-pub use self::usage::PodPlace;
+pub(crate) use self::networks::LinkError;
 use self::{
     environment::Environment,
     failure::Failure,
@@ -110,6 +110,7 @@ use self::{
     router::{Router, Routers},
     services::Rotation,
 };
+pub use self::{networks::ReplicaPath, usage::PodPlace};
 
 /// The executor of contracts' channels; cheap to clone.
 #[derive(Clone)]

@@ -30,6 +30,13 @@ open_enum! {
 }
 
 open_enum! {
+    /// The way that connections take from one service to another.
+    ServiceRoute {
+        SameMachine = "same-machine", Direct = "direct", Supernodes = "supernodes", ThisNode = "this-node",
+    }
+}
+
+open_enum! {
     /// A replica's step towards a place, or else the status that its provider reports.
     ReplicaStatus {
         Gone, Waiting, Pending, Discovering, Reserving, Held, Peering, Adopting, Placed, Starting, Running, Succeeded,

@@ -102,7 +102,7 @@ pub use enums::{
     AcceptedKind, AllocationKind, AllocationStatus, Condition, ContractState, EngineState, FailureCause,
     FederationPhase, FlavourKind, GpuFault, GpuState, GpuVendor, LabState, LoanDirection, LoanState, LogStream,
     MachineState, NodeRole, Partnership, PathKind, PeerRealm, Phase, PortProtocol, ProposalKind, Registration,
-    ReplicaStatus, ReservationState, RunState, VolumeState, ZoneState,
+    ReplicaStatus, ReservationState, RunState, ServiceRoute, VolumeState, ZoneState,
 };
 pub use evictions::{EvictBody, Eviction};
 pub use explain::{ExplainedWorkload, Explanation, FailedCondition, MatchingOffer, TrafficPath};
@@ -152,7 +152,7 @@ pub use receipts::{Receipt, ReceiptQuery, ReceiptSide, SignedHours, SignedUse, U
 pub use reservations::{Reservation, ReserveBody};
 pub use routers::Router;
 pub use rows::Row;
-pub use services::{IntentService, IntentServices, PortBody, PublishedPort, Restarted};
+pub use services::{IntentService, IntentServices, PortBody, PublishedPort, Restarted, ServicePath};
 pub use sessions::{ExchangeBody, ResumeBody, Session, SessionBody, SessionCode};
 pub use status::{
     ClusterStatus, Domain, DuplicateNode, FederationState, NamedIntent, PeerSupernode, Status, UnfinishedJob, Warning,

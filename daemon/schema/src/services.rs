@@ -6,7 +6,7 @@ use kernel::IntentId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::PortProtocol;
+use super::{PortProtocol, ServiceRoute};
 
 /// The services of an intent.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
@@ -15,6 +15,22 @@ pub struct IntentServices {
     pub services: Vec<IntentService>,
     /// The ports that the services publish.
     pub ports: Vec<PublishedPort>,
+    /// The paths between the workloads that run at providers.
+    #[serde(default)]
+    pub paths: Vec<ServicePath>,
+}
+
+/// The way that new connections take from one workload of an intent to another. Workloads with several replicas may have
+/// several paths.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ServicePath {
+    /// The workload that connects.
+    pub from: String,
+    /// The workload that accepts the connections.
+    pub to: String,
+    /// `same-machine`; `direct`, from one provider to the other; `supernodes`, through the providers' supernodes; or
+    /// `this-node`, in which case the connections break when this node goes offline.
+    pub route: ServiceRoute,
 }
 
 /// One of an intent's services, such as a service in a compose file.

@@ -110,6 +110,16 @@ impl Manager {
         }
     }
 
+    /// Returns the connected supernodes of all active partners.
+    pub fn partner_supernodes(&self, now: Time) -> Vec<NodeId> {
+        let mut supernodes = Vec::new();
+        for (domain, _) in self.partners.live() {
+            supernodes.extend(self.partners.connected_supernodes_of(&self.peers, domain));
+        }
+        supernodes.retain(|node| self.network_caller(now, node) == Some(NetworkCaller::Partner));
+        supernodes
+    }
+
     /// Returns the domain's supernodes that this node can use now, starting with this node if it is a supernode.
     pub fn usable_supernodes(&self, now: Time) -> Vec<NodeId> {
         let nodes = std::iter::once(self.me).chain(self.peers.nodes());

@@ -39,6 +39,11 @@ impl Directory {
         self.entries(now, network).find(|(_, entry)| entry.key == *key).map(|(node, _)| node)
     }
 
+    /// Returns the entry of a name.
+    pub(super) fn entry(&self, now: Time, network: &str, name: &str) -> Option<Entry> {
+        self.entries(now, network).find(|(_, entry)| entry.name == name).map(|(_, entry)| entry.clone())
+    }
+
     /// Returns the valid entries of a network, each with the node that has announced it.
     fn entries(&self, now: Time, network: &str) -> impl Iterator<Item = (NodeId, &Entry)> {
         let valid = self.0.iter().filter(move |(_, (expires, _))| is_valid(now, *expires));

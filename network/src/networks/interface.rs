@@ -2,10 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{NodeId, Span, Ticket, Time};
+use kernel::{ContractId, Key, NodeId, Span, Ticket, Time};
+use manager_messages::ServedPort;
 use rear_proto::{Refusal, local::Placement, membership::Role};
 
-use super::wire::{Request, Response};
+use super::{
+    links::Permit,
+    wire::{Link, Path, Request, Response},
+};
 
 /// The tables of the other managers, at one moment.
 pub trait Tables {
@@ -14,6 +18,10 @@ pub trait Tables {
     fn role(&self, node: &NodeId) -> Option<Role>;
     /// Returns the domain's supernodes that this node can use, the preferred one first.
     fn supernodes(&self) -> Vec<NodeId>;
+    /// Returns the connected supernodes of the domain's active partners.
+    fn partners(&self) -> Vec<NodeId>;
+    /// Returns this node's secret key for the channel of a contract that it has sold, while that channel is open.
+    fn secret_of_sale(&self, contract: &ContractId) -> Option<[u8; 32]>;
     /// Returns the members that a peer may reach through this supernode; `None` if the peer belongs to a partner, and
     /// so may only reach this domain.
     ///
@@ -44,6 +52,15 @@ pub struct Replica {
     pub workload: String,
 }
 
+/// A customer's workload on this node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Guest {
+    pub contract: ContractId,
+    pub workload: String,
+    /// The driver's id of the workload.
+    pub instance: String,
+}
+
 /// A message from the host.
 pub enum Input {
     /// Starts a call, under a ticket that no other call of this run has.
@@ -52,6 +69,8 @@ pub enum Input {
     Closed(Ticket),
     /// The response to a [`Hop`]. The host reports a failure or a timeout as a refusal.
     Response { task: Task, from: NodeId, response: Response },
+    /// The latest permit that a guest's customer has sent; `None` if there is none any more, or the guest has ended.
+    Permit(Guest, Option<Permit>),
 }
 
 /// A question that gets one [`Reply`] or several.
@@ -64,6 +83,10 @@ pub enum Call {
     Follow(Vec<String>),
     /// Connects a replica to a name from the replies to [`Call::Follow`]. `client` is the public key of this end.
     Connect { replica: Replica, name: String, port: u16, client: [u8; 32] },
+    /// Connects a guest to the peer that has this token in its permit.
+    Link { guest: Guest, token: Key, port: ServedPort },
+    /// Asks for the paths from a guest to its peers, and for each change.
+    Paths(Guest),
 }
 
 /// Work for the host. No action has to wait for rows to be stored.
@@ -85,6 +108,10 @@ pub enum Reply {
     Dial(Hop),
     /// Decrypt the connection with the name's secret key and the client's public key, and carry it to a replica.
     Deliver { replica: Replica, port: u16, secret: [u8; 32], client: [u8; 32] },
+    /// Decrypt the link with the keys of its two ends, and carry it to a guest.
+    Accept { guest: Guest, link: Link },
+    /// The tokens of the peers that a guest reaches without its customer, each with its path.
+    Paths(Vec<(Key, Path)>),
 }
 
 /// A request on a new stream to a node, which may be this one.
@@ -102,4 +129,8 @@ pub enum Task {
     Call(Ticket),
     Poll(String),
     Announcement,
+    /// The test of the path to the provider with this key.
+    Probe([u8; 32]),
+    /// The search for the partner that has this key.
+    Search([u8; 32]),
 }

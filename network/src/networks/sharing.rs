@@ -37,8 +37,12 @@ impl Networks {
     /// Notes a change of an intent, and whether it shares ports now.
     pub fn intent_changed(&mut self, now: Time, shares_ports: bool) {
         if shares_ports || !self.sharing.announced.is_empty() {
-            self.timers.set_earlier(Timer::Settle, now + SETTLE);
+            self.announce_soon(now);
         }
+    }
+
+    pub(super) fn announce_soon(&mut self, now: Time) {
+        self.timers.set_earlier(Timer::Settle, now + SETTLE);
     }
 
     /// Announces the shared names to the supernodes. `cause` is the timer that has expired.
@@ -66,6 +70,8 @@ impl Networks {
             let key = self.signer.public(&self.secret_of(&network, &name));
             names.push((network, Entry { name, ports, key }));
         }
+        names.extend(self.guest_entries());
+        names.truncate(MAX_NAMES);
 
         // Unchanged names are only repeated to keep them from expiring, which an empty list doesn't need.
         let have_changed = names != self.sharing.announced;

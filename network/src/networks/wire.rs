@@ -1,6 +1,7 @@
 //! The request and the response at the start of a network's stream.
 
-use kernel::Span;
+use kernel::{Key, Span};
+use manager_messages::ServedPort;
 use rear_proto::{Code, Extensions, Refusal, limits::partner_name};
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +18,9 @@ pub const MAX_RESPONSE: u32 = MAX_REQUEST;
 /// Maximum length of a partner's request. Partners announce nothing, so their largest request has two labels and two
 /// keys. The rest is room for extensions.
 pub const MAX_PARTNER_REQUEST: u32 = 4 << 10;
+
+/// The network under which a provider announces the keys of its guests. No federation's network has an empty name.
+pub(super) const GUESTS_NETWORK: &str = "";
 
 /// How long a node may take to respond without asking another one.
 pub(super) const HOP_TIMEOUT: Span = Span::secs(3);
@@ -42,6 +46,10 @@ pub enum Request {
     Connect(Connection),
     /// From a supernode to the node of its domain that has announced the name. The stream continues as after `Connect`.
     Deliver(Connection),
+    /// To a partner's supernode: asks for the entry of a guest, whose name is the digest of its key.
+    Locate { name: String },
+    /// Opens a link, hop by hop. The stream continues as after `Connect`. A probe gets [`Response::Linked`] instead.
+    Link(Link),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +57,46 @@ pub enum Response {
     Done,
     Names(Vec<Entry>),
     Refused(Refusal),
+    /// A probe has reached its end, which allows it.
+    Linked {
+        /// Whether a supernode has passed the probe on.
+        is_forwarded: bool,
+        /// The node at the end, if it belongs to the same domain as the sender of the probe.
+        neighbour: Option<kernel::NodeId>,
+    },
+}
+
+/// A new connection between two workloads of one intent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Link {
+    pub from: End,
+    pub to: End,
+    /// `None` for a probe.
+    pub port: Option<ServedPort>,
+}
+
+/// A workload at one end of a link. It tells nothing about the workload's provider or customer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct End {
+    /// The provider's X25519 key for the channel of the workload's contract.
+    pub key: [u8; 32],
+    /// The digest of the workload's name.
+    pub workload: Key,
+}
+
+/// The way that a workload's connections to a peer take, without passing their customer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Path {
+    SameMachine,
+    /// From one provider to the other. The transport may still need a relay for that.
+    Direct,
+    Supernodes,
+}
+
+impl End {
+    pub fn new(key: [u8; 32], workload: &str) -> Self {
+        Self { key, workload: Key::derive("end of a link 1", &[&key, workload.as_bytes()]) }
+    }
 }
 
 /// A shared name.
@@ -85,7 +133,7 @@ impl Response {
         match self {
             Self::Names(names) => Ok(names),
             Self::Refused(refusal) => Err(refusal),
-            Self::Done => Err(Code::Malformed.into()),
+            Self::Done | Self::Linked { .. } => Err(Code::Malformed.into()),
         }
     }
 }
@@ -107,6 +155,16 @@ pub(super) const fn connect_timeout(hops: u64) -> Span {
     Span(REPLICA_TIMEOUT.0 + hops * HOP_TIMEOUT.0)
 }
 
+/// Returns the time limit for a link that may take so many more requests to reach its end.
+pub(super) const fn link_timeout(requests: u64) -> Span {
+    Span(requests * HOP_TIMEOUT.0)
+}
+
+/// Returns the name under which a guest's key is announced and searched. It doesn't reveal the key.
+pub(super) fn name_of_key(key: &[u8; 32]) -> String {
+    format!("guest-{}", Key::derive("name of a guest 1", &[key]))
+}
+
 /// The refusal for a name or a port that nobody shares.
 pub(super) fn not_shared(name: &str, port: u16) -> Refusal {
     Refusal::new(Code::NotFound, format!("nobody shares port {port} of '{}' in the network", name.escape_debug()))
@@ -125,6 +183,7 @@ mod tests {
     fn partners_can_send_only_plain_short_names() {
         assert!(entry("trainer").is_valid(1));
         assert!(entry("trainer.alpha").is_valid(2));
+        assert!(entry(&name_of_key(&[7; 32])).is_valid(1));
         for name in ["trainer.gamma", "", "a\n10.0.0.1 b", "Trainer"] {
             assert!(!entry(name).is_valid(1), "{name}");
         }
@@ -143,7 +202,12 @@ mod tests {
         let connection = Connection { network: "n".into(), name: "a".into(), port: 80, key: [7; 32], client: [8; 32] };
         let key = "07".repeat(32);
         let client = "08".repeat(32);
+        let end = End { key: [7; 32], workload: Key([8; 16]) };
+        let link = Link { from: end, to: end, port: Some(ServedPort::Udp(53)) };
+        let end = format!("{key}{}", "08".repeat(16));
         let requests = [
+            (Request::Locate { name: "a".into() }, "04016100".to_owned()),
+            (Request::Link(link), format!("05{end}{end}01013500")),
             (Request::Announce(vec![("n".into(), entry("a"))]), format!("0001016e0161015001{key}00")),
             (Request::List { network: "n".into() }, "01016e00".to_owned()),
             (Request::Connect(connection.clone()), format!("02016e016150{key}{client}00")),

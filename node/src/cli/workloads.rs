@@ -9,6 +9,7 @@ pub(super) mod job;
 pub(super) mod lifecycle;
 pub(super) mod logs;
 mod options;
+mod paths;
 pub(super) mod port;
 mod replica;
 pub(super) mod restart;

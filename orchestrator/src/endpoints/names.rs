@@ -3,6 +3,7 @@
 use super::{
     all_ports::{add_kept_names, open_all_ports},
     backends::serving,
+    remote_replicas::remote_replicas,
 };
 use crate::{
     intent::{Component, Protocol, Service, ServicePort},
@@ -23,7 +24,8 @@ pub(crate) fn services(set: &ReplicaSet, reader: Option<&Replica>) -> Services {
     }
 
     let namespace = intent.namespace().to_owned();
-    Services { intent: set.id(), namespace, services, networks: Vec::new(), network_names: Vec::new() }
+    let replicas = remote_replicas(set);
+    Services { intent: set.id(), namespace, services, replicas, networks: Vec::new(), network_names: Vec::new() }
 }
 
 fn service_view(set: &ReplicaSet, service: &Service) -> ServiceView {

@@ -255,6 +255,14 @@ impl Manager {
         Some(Services { networks, ..services(&application.set, replica) })
     }
 
+    /// Returns the replicas of an intent that run at providers and know each other by name.
+    pub fn remote_replicas(&self, id: &IntentId) -> Vec<manager_messages::RemoteReplica> {
+        match self.intents.get(id) {
+            Some(state) => crate::endpoints::remote_replicas::remote_replicas(&state.set),
+            None => Vec::new(),
+        }
+    }
+
     /// Returns whether an intent shares a port in a network.
     pub fn shares_ports(&self, id: &IntentId) -> bool {
         self.intents.get(id).is_some_and(|state| shared_ports(&state.set).next().is_some())

@@ -398,5 +398,8 @@ extensions! {
         /// Maps the name of each service to its UDP ports. For a service that accepts connections on all TCP ports, the
         /// entry also has the service's address and its replicas.
         MORE_PORTS: Vec<u8> = 3, BYTES;
+        /// The permit for links: the replicas at other providers that the workload may connect to, and the ports that
+        /// they may open. A provider that gets one reports the paths of its links on the same stream.
+        PERMIT: Vec<u8> = 4, BYTES;
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -41,6 +42,7 @@ impl Backend for Containers {
             return Err(StartError::Invalid("the container runtime cannot run WebAssembly components".to_owned()));
         };
         let id = pod.id.clone();
+        self.dismiss_survivor(&id).await;
         let only_reconnects = options.only_reconnects;
         let workload = Arc::new(Workload {
             lifecycle: Lifecycle::new(id.clone(), self.reports.clone()),
@@ -119,6 +121,10 @@ impl Backend for Containers {
         }
     }
 
+    async fn restore_network(&self, pod: PodSpec) {
+        self.connect_survivor(pod);
+    }
+
     fn data(&self, id: &str) -> Option<DataReport> {
         self.workloads.get(id)?.data.report()
     }
@@ -127,7 +133,9 @@ impl Backend for Containers {
         let workload = self.workloads.get(id);
         let halting = async {
             stop_all(workload.iter().cloned().collect(), |workload| &workload.lifecycle, grace).await;
-            self.release(id, workload.as_deref(), grace, files).await.map_err(failure)
+            let released = self.release(id, workload.as_deref(), grace, files).await;
+            self.dismiss_survivor(id).await;
+            released.map_err(failure)
         };
         let data = tokio::select! {
             data = halting => data?,
@@ -164,8 +172,8 @@ impl Backend for Containers {
             Connection::Forwarded => Ok(Box::new(proxying::Socket::from(self.dial(id, port).await?))),
             Connection::Udp => {
                 // A pod that asks for all ports means those of TCP.
-                let workload = self.serving(id, port, |spec| spec.ports.contains(&port))?;
-                let socket = sockets::dial_udp(&workload.folder, port).await;
+                let folder = self.serving(id, port, |spec| spec.ports.contains(&port))?;
+                let socket = sockets::dial_udp(&folder, port).await;
                 Ok(driver::datagrams::stream_of(socket.map_err(|error| not_serving(id, port, &error))?))
             }
         }
@@ -226,8 +234,8 @@ impl Backend for Containers {
 
 impl Containers {
     async fn dial(&self, id: &str, port: u16) -> Result<tokio::net::TcpStream, ConnectError> {
-        let workload = self.serving(id, port, |spec| spec.accepts(port))?;
-        sockets::dial(&workload.folder, port).await.map_err(|error| not_serving(id, port, &error))
+        let folder = self.serving(id, port, |spec| spec.accepts(port))?;
+        sockets::dial(&folder, port).await.map_err(|error| not_serving(id, port, &error))
     }
 
     /// Returns the turn for the copies of a pod. Pods that share the storage of their contract also share this.
@@ -269,8 +277,13 @@ impl Containers {
         Ok(Some(report))
     }
 
-    /// Returns a pod that accepts streams now, if it `has` the port.
-    fn serving(&self, id: &str, port: u16, has: impl Fn(&PodSpec) -> bool) -> Result<Arc<Workload>, ConnectError> {
+    /// Returns the folder of a pod that accepts streams now, if it `has` the port.
+    fn serving(&self, id: &str, port: u16, has: impl Fn(&PodSpec) -> bool) -> Result<PathBuf, ConnectError> {
+        if let Some(survivor) = self.survivors.get(id)
+            && has(&survivor.spec)
+        {
+            return Ok(survivor.folder.clone());
+        }
         let workload = self.workloads.get(id).ok_or_else(|| ConnectError::UnknownWorkload(id.to_owned()))?;
         if !has(&workload.spec) {
             return Err(ConnectError::UnknownPort { id: id.to_owned(), port });
@@ -278,7 +291,7 @@ impl Containers {
         if !workload.is_serving() {
             return Err(ConnectError::NotServing(id.to_owned()));
         }
-        Ok(workload)
+        Ok(workload.folder.clone())
     }
 }
 

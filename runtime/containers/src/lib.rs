@@ -134,6 +134,7 @@ pub struct Containers {
     /// The longest time that any pod gets to stop.
     longest_grace: Duration,
     workloads: Arc<Registry<Workload>>,
+    survivors: Registry<network::survivors::Survivor>,
     current: Arc<CurrentRuns>,
     _bursting: AbortOnDropHandle<()>,
     reports: Reports,
@@ -191,6 +192,7 @@ impl Containers {
             claims: Arc::default(),
             longest_grace: Duration::MAX,
             workloads: Arc::default(),
+            survivors: Registry::default(),
             current,
             _bursting: AbortOnDropHandle::new(bursting),
             reports: Reports { events, closing: CancellationToken::new() },

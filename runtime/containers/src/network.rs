@@ -6,8 +6,10 @@
 //! | `handshakes.rs` | lets such a connection succeed only if its target accepts it |
 //! | `more_ports.rs` | UDP to these names, and connections to any of their ports |
 //! | `neighbours.rs` | direct routes to the pods of the same intent |
+//! | `survivors.rs` | the connections of pods from before a restart of the node |
 
 pub(crate) mod handshakes;
 mod more_ports;
 pub(crate) mod names;
 pub(crate) mod neighbours;
+pub(crate) mod survivors;

@@ -78,6 +78,10 @@ pub trait Backend: Send + Sync {
     /// Ends the low priority of a guest, so that it can save its work before it leaves. A stop does this too.
     fn restore_priority(&self, _id: &str) {}
 
+    /// Carries the connections from and to a pod that has outlived an earlier run of the node, until it is started or stopped.
+    /// By default, such a pod has no network until then.
+    async fn restore_network(&self, _pod: PodSpec) {}
+
     // -- what outlasts a workload -----------------------------------------------------------------------
 
     /// Returns the latest report on a pod's data, without waiting. An event follows each change of its volumes.

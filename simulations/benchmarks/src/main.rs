@@ -8,6 +8,7 @@
 //! | `world.rs` | two partner domains with real daemons |
 //! | `pair.rs` | a customer, and a provider with Docker |
 //! | `services.rs` | PostgreSQL and Redis between two services, beside Docker Compose |
+//! | `links.rs` | a transfer between services at two providers |
 //! | `image.rs` | a large image from the library |
 //! | `jobs.rs`, `hyperqueue_tasks.py` | large input and short tasks; these tasks with HyperQueue |
 //! | `folders.rs`, `rsync.rs` | large inputs and mounts; copying them with rsync |
@@ -35,6 +36,7 @@ mod image;
 mod jobs;
 mod large;
 mod library;
+mod links;
 mod lookup;
 mod market;
 mod members;
@@ -74,6 +76,8 @@ struct Args {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Part {
     Services,
+    /// A transfer between services at two providers.
+    Links,
     Jobs,
     Folders,
     /// A job whose provider has its packages.
@@ -137,6 +141,7 @@ async fn main() -> anyhow::Result<()> {
         eprintln!("measuring {name}");
         let rows = match part {
             Part::Services => services::measure(&program).await?,
+            Part::Links => links::measure(&program).await?,
             Part::Jobs => jobs::measure(&program).await?,
             Part::Folders => folders::measure(&program).await?,
             Part::Packages => folders::measure_packages(&program).await?,

@@ -1,5 +1,6 @@
 //! Tests of a federation's network: a worker of one domain finds and reaches the trainer of another.
 
+mod links;
 mod streams;
 
 use agent::{Command, CommandResponse};

@@ -64,6 +64,13 @@ impl Provider {
         self.hosted_allocations.get(&instance.allocation)?.contract()
     }
 
+    /// Returns the workload of a *survivor*: an instance whose containers may have outlived the previous run of this node,
+    /// and that its owner hasn't deployed again yet.
+    pub fn survivor(&self, instance: &Instance) -> Option<&manager_messages::Deployment> {
+        let dormant = self.dormant.get(instance)?;
+        if dormant.may_run() && dormant.workload.has_containers() { Some(&dormant.workload) } else { None }
+    }
+
     /// Returns all customers' instances on this node, each with its contract.
     pub fn customers_instances(&self) -> impl Iterator<Item = (ContractId, Instance)> {
         let sold = self.hosted_allocations.iter().filter_map(|(&allocation, hosted_allocation)| {

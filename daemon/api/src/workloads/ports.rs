@@ -2,7 +2,10 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use daemon_channels::expose::PublicPorts;
+use daemon_channels::{
+    expose::PublicPorts,
+    tunnel::{LinkPath, ReplicaPath},
+};
 use daemon_http::{
     body::{Json, Path},
     problem::Problem,
@@ -13,7 +16,7 @@ use orchestrator::intent::{Protocol, label};
 use crate::{
     State,
     answer::Answer,
-    schema::{IntentService, IntentServices, PortBody, PortProtocol, PublishedPort},
+    schema::{IntentService, IntentServices, PortBody, PortProtocol, PublishedPort, ServicePath, ServiceRoute},
     tables::resolve,
 };
 
@@ -29,7 +32,28 @@ pub(crate) async fn with_services(state: State, Path(id): Path<String>) -> Answe
         });
         services.collect()
     });
-    Ok(axum::Json(IntentServices { services: services.await?, ports: list(&state, id).await? }))
+    let services = services.await?;
+    Ok(axum::Json(IntentServices { services, ports: list(&state, id).await?, paths: paths(&state, id).await? }))
+}
+
+/// Returns the paths between an intent's workloads, each once.
+async fn paths(state: &State, id: IntentId) -> Result<Vec<ServicePath>, Problem> {
+    let mut paths = Vec::new();
+    let Some(surroundings) = &state.0.surroundings else { return Ok(paths) };
+    let replicas = state.0.agent.read(move |managers, _| managers.orchestrator.remote_replicas(&id)).await?;
+    for ReplicaPath { from, to, path } in surroundings.tunnels.paths_between(&replicas) {
+        let route = match path {
+            Some(LinkPath::SameMachine) => ServiceRoute::SameMachine,
+            Some(LinkPath::Direct) => ServiceRoute::Direct,
+            Some(LinkPath::Supernodes) => ServiceRoute::Supernodes,
+            None => ServiceRoute::ThisNode,
+        };
+        let path = ServicePath { from: from.component.clone(), to: to.component.clone(), route };
+        if !paths.contains(&path) {
+            paths.push(path);
+        }
+    }
+    Ok(paths)
 }
 
 pub(crate) async fn open(state: State, Path(id): Path<String>, Json(body): Json<PortBody>) -> Answer<PublishedPort> {

@@ -5,15 +5,18 @@ use std::io::{
     ErrorKind::{ConnectionRefused, NotConnected},
 };
 
-use kernel::ContractId;
-use network::networks::Replica;
+use network::networks::{Guest, Replica};
 use orchestrator::{intent::Protocol, services::Backend};
-use rear_proto::{Refusal, local::Placement};
+use rear_proto::{Refusal, extensions::Extended as _, local::Placement};
 use runtime::Stream;
 use vfabric::messages::Instance;
 
-use super::{User, WorkloadNetwork};
-use crate::tunnel::{messages::ServicePort, service_list::ListedBackend};
+use super::{User, WorkloadNetwork, guest};
+use crate::tunnel::{
+    LinkError,
+    messages::ServicePort,
+    service_list::{ListedBackend, PERMIT},
+};
 
 /// The driver's id of a replica on this node, and the port on which it listens.
 type LocalPort = (String, u16);
@@ -23,8 +26,8 @@ pub(super) enum Destination {
     Own(Backend),
     /// A name in a federation's network, for such a replica.
     Network(Replica, ServicePort),
-    /// A customer's replica. Unless it responds `here`, the customer forwards the connection.
-    Customer { here: Option<LocalPort>, contract: ContractId, workload: String, to: ServicePort },
+    /// A customer's replica. Unless it responds `here`, or through a `link` to its provider, the customer forwards the connection.
+    Customer { here: Option<LocalPort>, link: Option<ListedBackend>, from: Guest, to: ServicePort },
     /// The sibling of a guest from before a restart, which has no contract here.
     Saved(LocalPort),
 }
@@ -57,7 +60,7 @@ impl WorkloadNetwork {
     pub(super) async fn choose(&self, protocol: Protocol, id: &str, name: &str, port: u16) -> io::Result<Destination> {
         let parts = self.0.parts.get().ok_or(NotConnected)?;
         let mut to = ServicePort { service: name.to_owned(), port, backend: None };
-        match parts.user_of(id).await.ok_or(NotConnected)? {
+        match self.0.user_of(parts, id).await.ok_or(NotConnected)? {
             User::Own(Instance { allocation, workload }) => {
                 if let Some(known) = self.0.known(id)
                     && let Some(backends) = known.backends(name, protocol, port)
@@ -71,10 +74,11 @@ impl WorkloadNetwork {
                 let backend = parts.tunnels.choose_backend(&from, protocol, &to).await.map_err(refused)?;
                 Ok(backend.map_or(Destination::Network(from, to), Destination::Own))
             }
-            User::Customer(contract, Instance { workload, .. }) => {
+            User::Customer(contract, from) => {
                 let known = self.0.known(id).ok_or(NotConnected)?;
                 let backends = known.backends(name, protocol, port).unwrap_or_default();
-                let ListedBackend { token, port } = *self.0.rotation.next(&backends).ok_or(ConnectionRefused)?;
+                let backend = *self.0.rotation.next(&backends).ok_or(ConnectionRefused)?;
+                let ListedBackend { token, port } = backend;
                 let saved = || parts.saved.get(&id.to_owned())?.instance_of(token);
                 let instance = match known.here.get(&token).cloned().or_else(saved) {
                     Some(instance) => Some(instance),
@@ -82,7 +86,9 @@ impl WorkloadNetwork {
                     None => parts.find_here(contract, &known.list, &known.more).await.remove(&token),
                 };
                 to.backend = Some(token);
-                Ok(Destination::Customer { here: instance.map(|instance| (instance, port)), contract, workload, to })
+                let here = instance.map(|instance| (instance, port));
+                let link = if here.is_none() && known.list.get(PERMIT).is_some() { Some(backend) } else { None };
+                Ok(Destination::Customer { here, link, from: guest(contract, from), to })
             }
         }
     }
@@ -97,13 +103,22 @@ impl WorkloadNetwork {
             Destination::Saved((instance, port)) => {
                 Ok(parts.connect(protocol, &instance, port).await.ok_or(ConnectionRefused)?)
             }
-            Destination::Customer { here, contract, workload, to } => {
+            Destination::Customer { here, link, from, to } => {
                 if let Some((instance, port)) = here
                     && let Some(stream) = parts.connect(protocol, &instance, port).await
                 {
                     return Ok(stream);
                 }
-                parts.tunnels.open_service(contract, &workload, protocol, to).await.map_err(refused)
+                if let Some(ListedBackend { token, port }) = link {
+                    match parts.tunnels.open_link(from.clone(), token, protocol, port).await {
+                        Ok(stream) => return Ok(stream),
+                        Err(LinkError::Refused(refusal)) => return Err(refused(refusal)),
+                        Err(LinkError::NoPath(refusal)) => {
+                            tracing::debug!(id = from.instance, %refusal, "a connection to a service goes through the customer");
+                        }
+                    }
+                }
+                parts.tunnels.open_service(from.contract, &from.workload, protocol, to).await.map_err(refused)
             }
         }
     }

@@ -1,46 +1,66 @@
-//! Stores which siblings a customer's workload can reach on this node. After a restart, the node may have to stop them before their
-//! customer has sent the list again.
+//! Stores which siblings a customer's workload can reach. After a restart, the node may have to stop them before their customer
+//! has sent the list again, and it keeps their links to other providers working while the customer is away.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::Key;
+use kernel::{ContractId, Key};
+use rear_proto::extensions::Extended as _;
 use serde::{Deserialize, Serialize};
 use vfabric::messages::Instance;
 
 use super::{KnownServices, Parts, ServiceNetwork, User};
-use crate::tunnel::{more_ports::MoreList, service_list::ServiceList};
+use crate::tunnel::{
+    more_ports::MoreList,
+    service_list::{PERMIT, ServiceList},
+};
 
 /// The stored form of a workload's services.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedServices {
     list: ServiceList,
     here: Vec<(Key, String)>,
+    #[serde(default)]
+    contract: Option<ContractId>,
 }
 
 impl SavedServices {
+    /// Returns whether the workload may have links to other providers.
+    pub(super) fn has_permit(&self) -> bool {
+        self.list.get(PERMIT).is_some()
+    }
+
     pub(super) fn instance_of(self, token: Key) -> Option<String> {
         self.here.into_iter().find_map(|(known, instance)| (known == token).then_some(instance))
     }
 }
 
 impl From<SavedServices> for KnownServices {
-    fn from(SavedServices { list, here }: SavedServices) -> Self {
-        Self { more: MoreList::of(&list), list, here: here.into_iter().collect() }
+    fn from(SavedServices { list, here, contract }: SavedServices) -> Self {
+        Self { more: MoreList::of(&list), list, here: here.into_iter().collect(), contract }
     }
 }
 
 impl ServiceNetwork {
     /// Stores the services of all instances of an application, because a list may arrive before the replicas that it names.
     pub(super) async fn save(&self, parts: &Parts, of: Instance) -> Option<()> {
+        let own_id = of.to_string();
         let application =
             parts.agent.read(move |managers, _| managers.vfabric.provider().application_of(&of)).await.ok()?;
+        let mut ids: BTreeSet<_> = application.iter().map(Instance::to_string).collect();
+        // A permit is needed even without siblings here, and one that was revoked must not stay stored.
+        let has_permit = self.known(&own_id).is_some_and(|known| known.list.get(PERMIT).is_some());
+        if has_permit || parts.saved.get(&own_id).is_some() {
+            ids.insert(own_id);
+        }
+
         let mut changed = BTreeMap::new();
-        for id in application.iter().map(Instance::to_string) {
+        for id in ids {
             let Some(known) = self.known(&id) else { continue };
             let Some(User::Customer(contract, _)) = parts.user_of(&id).await else { continue };
             let mut here = known.here.clone();
             here.extend(parts.find_here(contract, &known.list, &known.more).await);
-            let saved = SavedServices { list: known.list.clone(), here: here.into_iter().collect() };
+            let saved =
+                SavedServices { list: known.list.clone(), here: here.into_iter().collect(), contract: Some(contract) };
             if parts.saved.get(&id).as_ref() != Some(&saved) {
                 changed.insert(id, saved);
             }

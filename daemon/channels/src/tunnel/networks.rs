@@ -4,12 +4,16 @@
 //! |---|---|
 //! | `using.rs` | names and connections for the workloads of this node's intents |
 //! | `serving.rs` | the streams that other nodes open |
+//! | `links.rs` | the two ends of a link between the providers of one intent |
+//! | `paths.rs` | the providers' reports on these links |
 //! | `gate.rs` | the check of a peer before its request is read |
 //! | `slots.rs` | each peer's share of the connections that a supernode forwards |
 //! | `revocable.rs` | a stream that fails when its workload has lost the right to it |
 
 mod gate;
 mod last_services;
+mod links;
+mod paths;
 mod revocable;
 mod serving;
 mod slots;
@@ -34,7 +38,9 @@ use rear_proto::{Code, Extensions, Refusal};
 use runtime::Stream;
 use tokio::{io::AsyncWriteExt as _, sync::watch, time::timeout};
 
-use self::{gate::Gate, last_services::LastServices, slots::ForwardingLimit};
+pub(crate) use self::links::LinkError;
+pub use self::paths::ReplicaPath;
+use self::{gate::Gate, last_services::LastServices, paths::Reports, slots::ForwardingLimit};
 use super::{
     Tunnels,
     failure::Failure,
@@ -58,6 +64,7 @@ pub(super) struct NetworkState {
     gate: Gate,
     forwarded: ForwardingLimit,
     last_services: LastServices,
+    reports: Reports,
     next_ticket: AtomicU64,
     callers: Mutex<BTreeMap<Ticket, watch::Sender<Option<Reply>>>>,
 }
@@ -78,6 +85,7 @@ impl Tunnels {
         let _ = self.0.networks.set(Arc::new(NetworkState {
             agent,
             last_services: LastServices::default(),
+            reports: Reports::default(),
             me,
             gate: Gate::new(),
             forwarded: ForwardingLimit::new(MAX_FORWARDED),
@@ -152,7 +160,7 @@ impl Networks {
         stream.flush().await?;
         match read::<Envelope<Response>>(&mut stream, MAX_RESPONSE).await?.body {
             Response::Refused(refusal) => Err(Failure::Refused(refusal)),
-            response @ (Response::Done | Response::Names(_)) => Ok((response, stream)),
+            response @ (Response::Done | Response::Names(_) | Response::Linked { .. }) => Ok((response, stream)),
         }
     }
 
@@ -173,6 +181,8 @@ impl Replies {
 fn failure_of(reply: Reply) -> Failure {
     match reply {
         Reply::Response(Response::Refused(refusal)) => Failure::Refused(refusal),
-        Reply::Response(_) | Reply::Dial(_) | Reply::Deliver { .. } => Failure::Unexpected,
+        Reply::Response(_) | Reply::Dial(_) | Reply::Deliver { .. } | Reply::Accept { .. } | Reply::Paths(_) => {
+            Failure::Unexpected
+        }
     }
 }

@@ -1,12 +1,15 @@
 //! The list of services that the node of an intent sends to providers.
 
 use kernel::Key;
+use network::networks::Permit;
 use orchestrator::services::NetworkName;
 use rear_proto::{
     Extensions,
-    extensions::{Extended, TunnelServices},
+    extensions::{Extended, Extension, TunnelServices, services},
 };
 use serde::{Deserialize, Serialize};
+
+pub(crate) const PERMIT: Extension<TunnelServices, Permit> = services::PERMIT.typed();
 
 /// The services that a workload can open.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,7 +17,7 @@ pub(crate) struct ServiceList {
     /// The namespace in their full names.
     pub(crate) namespace: String,
     pub(crate) services: Vec<ListedService>,
-    /// Has the [`MoreList`](super::more_ports::MoreList).
+    /// Has the [`MoreList`](super::more_ports::MoreList), and the [`PERMIT`].
     pub(crate) extensions: Extensions,
 }
 

@@ -3,7 +3,8 @@
 //! The node of the intent knows where the replicas run. A provider follows the list of names with a stream that stays open
 //! ([`Purpose::Services`](super::messages::Purpose)), and opens one stream for each connection to a service. For each
 //! replica, the list has a token that only its provider can compute. So the provider recognises replicas of the same
-//! intent that run at this provider, and connects them without a detour.
+//! intent that run at this provider, and connects them without a detour. For replicas at other providers, the list has a
+//! permit, with which the providers open links to each other; a connection only passes the customer if that fails.
 
 use std::{
     sync::{
@@ -13,17 +14,19 @@ use std::{
     time::Duration,
 };
 
+use futures::{StreamExt as _, stream::FuturesUnordered};
 use kernel::{ContractId, Key};
-use network::networks::Replica;
+use manager_messages::RemoteReplica;
+use network::networks::{Grant, Guest, Permit, Replica};
 use orchestrator::{
     intent::Protocol,
     services::{AllPorts, Backend, PortView, ServiceView, Services},
 };
-use rear_proto::{Code, Extensions, Refusal, limits::MAX_WORD, local::Placement, tunnel};
+use rear_proto::{Code, Extensions, Refusal, extensions::Extended as _, limits::MAX_WORD, local::Placement, tunnel};
 use runtime::Stream;
 use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    sync::OwnedSemaphorePermit,
+    io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
+    sync::{Notify, OwnedSemaphorePermit},
     time::timeout,
 };
 use virtual_node::{ClusterService, ClusterServices};
@@ -37,10 +40,10 @@ use super::{
     messages::{self, Purpose, ServicePort, Verdict},
     metered::MeteredStream,
     more_ports::{ListedAll, ListedMore, MoreList},
-    retry::while_busy,
+    retry::{retry, while_busy},
     router::Router,
     secure::Secure,
-    service_list::{ListedBackend, ListedPort, ListedService, ServiceList, listed_name},
+    service_list::{ListedBackend, ListedPort, ListedService, PERMIT, ServiceList, listed_name},
 };
 use crate::expose::{Opener as _, max_wait, target_of};
 
@@ -117,22 +120,58 @@ impl Tunnels {
         Some(routers.of(&contract)?.token(&*routers.of(&recipient)?, workload))
     }
 
+    /// Returns the next permit for the workload under the `recipient`'s contract.
+    fn renew_permit(&self, grant: &mut Grant, recipient: &Router, replicas: &[RemoteReplica]) -> Option<Permit> {
+        grant.renew(replicas, |replica| {
+            let router = self.0.routers.of(&replica.contract)?;
+            Some((router.keys.remote, router.token(recipient, &replica.workload)))
+        })
+    }
+
+    /// Waits until the contract of one of a grant's peers has ended.
+    async fn until_peer_ends(&self, grant: &Grant) {
+        let mut ends = FuturesUnordered::new();
+        for contract in grant.contracts() {
+            let Some(router) = self.0.routers.of(contract) else { return };
+            ends.push(router.stop.clone().cancelled_owned());
+        }
+        if ends.next().await.is_none() {
+            std::future::pending().await
+        }
+    }
+
     /// Follows the services that a customer's workload can open; passes each new list to `changed`.
     ///
     /// # Errors
     /// When the stream has ended; the caller may try again.
     pub(crate) async fn follow_services(
         &self,
-        contract: ContractId,
-        workload: &str,
+        guest: &Guest,
         mut changed: impl FnMut(ServiceList),
     ) -> Result<(), Refusal> {
-        let router = self.0.routers.of(&contract).ok_or(Failure::NoRouter)?;
-        let purpose = Purpose::Services { workload: workload.to_owned() };
+        let router = self.0.routers.of(&guest.contract).ok_or(Failure::NoRouter)?;
+        let purpose = Purpose::Services { workload: guest.workload.clone() };
         let following = async {
-            let mut stream = dial::accepted(&self.0, &router, purpose, None).await?;
-            loop {
-                changed(messages::read(&mut stream, MAX_LIST).await?);
+            let (mut lists, mut reports) = tokio::io::split(dial::accepted(&self.0, &router, purpose, None).await?);
+            // An older customer sends no permit, and takes any data on this stream for its end.
+            let has_permit = Notify::new();
+            let reporting = async {
+                has_permit.notified().await;
+                self.send_paths(guest.clone(), &mut reports).await
+            };
+            let receiving = async {
+                loop {
+                    let list: ServiceList = messages::read(&mut lists, MAX_LIST).await?;
+                    if list.get(PERMIT).is_some() {
+                        has_permit.notify_one();
+                    }
+                    changed(list);
+                }
+            };
+            tokio::select! {
+                biased;
+                ended = receiving => ended,
+                failure = reporting => Err(failure),
             }
         };
         let failure: Failure = tokio::select! {
@@ -144,6 +183,17 @@ impl Tunnels {
             },
         };
         Err(failure.into())
+    }
+
+    /// Opens a port of an instance on this node for a link.
+    pub(super) async fn open_instance(
+        &self,
+        protocol: Protocol,
+        instance: &str,
+        port: u16,
+    ) -> Result<Box<dyn Stream>, Failure> {
+        let connect = || async { self.0.connect(protocol, instance, port).await.map_err(Failure::Refused) };
+        retry(max_wait(protocol, OPEN_TIMEOUT), connect).await
     }
 
     /// Opens a connection from a customer's workload to a service of its intent.
@@ -275,7 +325,7 @@ async fn follow_cluster_services(
 /// Sends a provider a list of services, the first one after the verdict.
 async fn send(
     state: &TunnelState,
-    stream: &mut Secure<MeteredStream>,
+    stream: &mut (impl AsyncWrite + Unpin),
     list: &ServiceList,
     is_first: bool,
 ) -> Result<(), Failure> {
@@ -300,29 +350,45 @@ pub(super) async fn follow(
     if let Some((cluster_services, namespace)) = cluster_services_of(state, router.contract, &workload) {
         return follow_cluster_services(state, &cluster_services, &namespace, stream).await;
     }
-    let mut seen = None;
-    loop {
-        let next = tunnels.services_of(Placement::Remote(router.contract), &workload, seen.clone());
-        let services = tokio::select! {
-            services = next => services,
-            // The provider sends nothing, so this means that it has closed the stream.
-            _ = stream.read_u8() => return Ok(()),
-        };
-        let Some(services) = services else {
-            let refusal = Refusal::new(Code::NotFound, "no such workload is running under this contract");
-            return if seen.is_some() {
-                Ok(())
-            } else {
-                messages::close(&mut stream, Verdict::Refused(refusal), state.environment.run_number()).await
-            };
-        };
-        let list = tunnels.list(&services, Some(router.contract));
-        send(state, &mut stream, &list, seen.is_none()).await?;
-        // A workload without names is replaced when its intent gets the first ones.
-        if services.is_empty() {
-            return Ok(timeout(TRANSFER_TIMEOUT, stream.shutdown()).await??);
+    let on = Placement::Remote(router.contract);
+    let first = tokio::select! {
+        services = tunnels.services_of(on, &workload, None) => services,
+        // The provider sends nothing before the first list, so this means that it has closed the stream.
+        _ = stream.read_u8() => return Ok(()),
+    };
+    let Some(mut services) = first else {
+        let refusal = Refusal::new(Code::NotFound, "no such workload is running under this contract");
+        return messages::close(&mut stream, Verdict::Refused(refusal), state.environment.run_number()).await;
+    };
+
+    let (mut reports, mut lists) = tokio::io::split(stream);
+    let sending = async {
+        let mut grant = Grant::new(router.contract);
+        let mut is_first = true;
+        loop {
+            let mut list = tunnels.list(&services, Some(router.contract));
+            if let Some(permit) = tunnels.renew_permit(&mut grant, router, &services.replicas) {
+                list.set(PERMIT, &permit);
+            }
+            send(state, &mut lists, &list, is_first).await?;
+            is_first = false;
+            // A workload without names is replaced when its intent gets the first ones.
+            if services.is_empty() {
+                return Ok(timeout(TRANSFER_TIMEOUT, lists.shutdown()).await??);
+            }
+            tokio::select! {
+                next = tunnels.services_of(on, &workload, Some(services.clone())) => match next {
+                    Some(next) => services = next,
+                    None => return Ok(()),
+                },
+                () = tunnels.until_peer_ends(&grant) => {}
+            }
         }
-        seen = Some(services);
+    };
+    tokio::select! {
+        biased;
+        sent = sending => sent,
+        () = tunnels.receive_paths(router.contract, &mut reports) => Ok(()),
     }
 }
 

@@ -162,6 +162,9 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
             terminal::print_line(&format!("{name}: {}", silence(silent)))?;
         }
     }
+    for line in super::paths::describe(&services.paths) {
+        terminal::print_line(&line)?;
+    }
     if !intent.stopped.is_empty() {
         terminal::print_line(&format!("stopped services: {}", intent.stopped.join(", ").cell()))?;
     }

@@ -61,7 +61,7 @@ pub(crate) async fn port(global: &Global, command: PortCommand) -> anyhow::Resul
 }
 
 async fn list(global: &Global, id: &str, service: Option<&str>) -> anyhow::Result<()> {
-    let IntentServices { services, mut ports } =
+    let IntentServices { services, mut ports, .. } =
         Client::find(global)?.read(intents::path(id)?.push("services")).await?;
     if let Some(name) = service {
         let known: Vec<_> = services.iter().map(|service| service.name.cell()).collect();

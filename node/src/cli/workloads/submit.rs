@@ -323,7 +323,11 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     for (id, Described { intent, .. }) in ids.iter().zip(&intents) {
         volume_copies::follow(&mut client, *id, args.timeout).await?;
         let patience = args.patience(intent, watch.elapsed());
-        failed |= !wait_until_running(global, client.now(), *id, patience).await?;
+        if wait_until_running(global, client.now(), *id, patience).await? {
+            super::paths::note_dependence(client.now(), *id).await;
+        } else {
+            failed = true;
+        }
     }
     if failed { Err(AlreadyReported.into()) } else { Ok(()) }
 }

@@ -90,7 +90,8 @@ impl Streams {
                 match reply {
                     Reply::Response(response) => self.respond(ticket, &response),
                     Reply::Dial(hop) => self.send(node, hop),
-                    Reply::Deliver { .. } => self.open(ticket),
+                    Reply::Deliver { .. } | Reply::Accept { .. } => self.open(ticket),
+                    Reply::Paths(_) => {}
                 }
             }
             Action::Warn { .. } => {}

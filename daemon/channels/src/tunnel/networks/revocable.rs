@@ -31,7 +31,7 @@ impl<S> Revocable<S> {
 
 fn check(revoked: &mut Revoked, cx: &mut Context<'_>) -> io::Result<()> {
     if revoked.is_terminated() || revoked.poll_unpin(cx).is_ready() {
-        return Err(io::Error::new(io::ErrorKind::ConnectionReset, "the workload no longer uses the network"));
+        return Err(io::Error::new(io::ErrorKind::ConnectionReset, "the workload may no longer use this connection"));
     }
     Ok(())
 }

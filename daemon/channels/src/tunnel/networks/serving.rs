@@ -45,6 +45,8 @@ impl Networks {
                         let keys = Keys { secret: secret.into(), remote: client };
                         break self.deliver(stream, keys, Backend { on, workload, port }).boxed();
                     }
+                    Reply::Accept { guest, link } => break self.accept_link(peer, stream, guest, link).boxed(),
+                    Reply::Paths(_) => return Err(Failure::Unexpected),
                 }
             };
             tokio::select! {
@@ -88,7 +90,7 @@ async fn forward(
 }
 
 /// Sends a response at once.
-async fn respond(stream: &mut Box<dyn Stream>, response: Response) -> Result<(), Failure> {
+pub(super) async fn respond(stream: &mut Box<dyn Stream>, response: Response) -> Result<(), Failure> {
     let sending = async {
         write(stream, &Envelope { body: response, extensions: Extensions::new() }, MAX_RESPONSE).await?;
         Ok::<_, Failure>(stream.flush().await?)
