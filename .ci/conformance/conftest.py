@@ -1,4 +1,4 @@
-"""Runs each test with a new borrower at two lenders with Docker, one with Podman, and a Kubernetes cluster.
+"""Runs each test with a new borrower at two lenders with Docker, one with Podman, one with Apptainer, and a cluster.
 
     pytest .ci/conformance --program=target/debug/tombolo [-k 'kubernetes and volume'] [--keep-servers]
 
@@ -17,12 +17,14 @@ from pathlib import Path
 
 import pytest
 from lab.commands import Failed, eventually, run
-from lab.lenders import Cluster, Lender, Machine, Site
+from lab.lenders import Account, Cluster, Lender, Machine, Site
 from lab.nodes import Borrower
 from lab.servers import CLUSTER, KEPT_FOLDER, KEPT_NUMBER, Servers
 
 # The lender `containerd` has a new Docker with containerd's image store.
-DRIVERS = ["docker", "containerd", "podman", "kubernetes"]
+DRIVERS = ["docker", "containerd", "podman", "kubernetes", "apptainer"]
+# Apptainer only runs the tests of these files, without those marked `servers`.
+JOB_FILES = ["test_folders.py", "test_jobs.py", "test_packages.py", "test_shells.py"]
 # The borrowers and lenders of a test.
 PARTIES = pytest.StashKey[dict[str, Borrower | Lender]]()
 NUMBERS = itertools.count(1)
@@ -34,7 +36,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--keep-servers", action="store_true", help="reuse the engines and the cluster, and keep them")
 
 
+def applies(item: pytest.Function) -> bool:
+    if not hasattr(item, "callspec") or item.callspec.params.get("lender") != "apptainer":
+        return True
+    return item.path.name in JOB_FILES and not item.get_closest_marker("servers")
+
+
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
+    items[:] = filter(applies, items)
     for item in items:
         for mark in item.iter_markers("differs"):
             driver, instead, _ = mark.args
@@ -77,7 +86,15 @@ def site(pytestconfig: pytest.Config) -> Iterator[Site]:
 
 @pytest.fixture(scope="session")
 def lender_with(site: Site) -> Callable[[str], Lender]:
-    return functools.cache(lambda driver: Cluster(site) if driver == "kubernetes" else Machine(site, driver))
+    @functools.cache
+    def create(driver: str) -> Lender:
+        if driver == "kubernetes":
+            return Cluster(site)
+        if driver == "apptainer":
+            return Account(site)
+        return Machine(site, driver)
+
+    return create
 
 
 @pytest.fixture(scope="session", params=DRIVERS)

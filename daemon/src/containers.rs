@@ -18,6 +18,9 @@ use runtime::{
 use tokio::sync::{mpsc, watch};
 use vfabric::messages::{EngineState, RuntimeEvent};
 
+pub use apptainer::{
+    Program as ApptainerProgram, Unusable as UnusableApptainer, find_gpus as find_apptainer_gpus, remove_tree,
+};
 pub use daemon_files::config::RUNTIME;
 
 use crate::MIB;
@@ -45,16 +48,26 @@ pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernete
     let has_containers = config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME);
     let abilities = match cluster {
         Some(cluster) => abilities_of(cluster, config.runtime.kube_image_port > 0),
+        // The offer of a node on a login machine stands for machines with Apptainer, although the node has no containers itself.
+        None if config.runtime.containers == ContainerEngine::Apptainer => Ability::OF_APPTAINER.to_vec(),
         None if has_containers => Ability::OF_ENGINES.to_vec(),
         None => vec![Ability::LibraryFiles, Ability::PackedFolders],
     };
     config.vfabric.runtimes.extend(abilities.iter().map(|ability| ability.word().to_owned()));
     let data_sets = config.runtime.data_set_folders().unwrap_or_default();
+    let engine = config.runtime.containers;
     for offer in &mut config.offer {
         add_runtimes(offer, &abilities);
         data_sets.keys().for_each(|name| add_data_set(offer, name));
-        add_hosts(offer, &config.runtime.reach, &config.runtime.own_reach);
+        add_hosts(offer, &enforceable(&config.runtime.reach, engine), &enforceable(&config.runtime.own_reach, engine));
     }
+}
+
+/// Returns the entries of a list of reachable hosts that an engine can provide. Apptainer gives all of the network, or none.
+fn enforceable(hosts: &[String], engine: ContainerEngine) -> Vec<String> {
+    let is_possible =
+        |entry: &&String| engine != ContainerEngine::Apptainer || *entry == orchestrator::intent::PERMITTED_HOSTS;
+    hosts.iter().filter(is_possible).cloned().collect()
 }
 
 fn abilities_of(cluster: &Kubernetes, serves_images: bool) -> Vec<Ability> {
@@ -181,6 +194,13 @@ pub(crate) async fn open(
         let containers = Arc::new(containers.with_library(library).with_images(images));
         let driver = Some(Arc::clone(&containers) as _);
         return Ok(PodRuntime { driver, cluster: Some(containers), gpus: None, engine: None });
+    }
+    if config.runtime.containers == ContainerEngine::Apptainer {
+        let folder = std::path::absolute(data.apptainer())?;
+        let program = ApptainerProgram::try_in(&folder).await.context(unusable)?;
+        let driver = apptainer::Apptainer::new(program, &folder, library, clock, events).context(unusable)?;
+        let (_, gpus) = watch::channel(find_apptainer_gpus().await);
+        return Ok(PodRuntime { driver: Some(Arc::new(driver)), cluster: None, gpus: Some(gpus), engine: None });
     }
     let settings = ContainersConfig {
         owner,

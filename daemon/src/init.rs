@@ -22,11 +22,14 @@ use futures::future::BoxFuture;
 use kernel::{DomainKey, NodeId, Reach, Resources, Span, ip_of};
 use ledger::{DirLock, LEDGER, Ledger, Seq, row, verify};
 use rear_proto::{
-    Code, Response, Row, Signer,
+    Code, Response, Signer,
+    extensions::{Extended as _, certificate::TEMPORARY},
     flavour::{Domain as DomainName, Party},
     gpu::Device,
     local::DomainSecret,
     membership::{Role, Token},
+    message::Joined,
+    user::UserName,
 };
 use zeroize::Zeroizing;
 
@@ -81,6 +84,15 @@ pub struct CreatedNode {
     pub has_usual_port: bool,
     /// The capacity of this machine that it offers.
     pub offered: Option<Resources>,
+    /// Set if it has joined with an invitation for temporary nodes.
+    pub temporary: Option<TemporaryMembership>,
+}
+
+/// The membership of a temporary node.
+#[derive(Debug, Clone, Copy)]
+pub struct TemporaryMembership {
+    /// The user for whom it was invited.
+    pub user: Option<UserName>,
 }
 
 /// Creates a node in a data directory. Can be repeated until it succeeds.
@@ -112,6 +124,7 @@ pub fn init<'a>(
         })?;
         let PreparedNode { mut ledger, secret, config } = prepared;
         let signer = Signer::from_secret(&secret);
+        let mut temporary = None;
         let (rows, name, founded) = match domain {
             Domain::Found(name) => {
                 let domain_signer = match data.domain_signer()? {
@@ -124,7 +137,12 @@ pub fn init<'a>(
                 let rows = genesis::found(&name, &domain_signer, &signer, role, now, &config.federation, shared);
                 (rows, DomainName { key: DomainKey(domain_signer.id().0), name }, true)
             }
-            Domain::Join(token) => (join(&secret, &signer, &token).await?, token.domain, false),
+            Domain::Join(token) => {
+                let joined = join(&secret, &signer, &token).await?;
+                let mark = joined.credentials.certificate.claimed().and_then(|certificate| certificate.get(TEMPORARY));
+                temporary = mark.map(|(_, user)| TemporaryMembership { user });
+                (genesis::joined(&token, signer.id(), &joined, clock::wall())?, token.domain, false)
+            }
         };
         let rows: Vec<_> = rows.into_iter().map(row::Row::from).collect();
         ledger.append([rows.as_slice()])?;
@@ -132,7 +150,7 @@ pub fn init<'a>(
         let has_usual_port = listening::choose_usual_port(&data.listened());
         data.commit_key()?;
         let offered = config.offer.iter().map(|offer| offer.base).reduce(|sum, base| sum.saturating_add(&base));
-        Ok(CreatedNode { id: signer.id(), domain: name, founded, has_usual_port, offered })
+        Ok(CreatedNode { id: signer.id(), domain: name, founded, has_usual_port, offered, temporary })
     })
 }
 
@@ -273,7 +291,7 @@ fn try_room(data: &DataDir) -> anyhow::Result<()> {
 }
 
 /// Sends a join request to the token's issuer.
-async fn join(secret: &[u8; 32], signer: &Signer, token: &Token) -> anyhow::Result<Vec<Row>> {
+async fn join(secret: &[u8; 32], signer: &Signer, token: &Token) -> anyhow::Result<Joined> {
     let issuer = token.issuer.node;
     let request = genesis::join_request(token, signer.id(), clock::wall())?;
     let transport = transport::Config { proxy: net::proxy::from_environment(), ..transport::Config::new(*secret) };
@@ -296,11 +314,11 @@ async fn join(secret: &[u8; 32], signer: &Signer, token: &Token) -> anyhow::Resu
         anyhow::anyhow!("cannot join at {issuer}: {why}")
     })?;
     match response.answer {
-        Response::Joined(joined) => Ok(genesis::joined(token, signer.id(), &joined, clock::wall())?),
+        Response::Joined(joined) => Ok(joined),
         // Strangers learn no more.
         Response::Refused(refusal) if refusal.code() == Code::NotAMember => {
             bail!(
-                "the domain refused the token, which has already been used or has expired: get another one with \
+                "the domain refused the token, which has already been used, has expired or was withdrawn: get another one with \
                  `tombolo domain invite`"
             )
         }

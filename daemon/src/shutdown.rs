@@ -2,8 +2,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use agent::{Command, CommandResponse};
 use daemon_host::{clock::Stopwatch, host::AgentHandle};
 use futures::future::BoxFuture;
+use rear::messages::CommandResponse::Draining;
 use tokio::time::sleep;
 
 /// Time between two checks of the workloads, which adds little to the time that a container takes to stop.
@@ -36,4 +38,11 @@ pub fn let_workloads_finish(agent: AgentHandle) -> BoxFuture<'static, ()> {
             sleep(CHECK_INTERVAL).await;
         }
     })
+}
+
+/// Ends all contracts that this node has sold, and waits until their customers have their results and checkpoints.
+pub async fn drain(agent: &AgentHandle) {
+    while let Ok(CommandResponse::Rear(Draining { left: 1.., .. })) = agent.command(Command::Drain(true)).await {
+        sleep(CHECK_INTERVAL).await;
+    }
 }

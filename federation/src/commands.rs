@@ -25,6 +25,10 @@ pub enum OperatorCommand {
     LimitUser(UserName, Resources),
     /// Make a token, valid for this long, for a user's new node. This needs an issuer instead of a supernode.
     InviteUser(UserName, Span),
+    /// Make a token, valid for this long, for any number of temporary nodes, which may belong to a user. This needs an issuer.
+    InviteTemporary(Option<UserName>, Span),
+    /// Withdraw all such tokens, or those of one user, and remove the nodes that have used them.
+    RevokeTemporary(Option<UserName>),
     /// Set this domain's description; partners receive it.
     Describe(Federator),
     /// Create a secret with which domains that are planned here can connect to this one. It replaces the previous

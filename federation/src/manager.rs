@@ -292,9 +292,10 @@ impl kernel::Manager for Manager {
                 }
             }
             Input::Invite { ticket, role, ttl } => {
+                let invitee = crate::membership::Invitee { role, user: None, is_temporary: false };
                 let result = self
                     .issuer
-                    .invite(cx, &mut self.env, &self.own_domain, &self.rosters, (role, None), ttl)
+                    .invite(cx, &mut self.env, &self.own_domain, &self.rosters, invitee, ttl)
                     .map(CommandResponse::Invited);
                 cx.emit(Effect::Respond { ticket, result });
             }
@@ -365,6 +366,7 @@ impl kernel::Manager for Manager {
                     self.own_domain.check_expired(cx, &mut self.env, &mut self.peers);
                     self.update_description(cx);
                 }
+                Timer::Absence(node) => self.own_domain.forget_if_absent(cx, &mut self.peers, node),
                 Timer::RevocationEnds(node) => {
                     self.own_domain.revocation_ends(cx, &mut self.env, &mut self.peers, node)
                 }

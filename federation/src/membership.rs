@@ -18,7 +18,11 @@ mod rejoining;
 mod renewal;
 mod restore;
 mod rosters;
+mod temporary;
 mod tokens;
+
+pub(crate) use issuer::Invitee;
+pub(crate) use temporary::invitation_of;
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -312,6 +312,8 @@ pub(crate) struct TokenRecord {
     /// The node that has used it, with its certificate.
     pub(crate) used: Option<(NodeId, Signed<Certificate>)>,
     pub(crate) user: Option<UserName>,
+    /// Whether it admits any number of temporary members, instead of one lasting member.
+    pub(crate) is_temporary: bool,
 }
 
 /// The secret that the domain's supernodes share. Has no `Debug`, to keep it out of logs.
@@ -385,14 +387,16 @@ impl Record for PeersRecord {}
 impl Record for RevokedRecord {}
 impl Record for MemberRecord {}
 impl Record for TokenRecord {
-    const VERSION: u16 = 2;
+    const VERSION: u16 = 3;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
-        if version != 1 {
-            return Err(format!("unknown version {version}"));
-        }
-        let (role, expires, used) = codec::decode(bytes).map_err(|error| error.to_string())?;
-        Ok(Self { role, expires, used, user: None })
+        // Each version has only appended a field.
+        let missing = match version {
+            1 => codec::encode(&(None::<UserName>, false)),
+            2 => codec::encode(&false),
+            _ => return Err(format!("unknown version {version}")),
+        };
+        codec::decode(&[bytes, &missing].concat()).map_err(|error| error.to_string())
     }
 }
 
@@ -503,6 +507,13 @@ mod tests {
         let body = codec::encode(&("beta", Time(7), None::<()>, Some(("zone0001", Resources::default(), true))));
         let read: InvitationRecord = decode(Table::Partners, &[&[2, 0], &body[..]].concat()).unwrap();
         assert!(matches!(read.grant, Grant::Loan(terms) if terms.zone.as_str() == "zone0001" && terms.is_named));
+    }
+
+    #[test]
+    fn a_token_of_version_2_admits_one_lasting_member() {
+        let body = codec::encode(&(Role::Node, Time(7), None::<()>, "mira".parse::<UserName>().ok()));
+        let read: TokenRecord = decode(Table::Tokens, &[&[2, 0], &body[..]].concat()).unwrap();
+        assert_eq!((read.user.is_some(), read.is_temporary), (true, false));
     }
 
     #[test]

@@ -15,6 +15,8 @@ pub(crate) enum Timer {
     RenewDescription,
     /// Check the members whose certificates expire.
     MembersEnd,
+    /// Forget this temporary member, unless it has connected again.
+    Absence(NodeId),
     /// Forget that the given node was removed.
     RevocationEnds(NodeId),
     /// Forget this token.
@@ -68,6 +70,7 @@ impl Timer {
             | Self::Renew
             | Self::RenewDescription
             | Self::MembersEnd
+            | Self::Absence(_)
             | Self::Describe
             | Self::Share
             | Self::ShareWith(_)
@@ -107,6 +110,7 @@ impl kernel::TimerKey for Timer {
             Self::Count => "count-votes",
             Self::GovernanceSync => "minutes",
             Self::Pools | Self::Meet(_) => "pools",
+            Self::Absence(_) => "absence of a temporary member",
             Self::Sign => "receipts",
         }
     }

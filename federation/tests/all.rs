@@ -29,3 +29,4 @@ mod repair;
 mod replication;
 mod secrets;
 mod sharing;
+mod temporary;

@@ -60,6 +60,9 @@ pub fn selector(workload: &Deployment, place: &Constraints, shared: &[Ability]) 
             filters.push(Filter::Word(Field::Runtime, WordTest::Is(format!("{DATA_SET}{name}"))));
         }
     }
+    if workload.has_containers() && !workload.has_worker() {
+        filters.push(Ability::NoServers.excluded());
+    }
     if workload.keeps_data() {
         filters.push(Ability::NoVolumes.excluded());
     }

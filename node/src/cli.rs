@@ -36,6 +36,7 @@ mod packing;
 mod partners;
 mod process;
 mod sim;
+mod slurm;
 mod system_node;
 mod workloads;
 
@@ -132,6 +133,9 @@ enum Command {
     Machines(TableArgs),
     /// Show your pool of labs, create one, invite a lab, or leave
     Pool(Box<pool::PoolArgs>),
+    /// Run jobs in the allocations of your account at a Slurm cluster
+    #[command(subcommand)]
+    Slurm(Box<slurm::SlurmCommand>),
     /// Stop someone else's workload, and keep it off this machine
     ///
     /// The workload gets its usual grace period to shut down, and its volumes are kept. Its owner is told why, and the
@@ -529,6 +533,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         }
         Command::Machines(table) => pool::machines(&global, &table).await,
         Command::Pool(args) => Box::pin(pool::pool(&global, *args)).await,
+        Command::Slurm(command) => Box::pin(slurm::slurm(*command)).await,
         Command::Evict(args) => evict::evict(&global, args).await,
         Command::Join(args) => join::join(&global, args).await,
         Command::Init(args) => node::init(&global, args).await,

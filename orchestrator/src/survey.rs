@@ -8,6 +8,7 @@ mod unmet;
 use std::fmt;
 
 use kernel::{Quantity, Resource, Resources, Shortage, Time};
+use manager_messages::allocations;
 use rear_proto::{
     Flavour, Selector,
     lending::LendingTerms,
@@ -101,6 +102,8 @@ enum Obstacle {
     StorageInUse,
     /// The provider has paused lending or is outside its lending hours, as this sentence says.
     Closed(String),
+    /// The offer stands for machines that its node has to request first.
+    OnDemand,
     OverLimit(Shortage),
     TooSmall(Shortage),
     /// Like `TooSmall`, but for a cluster, whose offer grows when its own pods end.
@@ -115,7 +118,7 @@ impl Obstacle {
     /// Returns the obstacle's position in an explanation. The obstacles that tell the user most have the rank 0.
     const fn rank(&self) -> u8 {
         match self {
-            Self::Full { .. } | Self::LimitReached { .. } | Self::StorageInUse | Self::Closed(_) => 0,
+            Self::Full { .. } | Self::LimitReached { .. } | Self::StorageInUse | Self::Closed(_) | Self::OnDemand => 0,
             Self::OverLimit(_) => 1,
             Self::TooSmall(_) | Self::TooSmallNow(_) => 2,
             Self::NoOffer(Access::Offline | Access::Draining | Access::Suspended) => 3,
@@ -127,7 +130,7 @@ impl Obstacle {
 
     /// Returns whether the provider suits the workload, and only has no room for it at the moment.
     const fn is_busy(&self) -> bool {
-        matches!(self, Self::Full { .. } | Self::LimitReached { .. } | Self::StorageInUse | Self::Closed(_))
+        self.rank() == 0
     }
 
     fn sentence(&self, name: &str, subject: Subject) -> String {
@@ -149,6 +152,7 @@ impl Obstacle {
                  (request less with --disk, or see `tombolo explain` for how to free some storage)"
             ),
             Self::Closed(sentence) => sentence.clone(),
+            Self::OnDemand => format!("{name} is waiting for an allocation from Slurm"),
             Self::OverLimit(Shortage { resource, wanted, available }) => format!(
                 "{whole} is too large for the loan from {name}: {part} needs {}, but the limit is \
                  {resource}={available} (request less, or ask for a higher limit)",
@@ -225,6 +229,9 @@ impl Offer {
     /// Checks whether the offer can take a workload now.
     fn check(&self, selector: &Selector, provider: &Provider, now: Time) -> Result<(), Obstacle> {
         let need = self.check_idle(selector)?;
+        if allocations::is_on_demand(&self.flavour.properties) {
+            return Err(Obstacle::OnDemand);
+        }
         if provider.is_of_domain {
             if self.lacks_storage_despite_preemption(selector) {
                 return Err(Obstacle::StorageInUse);

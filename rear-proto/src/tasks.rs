@@ -35,6 +35,16 @@ pub const SKIPPED_ENTRYPOINT_VARIABLE: &str = "TOMBOLO_SKIPPED_ENTRYPOINT";
 /// The variable with the memory limit, in bytes, at which a worker's container was killed. A worker that is started with it only
 /// stores the result of the task that was running, and fails if there was none.
 pub const SALVAGE_VARIABLE: &str = "TOMBOLO_SALVAGE";
+/// The variable with the memory limit, in bytes, of a worker that runs without a container engine. Such a worker enforces the
+/// limit itself, accepts connections at the socket that is its standard input, prints [`READY_LINE`] once it does, and exits when
+/// nobody reads its standard output.
+pub const UNMANAGED_VARIABLE: &str = "TOMBOLO_UNMANAGED_MEMORY";
+/// What such a worker prints.
+pub const READY_LINE: &str = "the worker is ready";
+/// The variable that makes a command in a job's container begin with the worker's variables instead of its own.
+pub const INHERIT_VARIABLE: &str = "TOMBOLO_INHERIT";
+/// The first word of the command that connects its standard streams to a port in a job's container.
+pub const PORT_PROGRAM: &str = "tombolo-port";
 /// The name whose TXT records list the hosts that a pod's name server has refused to look up.
 pub const REFUSED_HOSTS_NAME: &str = "refused.tombolo.internal";
 /// The variable with the number of the task.

@@ -14,6 +14,7 @@
 
 mod allocations;
 mod announcing;
+mod batch_accounts;
 mod consumer;
 mod engine;
 mod granting;
@@ -60,6 +61,7 @@ pub(crate) struct Capacity {
     are_limits_stale: bool,
     /// The terms for keeping data that new allocations get.
     retention: RetentionTerms,
+    last_demand: Option<kernel::Time>,
 }
 
 /// The account of an own flavour.
@@ -93,6 +95,7 @@ impl Capacity {
             burstable: Burstable::default(),
             shortfalls: Shortfalls::default(),
             are_limits_stale: false,
+            last_demand: None,
             retention: RetentionTerms::of(config),
         }
     }

@@ -19,6 +19,7 @@
 use std::{collections::BTreeMap, fmt};
 
 use kernel::{Digest, FlavourId, NodeId, Resource, Resources};
+use manager_messages::allocations::is_on_demand;
 use rear_proto::{Flavour, Selector, local::Candidate, price::Currency, price::Rate, selector::Match};
 
 use crate::{
@@ -113,7 +114,8 @@ pub(crate) fn rank(
         ranked.push(Ranked { penalty: penalty(&why, weights), why, candidate, fit });
     }
 
-    ranked.sort_by_cached_key(|ranked| sort_key(me, ranked));
+    // Capacity that has yet to be requested comes last, so that an order for it means that nothing else had room.
+    ranked.sort_by_cached_key(|ranked| (is_on_demand(&ranked.candidate.flavour.properties), sort_key(me, ranked)));
     group_paths(ranked)
 }
 

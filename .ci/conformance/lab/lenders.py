@@ -2,6 +2,9 @@
 
 import hashlib
 import json
+import os
+import shutil
+import signal
 import subprocess
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
@@ -9,7 +12,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
-from .commands import PATIENCE, ROOT, run
+from .commands import PATIENCE, ROOT, attempt, run
 from .nodes import Node
 from .servers import CLUSTER, Servers
 
@@ -92,6 +95,56 @@ class Machine(Lender):
 
     def state(self) -> str:
         return self.engine("ps", "--all") + "\n" + self.node.log()
+
+
+class Account(Lender):
+    """A node with Apptainer, which runs as the user `nobody`."""
+
+    name = "apptainer"
+
+    def __init__(self, site: Site) -> None:
+        self.site = site
+        home = site.folder / "account"
+        home.mkdir()
+        site.folder.chmod(0o755)
+        # That user can't read the originals.
+        program = shutil.copy(site.program, home / "tombolo")
+        authority = shutil.copy(run(CLUSTER, "authority"), home / "authority.pem")
+        launcher = home / "launcher"
+        launcher.write_text(
+            f'#!/bin/sh\nexec setpriv --reuid=nobody --regid=nogroup --clear-groups {program} "$@"\n',
+        )
+        launcher.chmod(0o755)
+        shutil.chown(home, "nobody")
+
+        environment = site.environment | {"HOME": str(home), "SSL_CERT_FILE": str(authority)}
+        self.node = Node(launcher, home / self.name, environment, "--runtime", "apptainer")
+        self.node.configure("cpu", CORES)
+        self.node.configure("registries", [site.registry])
+        site.cleanup.callback(self.node.attempt, "node", "stop")
+
+    def __call__(self, *arguments: str) -> str:
+        return self.node(*arguments)
+
+    def guests(self) -> list[str]:
+        """Returns the process ids of the workers."""
+        return attempt("pgrep", "--uid=nobody", "--full", "^/.tombolo/bin/.* run-tasks").stdout.split()
+
+    def kill_guests(self) -> None:
+        for worker in self.guests():
+            os.kill(int(worker), signal.SIGKILL)
+
+    def in_guest(self, script: str) -> str:
+        [worker] = self.guests()
+        as_nobody = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups"]
+        entering = ["nsenter", "--target", worker, "--user", "--mount", "--root", "--preserve-credentials"]
+        return run(*as_nobody, *entering, "/bin/sh", "-c", script)
+
+    def work(self) -> None:
+        self("job", "run", "--rm", "--image", f"{self.site.registry}/tools:1", "--cpu", CORES, "--", "true")
+
+    def state(self) -> str:
+        return self.node.log()
 
 
 class Cluster(Lender):

@@ -33,6 +33,7 @@ def test_a_job_reads_a_mounted_folder_as_any_user_and_cannot_change_it(mira, len
     eventually(lambda: mira.name not in lender("library", "folders"))
 
 
+@pytest.mark.servers
 def test_large_mounts_of_a_compose_file_are_read_only_or_private_copies(mira, lender):
     checksum = fill(mira.folder / "src")
     for name in ["dump.sql", "app.db"]:

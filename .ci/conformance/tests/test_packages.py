@@ -55,6 +55,7 @@ def test_the_own_package_is_read_from_the_folder_that_is_sent(mira):
     assert "installing" not in ran.stderr
 
 
+@pytest.mark.servers
 def test_a_server_has_its_packages(mira):
     mira("submit", "--name", "app", "--image", mira.image("tools"), *PACKAGES, *WAIT)
     assert eventually(lambda: mira("exec", "app", "--", "greet")) == "hello"

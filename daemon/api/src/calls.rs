@@ -240,6 +240,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .delete(Admin, "/v1/domain/members/{node}", node::remove, "Removes a node from the domain")
         .get(Read, "/v1/domain/names", node::names, "The names of the domain's nodes, by their ids")
         .post(Admin, "/v1/domain/invite", node::invite, "Creates a token that lets one node join")
+        .post(Admin, "/v1/domain/revoke", node::revoke, "Withdraws the tokens for temporary nodes, and removes those nodes")
         .post(Admin, "/v1/domain/rejoin", joining::rejoin, "Replaces this node's expired certificate, using a new token")
         .group("Partners")
         .list(Read, "/v1/partners", partners::list, "Partner domains")

@@ -87,6 +87,12 @@ pub(crate) async fn names(state: State) -> Result<Page<BTreeMap<NodeId, String>>
 
 pub(crate) async fn invite(state: State, Json(body): Json<InviteBody>) -> Answer<Invited> {
     let command = match (body.role.unwrap_or(Role::Node), body.user) {
+        (Role::Node, user) if body.temporary => {
+            Command::Operate(federation::commands::OperatorCommand::InviteTemporary(user, body.ttl()))
+        }
+        (Role::Supernode | Role::Catalogue, _) if body.temporary => {
+            return Err(Problem::malformed("supernodes and catalogues can't be temporary: leave out the role"));
+        }
         (role, None) => Command::Invite { role, ttl: body.ttl() },
         (Role::Node, Some(user)) => {
             Command::Operate(federation::commands::OperatorCommand::InviteUser(user, body.ttl()))
@@ -115,6 +121,12 @@ pub(crate) async fn remove(state: State, Path(node): Path<String>) -> Answer<Rem
     let node = resolve::node(&state, &node).await?;
     state.0.agent.command(Command::Remove(node)).await?;
     Ok(axum::Json(Removed { node, removed: true }))
+}
+
+/// Withdraws the tokens for temporary nodes.
+pub(crate) async fn revoke(state: State, Json(body): Json<crate::schema::RevokeBody>) -> Answer<crate::schema::Done> {
+    state.0.agent.command(Command::Operate(federation::commands::OperatorCommand::RevokeTemporary(body.user))).await?;
+    Ok(axum::Json(crate::schema::Done { done: true, reason: None, note: None }))
 }
 
 pub(crate) async fn healthy() -> &'static str {

@@ -201,6 +201,11 @@ impl DataDir {
         self.0.join("containers")
     }
 
+    /// Returns the folder of the driver for Apptainer.
+    pub fn apptainer(&self) -> PathBuf {
+        self.0.join("apptainer")
+    }
+
     /// Returns the directory for the contents of ConfigMaps and Secrets.
     pub fn bundles(&self) -> PathBuf {
         self.0.join("bundles")

@@ -115,6 +115,7 @@ pub const ENTRIES: &[Entry] = {
         entry("volume-backups/index.copy", File, Rebuilt),
         entry("compiled", Own, Transient),
         entry("scratch", Folders, Transient),
+        entry("apptainer", Folder, Felt("images are fetched again, and tasks whose results were waiting run again")),
         entry("containers", Folder, Transient),
         entry(
             "containers/pulled-images",

@@ -1,9 +1,10 @@
 //! Measures the processors and the free memory and disk of this machine, within the limits of this process, as the base of a
 //! node's default offer.
 //!
-//! `cgroup.rs` reads the limits of control groups.
+//! `cgroup.rs` reads the limits of control groups, and `slurm.rs` those of a Slurm job.
 
 mod cgroup;
+mod slurm;
 
 use std::path::Path;
 
@@ -99,7 +100,14 @@ pub fn machine(data_dir: &Path, engine_free: Option<u64>) -> Result<Machine, Mea
         storage: Quantity::bytes(less(storage)),
         gpu: Quantity::ZERO,
     };
-    Ok(Machine { architecture: architecture().to_owned(), free: rounded(&free) })
+    let mut free = rounded(&free);
+    // A job's share has no other users, so it needs no reserve.
+    if let Some(granted) = slurm::Granted::read() {
+        free.cpu = Quantity::units(granted.cores);
+        free.pods = Quantity::units(granted.cores * PODS_PER_CORE);
+        free.memory = granted.memory.map_or(free.memory, Quantity::bytes);
+    }
+    Ok(Machine { architecture: architecture().to_owned(), free })
 }
 
 /// Rounds a capacity down to readable amounts.

@@ -135,7 +135,7 @@ pub use loans::{
 };
 pub use logs::{LogLine, Logs};
 pub use machines::Machine;
-pub use members::{InviteBody, Invited, Member, RejoinBody, Removed};
+pub use members::{InviteBody, Invited, Member, RejoinBody, Removed, RevokeBody};
 pub use overview::{HostedWorkload, Map, MapDomain, MapNode, VirtualNode};
 pub use partners::{
     AcceptBody, ApproveBody, CertificateBody, IntroducedDomain, ListedPartner, Obstacle, Partner, PartnerInviteBody,

@@ -56,6 +56,19 @@ pub struct InviteBody {
     /// The user to whom all workloads of the new member will belong. Only for the role `node`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<UserName>,
+    /// Whether the token admits any number of temporary nodes, such as those in the jobs of a batch system. Their
+    /// membership ends with the token. Only for the role `node`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub temporary: bool,
+}
+
+/// The body of `POST /v1/domain/revoke`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RevokeBody {
+    /// The user whose tokens for temporary nodes are withdrawn; by default, all of them are.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<UserName>,
 }
 
 impl InviteBody {

@@ -9,12 +9,13 @@ use rear_proto::{
     flavour::Party,
     membership::{Certificate, Role},
     message::Join,
+    user::UserName,
 };
 
 use super::Manager;
 use crate::{
     commands::CommandResult,
-    membership::{Admission, half_life},
+    membership::{Admission, half_life, invitation_of},
     messages::{CommandResponse, Context, Effect, not_a_member},
     peers::limit_addresses,
     record::TokenRecord,
@@ -44,17 +45,13 @@ impl Manager {
         let (token, role) = match self.issuer.tokens().admission(&join.secret, &from, now) {
             None => return Err(not_a_member()),
             Some(Admission::Repeat(certificate)) => return Ok(certificate),
+            Some(Admission::Temporary(digest, token)) => {
+                let certificate = self.own_domain.certify_temporary(now, from, digest, &token);
+                return self.admit_newcomer(cx, from, certificate);
+            }
             Some(Admission::Fresh(token, role)) => (token, role),
         };
-        let certificate = self.own_domain.certify(now, from, role).ok_or_else(not_a_member)?;
-        if !self.admit(cx, from, &certificate, Vec::new()) {
-            let text = format!(
-                "too many members: the node that created the token accepts at most {}; its operator can raise \
-             `federation.members`",
-                self.config.members
-            );
-            return Err(Refusal::new(Code::Overloaded, text));
-        }
+        let certificate = self.admit_newcomer(cx, from, self.own_domain.certify(now, from, role))?;
 
         if let Some(&TokenRecord { user, .. }) = self.issuer.use_token(cx, &token, from, &certificate) {
             let has_roster_changed = self.rosters.enrol(cx, &self.own_domain, from, user);
@@ -69,13 +66,61 @@ impl Manager {
         Ok(certificate)
     }
 
+    /// Makes a node a member with the certificate that this node has just signed for it, if it could sign one.
+    fn admit_newcomer(
+        &mut self,
+        cx: &mut Context<'_>,
+        node: NodeId,
+        certificate: Option<Signed<Certificate>>,
+    ) -> Result<Signed<Certificate>, Refusal> {
+        let certificate = certificate.ok_or_else(not_a_member)?;
+        if self.admit(cx, node, &certificate, Vec::new()) {
+            return Ok(certificate);
+        }
+        let text = format!(
+            "too many members: the node that created the token accepts at most {}; its operator can raise \
+             `federation.members`",
+            self.config.members
+        );
+        Err(Refusal::new(Code::Overloaded, text))
+    }
+
+    /// Withdraws the invitations for temporary members, all or those of one user, and removes the members that have used them.
+    pub(super) fn revoke_temporary(&mut self, cx: &mut Context<'_>, user: Option<UserName>) -> Result<(), Refusal> {
+        let mut invitations = Vec::new();
+        for (digest, token) in self.issuer.tokens().iter() {
+            if token.is_temporary && (user.is_none() || token.user == user) {
+                invitations.push(*digest);
+            }
+        }
+        if invitations.is_empty() {
+            let text = "this node has no such invitation for temporary nodes: run this command where you created it";
+            return Err(Refusal::new(Code::NotFound, text));
+        }
+
+        let mut members = Vec::new();
+        for (node, member) in self.own_domain.members().iter() {
+            if invitation_of(member.certificate()).is_some_and(|digest| invitations.contains(&digest)) {
+                members.push(*node);
+            }
+        }
+        for digest in invitations {
+            self.issuer.forget_token(cx, digest);
+        }
+        for node in members {
+            self.remove(cx, node)?;
+        }
+        Ok(())
+    }
+
     /// Renews a member's certificate. During the first half of the certificate's lifetime, returns it unchanged.
     fn renew_for(&mut self, cx: &mut Context<'_>, from: NodeId) -> Result<Signed<Certificate>, Refusal> {
         let now = cx.now;
         let member = self.own_domain.members().get(&from).ok_or_else(not_a_member)?;
         let role = member.role();
         let current = member.certificate().clone();
-        if current.claimed().is_some_and(|certificate| now < half_life(certificate)) {
+        let is_temporary = invitation_of(&current).is_some();
+        if is_temporary || current.claimed().is_some_and(|certificate| now < half_life(certificate)) {
             return Ok(current);
         }
 

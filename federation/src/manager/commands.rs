@@ -16,6 +16,7 @@ use super::{Manager, loans::LoanOrder};
 use crate::{
     commands::{CommandContext, CommandResult, OperatorCommand, UsedContract},
     interconnect::{HttpPartner, PartnerContact, local_name},
+    membership::Invitee,
     messages::{CommandResponse, Context, Effect},
     secrets::NO_SECRET,
     view::view,
@@ -23,6 +24,11 @@ use crate::{
 };
 
 impl Manager {
+    fn invite_node(&mut self, cx: &mut Context<'_>, invitee: Invitee, ttl: kernel::Span) -> Result<NextStep, Refusal> {
+        let token = self.issuer.invite(cx, &mut self.env, &self.own_domain, &self.rosters, invitee, ttl)?;
+        Ok(NextStep::Respond(Box::new(CommandResponse::Invited(token))))
+    }
+
     /// Executes an operator command, or refuses it with a list of everything that blocks it.
     pub(super) fn operate(
         &mut self,
@@ -57,7 +63,11 @@ impl Manager {
         // Commands that only concern this domain's members don't need a supernode that can act for the domain.
         let is_about_members = matches!(
             command,
-            OperatorCommand::LimitUser(..) | OperatorCommand::InviteUser(..) | OperatorCommand::Rejoin(_)
+            OperatorCommand::LimitUser(..)
+                | OperatorCommand::InviteUser(..)
+                | OperatorCommand::InviteTemporary(..)
+                | OperatorCommand::RevokeTemporary(_)
+                | OperatorCommand::Rejoin(_)
         );
         if !is_about_members {
             self.own_domain.acting_domain()?;
@@ -72,15 +82,14 @@ impl Manager {
                 Ok(DONE)
             }
             OperatorCommand::InviteUser(user, ttl) => {
-                let token = self.issuer.invite(
-                    cx,
-                    &mut self.env,
-                    &self.own_domain,
-                    &self.rosters,
-                    (Role::Node, Some(user)),
-                    ttl,
-                )?;
-                Ok(NextStep::Respond(Box::new(CommandResponse::Invited(token))))
+                self.invite_node(cx, Invitee { role: Role::Node, user: Some(user), is_temporary: false }, ttl)
+            }
+            OperatorCommand::InviteTemporary(user, ttl) => {
+                self.invite_node(cx, Invitee { role: Role::Node, user, is_temporary: true }, ttl)
+            }
+            OperatorCommand::RevokeTemporary(user) => {
+                self.revoke_temporary(cx, user)?;
+                Ok(NextStep::Respond(Box::new(CommandResponse::Operated(CommandResult::Done))))
             }
             OperatorCommand::Describe(federator) => {
                 self.zones.describe_self(cx, &mut self.env, view!(self), &own, federator)

@@ -53,6 +53,7 @@ impl Manager {
         let was_connected = self.peers.disconnect(cx, node);
         if was_connected {
             self.own_domain.heard_from(cx.now, node);
+            self.own_domain.expect_absence(&mut self.env, cx.now, *node);
         }
     }
 

@@ -207,7 +207,9 @@ impl Manager {
 
     /// Returns the known members by node id, without this node.
     pub fn members(&self) -> impl Iterator<Item = MemberView> {
-        self.own_domain.members().iter().map(|(node, member)| MemberView {
+        // A temporary member that has left isn't missing.
+        let is_listed = |node: &NodeId| self.peers.is_connected(node) || !self.own_domain.is_temporary(node);
+        self.own_domain.members().iter().filter(move |(node, _)| is_listed(node)).map(|(node, member)| MemberView {
             node: *node,
             name: self.own_domain.name(node).map(str::to_owned),
             role: member.role(),

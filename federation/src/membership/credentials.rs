@@ -103,6 +103,9 @@ impl OwnDomain {
 
     /// Returns the problem with this node's certificate, if there is one.
     pub(crate) fn certificate_warning(&self, now: Time, trust: &DomainTrust, own: &Certificate) -> Option<Warning> {
+        if self.is_here_temporarily() && now < own.expires && !trust.is_revoked(&self.me) {
+            return None;
+        }
         let name = &trust.domain().name;
         if trust.issuers().expires <= now {
             let text = format!(

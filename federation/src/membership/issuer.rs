@@ -26,6 +26,14 @@ use crate::{
 /// the longest names and limits.
 const MAX_NAMED_MEMBERS: usize = 128;
 
+/// The nodes that a token admits.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Invitee {
+    pub(crate) role: Role,
+    pub(crate) user: Option<UserName>,
+    pub(crate) is_temporary: bool,
+}
+
 /// The tokens that this node has issued for new members.
 #[derive(Debug)]
 pub(crate) struct Issuer {
@@ -94,19 +102,19 @@ impl Issuer {
         }
     }
 
-    /// Creates a token for one new node with this role, and optionally assigns the node to a user.
+    /// Creates a token for new nodes.
     pub(crate) fn invite(
         &mut self,
         cx: &mut Context<'_>,
         env: &mut Env,
         own_domain: &OwnDomain,
         rosters: &Rosters,
-        (role, user): (Role, Option<UserName>),
+        Invitee { role, user, is_temporary }: Invitee,
         ttl: Span,
     ) -> Result<Token, Refusal> {
         let domain = own_domain.authority("invite nodes")?;
         own_domain.check_invitation("a new node", ttl)?;
-        if user.is_some() {
+        if user.is_some() && !is_temporary {
             self.check_roster(own_domain, rosters, cx.now)?;
         }
         if self.tokens.count() >= self.config.tokens {
@@ -127,7 +135,7 @@ impl Issuer {
 
         let digest = Digest::of(&secret);
         let expires = cx.now + ttl;
-        let token = TokenRecord { role, expires, used: None, user };
+        let token = TokenRecord { role, expires, used: None, user, is_temporary };
         cx.emit(Effect::Keep(record::token(&digest, &token)));
         env.timers.set(Timer::TokenEnds(digest), expires);
         self.tokens.put(digest, token);
@@ -148,8 +156,8 @@ impl Issuer {
     /// Checks that the roster has room for another member, even if all open invitations are used.
     fn check_roster(&self, own_domain: &OwnDomain, rosters: &Rosters, now: Time) -> Result<(), Refusal> {
         let tokens = self.tokens.iter().map(|(_, token)| token);
-        let open_invitations =
-            tokens.filter(|token| token.user.is_some() && token.used.is_none() && token.expires > now);
+        let open_invitations = tokens
+            .filter(|token| token.user.is_some() && token.used.is_none() && !token.is_temporary && token.expires > now);
         if rosters.invited_members(own_domain).len() + open_invitations.count() < MAX_NAMED_MEMBERS {
             return Ok(());
         }

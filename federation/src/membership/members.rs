@@ -52,6 +52,7 @@ impl OwnDomain {
                 return Proof::Refused;
             };
             self.members.put(member);
+            self.expect_absence(env, cx.now, node);
         }
 
         let Some(member) = self.members.get_mut(&node) else { return Proof::Refused };
@@ -95,7 +96,7 @@ impl OwnDomain {
         true
     }
 
-    fn forget(&mut self, cx: &mut Context<'_>, peers: &mut Peers, node: &NodeId) {
+    pub(super) fn forget(&mut self, cx: &mut Context<'_>, peers: &mut Peers, node: &NodeId) {
         self.members.remove(node);
         self.names.remove(node);
         peers.release(node);
@@ -203,7 +204,9 @@ impl OwnDomain {
         };
 
         // The removal must outlast all certificates of the node, and another issuer may just have signed a new one.
-        let until = member.expires.max(now + self.config.certificate_life);
+        // A temporary member's certificate isn't renewed.
+        let renewed_until = if self.is_temporary(&node) { now } else { now + self.config.certificate_life };
+        let until = member.expires.max(renewed_until);
         let is_recorded = match &mut self.trust {
             Some(trust) => trust.revoke(node, until),
             None => false,

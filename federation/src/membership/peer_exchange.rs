@@ -68,7 +68,7 @@ impl OwnDomain {
         self.members
             .iter()
             .filter(move |(_, member)| !member.addresses.is_empty() && member.expires > now)
-            .filter(move |(node, _)| *node != except && !self.is_revoked(node))
+            .filter(move |(node, _)| *node != except && !self.is_revoked(node) && !self.is_temporary(node))
     }
 
     /// Adds as many of these members as fit to a HELLO, unless it names others already.

@@ -56,6 +56,9 @@ impl OwnDomain {
     pub(crate) fn renew(&mut self, cx: &mut Context<'_>, env: &mut Env, peers: &Peers) -> bool {
         let now = cx.now;
         let Some(own) = self.own_certificate() else { return false };
+        if self.is_here_temporarily() {
+            return false;
+        }
         if half_life(&own) > now && !self.lacks_secret() {
             self.schedule_renewal(env, now);
             return false;

@@ -101,6 +101,9 @@ impl OwnDomain {
             }
         }
         self.reverify_members(cx, env, peers, |_| true);
+        for (node, _) in self.members.iter() {
+            self.expect_absence(env, now, *node);
+        }
     }
 
     /// Returns the nodes to connect to at the start: the valid members, and the nodes that the issuer named when this

@@ -1,4 +1,4 @@
-//! Join tokens: secrets that each admit one new node.
+//! Join tokens: secrets that each admit one new node, or any number of temporary ones.
 
 use kernel::{Digest, NodeId, Time};
 use rear_proto::{Signed, membership::Certificate};
@@ -14,6 +14,8 @@ pub(crate) enum Admission {
     Fresh(Digest, rear_proto::membership::Role),
     /// The same node has used the token before, and gets the same certificate again.
     Repeat(Signed<Certificate>),
+    /// The token with this digest admits any number of temporary members.
+    Temporary(Digest, TokenRecord),
 }
 
 impl Tokens {
@@ -25,6 +27,7 @@ impl Tokens {
             return None;
         }
         match &record.used {
+            None if record.is_temporary => Some(Admission::Temporary(*digest, record.clone())),
             None => Some(Admission::Fresh(*digest, record.role)),
             Some((used_by, certificate)) if used_by == node => Some(Admission::Repeat(certificate.clone())),
             Some(_) => None,

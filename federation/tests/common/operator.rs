@@ -26,8 +26,12 @@ impl Net {
     }
 
     pub fn invite_user(&mut self, n: u8, user: &str) -> Token {
+        self.invite_with(n, OperatorCommand::InviteUser(user.parse().unwrap(), super::DAY))
+    }
+
+    pub fn invite_with(&mut self, n: u8, command: OperatorCommand) -> Token {
         let ticket = self.ticket();
-        let verb = Box::new(OperatorCommand::InviteUser(user.parse().unwrap(), super::DAY));
+        let verb = Box::new(command);
         self.input(n, Input::OperatorCommand { ticket, verb, known: CommandContext::default() });
         let Ok(CommandResponse::Invited(token)) = self.responses.remove(&ticket).unwrap() else { panic!("no token") };
         token

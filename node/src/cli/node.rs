@@ -19,7 +19,7 @@ use daemon::{
     api::ProcessControl,
     config::Config,
     config::ContainerEngine,
-    containers,
+    containers::{self, ApptainerProgram},
     data_dir::DataDir,
     host::AgentHandle,
     init::{self, Domain, Programs},
@@ -73,7 +73,7 @@ pub(crate) struct InitArgs {
     #[arg(long)]
     no_offer: bool,
     /// The runtimes that this node uses and offers to others, separated by commas [default: wasm, and docker if this
-    /// user can use Docker or Podman]. If the node already exists, pass `docker` to enable containers on it
+    /// user can use Docker or Podman, or else apptainer if that works]. If the node already exists, pass `docker` to enable containers on it
     #[arg(long, value_name = "LIST", value_delimiter = ',')]
     runtime: Vec<RuntimeArg>,
 }
@@ -87,6 +87,8 @@ enum RuntimeArg {
     Docker,
     /// Containers, in a Kubernetes cluster
     Kubernetes,
+    /// The containers of jobs and shells, with Apptainer
+    Apptainer,
 }
 
 #[derive(Debug, Args)]
@@ -191,23 +193,46 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
     if matches!(trial, Some(Ok(_))) {
         runtimes.insert(RuntimeArg::Docker);
     }
-    let in_cluster = runtimes.contains(&RuntimeArg::Kubernetes);
-    if in_cluster && runtimes.contains(&RuntimeArg::Docker) {
-        return Err(WrongUsage("--runtime: choose docker or kubernetes; a node can only use one of them".into()).into());
+    let may_use_apptainer = wants_engine && !matches!(trial, Some(Ok(_))) && ApptainerProgram::locate().is_some();
+    let mut apptainer = None;
+    if may_use_apptainer || runtimes.contains(&RuntimeArg::Apptainer) {
+        match ApptainerProgram::try_in(&std::env::temp_dir()).await {
+            Ok(program) => apptainer = Some(program),
+            Err(problem) if may_use_apptainer => {
+                terminal::eprint_line(&format!("note: this node can't use Apptainer: {problem}"))
+            }
+            Err(problem) => return Err(problem.into()),
+        }
     }
+    if apptainer.is_some() {
+        runtimes.insert(RuntimeArg::Apptainer);
+    }
+    if runtimes.iter().filter(|runtime| **runtime != RuntimeArg::Wasm).count() > 1 {
+        let text = "--runtime: choose docker or kubernetes or apptainer; a node can only use one of them";
+        return Err(WrongUsage(text.into()).into());
+    }
+    let in_cluster = runtimes.contains(&RuntimeArg::Kubernetes);
     let in_engine = runtimes.contains(&RuntimeArg::Docker);
-    let gpus =
-        if in_engine { runtime::find_gpus(Config::default().runtime.cdi_dirs).await } else { MachineGpus::default() };
+    let mut gpus = MachineGpus::default();
+    let mut engine = ContainerEngine::Docker;
+    if in_engine {
+        gpus = runtime::find_gpus(Config::default().runtime.cdi_dirs).await;
+    } else if in_cluster {
+        engine = ContainerEngine::Kubernetes;
+    } else if apptainer.is_some() {
+        engine = ContainerEngine::Apptainer;
+        gpus.devices = containers::find_apptainer_gpus().await;
+    }
     let programs = Programs {
         gpus: gpus.devices.clone(),
         runtimes: runtimes
             .into_iter()
             .map(|runtime| match runtime {
                 RuntimeArg::Wasm => "wasm".to_owned(),
-                RuntimeArg::Docker | RuntimeArg::Kubernetes => containers::RUNTIME.to_owned(),
+                RuntimeArg::Docker | RuntimeArg::Kubernetes | RuntimeArg::Apptainer => containers::RUNTIME.to_owned(),
             })
             .collect(),
-        containers: if in_cluster { ContainerEngine::Kubernetes } else { ContainerEngine::Docker },
+        containers: engine,
     };
     let created = init::init(&data, domain, role, offer, programs).await?;
     if global.json() {
@@ -241,6 +266,9 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
     }
     print_gpus(&gpus, created.offered.is_some())?;
     match trial {
+        _ if let Some(program) = &apptainer => {
+            terminal::print_line(&format!("runs    jobs and shells, too, with {}", program.path().display()))?;
+        }
         Some(Ok(_)) => {
             let engine = runtime::find_engine()?;
             terminal::print_line(&format!("runs    containers, too, with the engine at {}", engine.display()))?;

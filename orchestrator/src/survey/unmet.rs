@@ -95,7 +95,9 @@ pub(crate) fn special_abilities(selector: &Selector) -> Vec<String> {
     let mut abilities = Vec::new();
     for word in selector.filters.iter().filter_map(runtime) {
         let is_special = match Ability::from_word(word) {
-            Some(Ability::Containers | Ability::Components | Ability::NoVolumes | Ability::NoRoot) => false,
+            Some(
+                Ability::Containers | Ability::Components | Ability::NoVolumes | Ability::NoRoot | Ability::NoServers,
+            ) => false,
             // For a job with workers, the job's own survey names these details.
             Some(Ability::LibraryFiles | Ability::TableWorkers) => !has_workers,
             Some(_) | None => true,
@@ -136,6 +138,7 @@ fn describe(word: &str) -> String {
         Some(Ability::AllPorts) => "connect services to each other on all ports",
         Some(Ability::NoVolumes) => "keep persistent volumes",
         Some(Ability::NoRoot) => "copy initial files into the volumes of compose services",
+        Some(Ability::NoServers) => "run containers other than jobs and shells",
         Some(Ability::Udp) => "forward UDP ports",
         Some(Ability::LibraryImages) => "pull images from your library",
         Some(Ability::LibraryFiles) => "fetch files from your library",

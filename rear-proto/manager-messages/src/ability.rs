@@ -38,10 +38,12 @@ pub enum Ability {
     NoVolumes,
     /// It is a cluster that refuses the containers that give volumes their first files, which run as root.
     NoRoot,
+    /// Its containers can only be the workers of jobs.
+    NoServers,
 }
 
 impl Ability {
-    const ALL: [Self; 14] = [
+    const ALL: [Self; 15] = [
         Self::Containers,
         Self::Components,
         Self::LibraryImages,
@@ -56,6 +58,18 @@ impl Ability {
         Self::Compose,
         Self::NoVolumes,
         Self::NoRoot,
+        Self::NoServers,
+    ];
+
+    /// What a machine with Apptainer can do, and what it lacks.
+    pub const OF_APPTAINER: [Self; 7] = [
+        Self::LibraryImages,
+        Self::LibraryFiles,
+        Self::PackedFolders,
+        Self::Workers,
+        Self::TableWorkers,
+        Self::Shells,
+        Self::NoServers,
     ];
 
     /// What a machine with Docker or Podman can do besides running containers.
@@ -87,6 +101,7 @@ impl Ability {
             Self::Compose => COMPOSE,
             Self::NoVolumes => "no-volumes",
             Self::NoRoot => "no-root",
+            Self::NoServers => "no-servers",
         }
     }
 

@@ -18,6 +18,7 @@
 //! Types that the host of an agent also sees are in [`rear_proto::local`].
 
 mod ability;
+pub mod allocations;
 mod buying;
 mod cluster;
 mod contract;

@@ -28,6 +28,15 @@ impl Holder {
     /// Returns the ids that the own domain uses. Without a user, the node counts as one.
     pub fn new(node: NodeId, user: Option<UserName>) -> Self {
         let node = Key::derive("holding node", &[node.as_bytes()]);
-        Self { user: user.map_or(node, |user| Key::derive("holding user", &[user.as_str().as_bytes()])), node }
+        Self { user: user.map_or(node, user_key), node }
     }
+
+    /// Returns whether these are the ids of a user or, for `None`, of a node without one.
+    pub fn is_of(&self, user: Option<UserName>) -> bool {
+        self.user == user.map_or(self.node, user_key)
+    }
+}
+
+fn user_key(user: UserName) -> Key {
+    Key::derive("holding user", &[user.as_str().as_bytes()])
 }

@@ -48,7 +48,7 @@ pub struct TunnelAnswer;
 pub struct TunnelServices;
 
 extended!(Hello, Joined, Accept, Statement, ManagedState, GovernanceSync, List, Release, Keepalive);
-extended!(Accepted, FederationRules, Proposal);
+extended!(Accepted, Certificate, FederationRules, Proposal);
 extended!(Reserve, PurchaseRequest, Order, Reserved, Contract, FabricRequestMessage, FabricResponseMessage);
 
 extensions! {
@@ -88,6 +88,11 @@ extensions! {
     joined: Joined, "`Joined`" {
         /// The domain's secret (32 bytes). Only sent to supernodes.
         SECRET: [u8; 32] = 1, encoded();
+    }
+    certificate: Certificate, "a certificate" {
+        /// Marks a *temporary* member: the digest of its invitation's secret, and its user. Such a certificate isn't
+        /// renewed, and other nodes forget its holder soon after it has disconnected.
+        TEMPORARY: (kernel::Digest, Option<crate::user::UserName>) = 1, encoded();
     }
     accept: Accept, "ACCEPT" {
         /// A message for the other operator, as up to 512 bytes of plain UTF-8. Sent when a domain requests a

@@ -141,6 +141,7 @@ impl Capacity {
         let Some(mut offered) = self.offers.unpaused(&self.allocations, &flavour) else {
             return Err(Refusal::new(Code::NotFound, format!("offer {flavour} is not available from this node")));
         };
+        self.check_account(cx.now, &offered.properties, consumer)?;
         let user = User::ordering(flavour, consumer);
         self.shortfalls.check(&self.offers, &self.allocations, cx.now, user, part, kept)?;
 

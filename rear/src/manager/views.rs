@@ -98,6 +98,11 @@ impl Manager {
         if is_probe { None } else { Some(allocation.resources) }
     }
 
+    /// Returns when a workload last asked for capacity that this node only offers on demand.
+    pub const fn last_demand(&self) -> Option<kernel::Time> {
+        self.capacity.last_demand()
+    }
+
     /// Returns whether this node is being drained.
     pub fn is_draining(&self) -> bool {
         self.capacity.offers().is_draining()

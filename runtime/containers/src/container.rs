@@ -2,7 +2,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `settings.rs`, `variables.rs` | the settings that isolate it; its environment variables |
+//! | `settings.rs` | the settings that isolate it |
 //! | `ulimits.rs` | the limits of its processes, such as open files |
 //! | `digests.rs` | recognises changed settings |
 //! | `supervisor.rs`, `probes.rs` | starts and restarts it; its probes |
@@ -19,7 +19,6 @@ pub(crate) mod saved_files;
 pub(crate) mod settings;
 pub(crate) mod supervisor;
 pub(crate) mod ulimits;
-mod variables;
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
@@ -27,6 +26,7 @@ use bollard::errors::Error;
 use driver::image::search_path;
 use driver::lifecycle::Ended;
 use driver::spec::Limits;
+use driver::variables::Variables;
 use driver::{Cause, Reason};
 use rear_proto::pod::Container;
 use rear_proto::tasks::SALVAGE_VARIABLE;
@@ -34,7 +34,6 @@ use tokio::sync::watch;
 
 use self::digests::Digests;
 use self::settings::ContainerPlan;
-use self::variables::Variables;
 use crate::engine::errors::{is_refused_for_good, public_message};
 use crate::images::Image;
 use crate::namespace::pod_folder;

@@ -2,9 +2,11 @@
 
 mod config;
 mod logins;
+mod manifest;
 mod registry;
 pub mod search_path;
 
 pub use self::config::{HealthCheck, ImageConfig};
 pub use self::logins::{Login, logins};
+pub use self::manifest::Manifest;
 pub use self::registry::{DEFAULT_REGISTRY, registry_of};

@@ -13,6 +13,7 @@
 //! | `program.rs` | this program in a container of any image |
 //! | `library.rs` | images and files from the libraries of customers |
 //! | `network.rs`, `links.rs`, `outgoing.rs`, `dns.rs` | the names that workloads can open, and connections to them |
+//! | `variables.rs` | the environment variables of a container |
 //! | `fair.rs` | fair shares of costly work |
 //! | `tasks.rs` | tasks that compile quickly |
 //! | `datagrams.rs` | UDP in streams |
@@ -41,6 +42,7 @@ mod released;
 pub mod spec;
 pub mod tasks;
 pub mod tls;
+pub mod variables;
 
 use std::io::Cursor;
 use std::time::Duration;

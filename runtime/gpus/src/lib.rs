@@ -73,6 +73,19 @@ impl Sources {
         found.into_iter().filter_map(on_device).collect()
     }
 
+    /// Returns NVIDIA's whole cards without CDI files, named by their UUIDs. `visible` limits them as `CUDA_VISIBLE_DEVICES` does.
+    pub async fn cards(&self, visible: Option<&str>) -> Vec<Device> {
+        let mut devices = Vec::new();
+        let cards = smi::cards(&self.nvidia_smi, &[]).await.unwrap_or_default();
+        for (index, smi::Card { uuid, description, is_sliced, usage, fault, .. }) in cards.into_iter().enumerate() {
+            let names_it = |list: &str| list.split(',').any(|entry| entry == uuid || entry.parse() == Ok(index));
+            if !is_sliced && visible.is_none_or(names_it) {
+                devices.push(Device { name: uuid, aliases: Vec::new(), description, usage, fault });
+            }
+        }
+        devices
+    }
+
     /// Reads all sources. Starts no program on a machine without NVIDIA's cards.
     pub fn survey(&self) -> BoxFuture<'_, Survey> {
         Box::pin(async move {

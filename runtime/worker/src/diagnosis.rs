@@ -9,7 +9,7 @@ use std::{
 use kernel::Quantity;
 use rustix::process::Signal;
 
-use crate::kernel_files;
+use crate::{kernel_files, unmanaged};
 
 pub(crate) const SHORTAGE: &str =
     "the provider's machine ran out of memory and killed a task that was within its own limit";
@@ -28,6 +28,9 @@ fn read_any(files: [&str; 2]) -> String {
 
 /// Returns the bytes that this container uses, without the page cache, which Linux frees before it kills anything.
 pub(crate) fn memory_used() -> Option<u64> {
+    if let Some(limit) = unmanaged::memory_limit() {
+        return Some(unmanaged::memory_used(limit));
+    }
     let stats = read_any(MEMORY_STATS);
     let counted = stats
         .lines()
@@ -37,7 +40,7 @@ pub(crate) fn memory_used() -> Option<u64> {
 }
 
 pub(crate) fn memory_limit() -> Option<u64> {
-    read_any(MEMORY_LIMITS).trim().parse().ok()
+    unmanaged::memory_limit().or_else(|| read_any(MEMORY_LIMITS).trim().parse().ok())
 }
 
 pub(crate) fn out_of_memory(limit: Option<u64>) -> String {

@@ -1,16 +1,21 @@
 //! Starts a command in a job's container as the running task was started: in its folder, and with its variables.
 
 use std::{
+    convert::Infallible,
+    fs::{self, File},
     io::{self, Write as _},
-    os::unix::process::CommandExt as _,
+    net::{Ipv4Addr, Shutdown, TcpStream},
+    os::{fd::AsFd as _, unix::process::CommandExt as _},
     path::Path,
     process::{Command, ExitCode},
+    thread,
 };
 
-use rear_proto::tasks::{JOB_FOLDER, KEY_VARIABLE, SHELL_PROGRAM};
+use rear_proto::tasks::{INHERIT_VARIABLE, JOB_FOLDER, KEY_VARIABLE, PORT_PROGRAM, SHELL_PROGRAM};
 
 use crate::{
     process::{NOT_EXECUTABLE, NOT_FOUND},
+    program::own_command,
     runner::{default_variables, task_variables},
     salvage::Unfinished,
     session,
@@ -19,6 +24,13 @@ use crate::{
 /// Runs a command, or one of the parts of a shell session.
 pub fn enter(command: &[String]) -> ExitCode {
     let Some((program, arguments)) = command.split_first() else { return ExitCode::FAILURE };
+    if std::env::var_os(INHERIT_VARIABLE).is_some() {
+        let Err(error) = start_again_with_workers_variables(command);
+        return fail(&format!("cannot enter the container: {error}"), &error);
+    }
+    if let (PORT_PROGRAM, [port]) = (program.as_str(), arguments) {
+        return if forward(port).is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
+    }
     if program == SHELL_PROGRAM {
         return match session::run(arguments) {
             Ok(code) => ExitCode::from(code),
@@ -37,6 +49,32 @@ pub fn enter(command: &[String]) -> ExitCode {
     }
     let error = command.exec();
     fail(&format!("cannot start {program}: {error}"), &error)
+}
+
+/// A node without a container engine can't pass the variables itself: they would apply to its programs on the machine, too.
+fn start_again_with_workers_variables(command: &[String]) -> io::Result<Infallible> {
+    let mut again = own_command(command)?;
+    again.env_clear();
+    for entry in String::from_utf8_lossy(&fs::read("/proc/1/environ")?).split('\0') {
+        if let Some((name, value)) = entry.split_once('=') {
+            again.env(name, value);
+        }
+    }
+    Err(again.env_remove(INHERIT_VARIABLE).exec())
+}
+
+/// Connects the standard streams to a port. Standard error gets a byte as soon as the port has accepted.
+fn forward(port: &str) -> io::Result<()> {
+    let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port.parse().map_err(io::Error::other)?))?;
+    stream.set_nodelay(true)?;
+    io::stderr().write_all(b".")?;
+    // Without the buffers of the standard streams, which would hold data back.
+    let mut input = File::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let mut output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+    let mut upstream = stream.try_clone()?;
+    thread::Builder::new()
+        .spawn(move || io::copy(&mut input, &mut upstream).and(upstream.shutdown(Shutdown::Write)))?;
+    io::copy(&mut stream, &mut output).map(drop)
 }
 
 fn fail(text: &str, error: &io::Error) -> ExitCode {

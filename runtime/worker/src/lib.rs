@@ -22,6 +22,7 @@
 //! | `sudo.rs` | cleaning up after a task that has acted as another user |
 //! | `entering.rs`, `session.rs` | commands that `exec` starts beside a task; the task of `tombolo shell` |
 //! | `refused_hosts.rs` | the internet hosts that a failed task couldn't look up |
+//! | `unmanaged.rs` | the memory limit and the socket of a worker without a container engine |
 //! | `signals.rs` | how the provider ends a task |
 //! | `result.rs`, `parcel.rs` | what a result contains; how it is stored without copying its files |
 //! | `family.rs`, `diagnosis.rs` | the processes that a program has started; the reasons for its failure |
@@ -67,6 +68,7 @@ mod sudo;
 mod supplies;
 #[cfg(test)]
 mod tests;
+mod unmanaged;
 pub mod values;
 
 use std::{
@@ -140,10 +142,18 @@ pub fn run(command: Vec<String>) -> io::Result<()> {
         return salvage::run(&settings, limit.parse().ok());
     }
     salvage::Unfinished::forget(&settings);
-    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, WORKER_PORT))?;
+    let is_unmanaged = unmanaged::memory_limit().is_some();
+    let listener = if is_unmanaged {
+        unmanaged::listener()?
+    } else {
+        TcpListener::bind((Ipv4Addr::UNSPECIFIED, WORKER_PORT))?.into()
+    };
     let shared = Arc::new(Shared::open(settings)?);
     if is_contained {
         signals::listen(&shared)?;
+    }
+    if is_unmanaged {
+        unmanaged::follow_node()?;
     }
     work(&shared, listener)?;
     if shared.state.lock().is_leaving { signals::exit() } else { Ok(()) }
@@ -154,10 +164,10 @@ pub fn run(command: Vec<String>) -> io::Result<()> {
 /// # Errors
 /// If it can't write to its folder.
 pub fn serve(settings: Settings, listener: TcpListener) -> io::Result<()> {
-    work(&Arc::new(Shared::open(settings)?), listener)
+    work(&Arc::new(Shared::open(settings)?), listener.into())
 }
 
-fn work(shared: &Arc<Shared>, listener: TcpListener) -> io::Result<()> {
+fn work(shared: &Arc<Shared>, listener: socket2::Socket) -> io::Result<()> {
     let server = Arc::clone(shared);
     let watcher = Arc::clone(shared);
     thread::Builder::new().spawn(move || server::accept(&server, &listener))?;

@@ -27,15 +27,32 @@ pub(crate) struct KillWatch<'a> {
     limit_hits: u64,
     hit_at: Option<Instant>,
     first: Option<Kill>,
+    /// The limit that the worker enforces itself. The control group is then not the container's, and says nothing about it.
+    own_limit: Option<u64>,
 }
 
 impl<'a> KillWatch<'a> {
     pub(crate) fn new(group: &'a Path) -> Self {
-        Self { group, kills: kills(group), limit_hits: limit_hits(group), hit_at: None, first: None }
+        Self {
+            group,
+            kills: kills(group),
+            limit_hits: limit_hits(group),
+            hit_at: None,
+            first: None,
+            own_limit: crate::unmanaged::memory_limit(),
+        }
+    }
+
+    /// Returns whether Linux leaves it to the worker to kill a program that exceeds its limit.
+    pub(crate) const fn is_up_to_worker(&self) -> bool {
+        self.own_limit.is_some()
     }
 
     /// Returns the first kill so far. `peak` is the highest use that the caller has measured.
     pub(crate) fn check(&mut self, now: Instant, peak: Option<u64>) -> Option<Kill> {
+        if let Some(limit) = self.own_limit {
+            return if peak > Some(limit) { Some(Kill::OwnLimit) } else { None };
+        }
         let has_kill = kills(self.group) > self.kills;
         let hits = limit_hits(self.group);
         if std::mem::replace(&mut self.limit_hits, hits) < hits {

@@ -39,7 +39,7 @@ use crate::{
     memory_kills::{Kill, KillWatch},
     pause::Pause,
     program::own_command,
-    reaping,
+    reaping, unmanaged,
 };
 
 /// The pause between two checks of a program's limits.
@@ -52,6 +52,8 @@ const DISK_GRACE: Duration = Duration::from_secs(3);
 const GRACE_PARTS: u32 = 3;
 /// The shortest pause between two measurements of memory.
 const MEMORY_INTERVAL: Duration = Duration::from_millis(20);
+/// The same without a control group, where each measurement reads files of all processes.
+const UNMANAGED_MEMORY_INTERVAL: Duration = Duration::from_millis(100);
 /// The time that the children of a finished program get to exit by themselves, as the readers of its output do.
 const CHILDREN_GRACE: Duration = Duration::from_millis(500);
 /// The largest pipe that Linux allows by default, so that one read empties it.
@@ -223,6 +225,13 @@ impl Process<'_> {
             let may_exit = || stop.get().is_none_or(|stop| clock::now() < stop.deadline + KILL_TIMEOUT);
             let status = reaping::wait_while(family.leader, may_exit);
             self.pause.detach();
+            if unmanaged::memory_limit().is_some() && stop.get().is_none() {
+                unmanaged::await_own_signal(status.as_ref().ok().copied().flatten(), clock::now() - began);
+                if let Some(Halt::Interrupt(grace)) = (self.halt)() {
+                    let grace = grace.to_std();
+                    let _ = stop.set(Stop { cause: Cause::Lost, grace, deadline: clock::now() + grace });
+                }
+            }
             let halt = (self.halt)();
             has_exited.store(true, Ordering::Relaxed);
             let deadline = stop.get().map_or_else(|| clock::now() + CHILDREN_GRACE, |stop| stop.deadline);
@@ -343,13 +352,18 @@ impl Process<'_> {
                 if next_measurement > began && !watched.has_exited.load(Ordering::Relaxed) {
                     match watched.kills.check(clock::now(), watched.peak_memory) {
                         Some(Kill::OwnLimit) if self.is_shell() => {}
+                        Some(Kill::OwnLimit) if watched.kills.is_up_to_worker() => {
+                            watched.stop(Cause::OutOfMemory, Duration::ZERO);
+                        }
                         Some(Kill::OwnLimit) => watched.stop(Cause::OutOfMemory, STOP_GRACE.to_std()),
                         // The machine needs the memory now, and a damaged task must not save a checkpoint.
                         Some(Kill::Shortage) => watched.stop(Cause::Lost, Duration::ZERO),
                         None => {}
                     }
                 }
-                next_measurement = clock::now() + MEMORY_INTERVAL;
+                let interval =
+                    if watched.kills.is_up_to_worker() { UNMANAGED_MEMORY_INTERVAL } else { MEMORY_INTERVAL };
+                next_measurement = clock::now() + interval;
             }
             if !is_open {
                 // The pipes close a moment before the end, unless the program has closed them itself.

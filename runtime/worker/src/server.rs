@@ -3,7 +3,7 @@
 use std::{
     fs::{self, File},
     io::{self, BufReader, BufWriter, Read as _, Seek as _, SeekFrom, Write as _},
-    net::{Shutdown, TcpListener, TcpStream},
+    net::Shutdown,
     os::unix::fs::FileExt as _,
     sync::Arc,
     thread,
@@ -12,6 +12,7 @@ use std::{
 
 use kernel::Span;
 use rear_proto::tasks::STOP_GRACE;
+use socket2::Socket;
 
 use crate::{
     archive::STREAMS,
@@ -35,8 +36,9 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(5);
 const MAX_REPORT_INTERVAL: Duration = Duration::from_millis(40);
 
 /// Serves each connection in a thread of its own.
-pub(crate) fn accept(shared: &Arc<Shared>, listener: &TcpListener) {
-    for stream in listener.incoming() {
+pub(crate) fn accept(shared: &Arc<Shared>, listener: &Socket) {
+    loop {
+        let stream = listener.accept().map(|(stream, _)| stream);
         let shared = Arc::clone(shared);
         // The customer connects again after any failure.
         if stream.and_then(|stream| thread::Builder::new().spawn(move || serve(&shared, stream))).is_err() {
@@ -45,8 +47,9 @@ pub(crate) fn accept(shared: &Arc<Shared>, listener: &TcpListener) {
     }
 }
 
-fn serve(shared: &Shared, mut stream: TcpStream) -> io::Result<()> {
-    stream.set_nodelay(true)?;
+fn serve(shared: &Shared, mut stream: Socket) -> io::Result<()> {
+    // A Unix socket has no such option, and no delay.
+    let _ = stream.set_tcp_nodelay(true);
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream.set_write_timeout(Some(TIMEOUT))?;
     let Opening { key, call } = messages::read(&mut stream)?;
@@ -78,7 +81,7 @@ fn serve(shared: &Shared, mut stream: TcpStream) -> io::Result<()> {
 }
 
 /// Fetches scattered files as the tasks need them, until the connection breaks.
-fn ask_for_supplies(shared: &Shared, stream: &mut TcpStream) -> io::Result<()> {
+fn ask_for_supplies(shared: &Shared, stream: &mut Socket) -> io::Result<()> {
     loop {
         let mut state = shared.state.lock();
         let since = clock::now();
@@ -100,7 +103,7 @@ fn ask_for_supplies(shared: &Shared, stream: &mut TcpStream) -> io::Result<()> {
 }
 
 /// Holds back new tasks until the provider closes the connection.
-fn hold(shared: &Shared, stream: &mut TcpStream, grace: Span) -> io::Result<()> {
+fn hold(shared: &Shared, stream: &mut Socket, grace: Span) -> io::Result<()> {
     stream.set_read_timeout(Some(HOLD_INTERVAL))?;
     shared.change(|state| {
         state.holds += 1;
@@ -123,7 +126,7 @@ fn hold(shared: &Shared, stream: &mut TcpStream, grace: Span) -> io::Result<()> 
 }
 
 /// Sends a result or a checkpoint, from an offset on.
-fn send(shared: &Shared, stream: &mut TcpStream, id: u64, mut from: u64) -> io::Result<()> {
+fn send(shared: &Shared, stream: &mut Socket, id: u64, mut from: u64) -> io::Result<()> {
     let checkpoint = {
         let state = shared.state.lock();
         state
@@ -142,7 +145,7 @@ fn send(shared: &Shared, stream: &mut TcpStream, id: u64, mut from: u64) -> io::
 }
 
 /// Receives plans and sends reports, until the connection breaks or another one replaces it.
-fn control(shared: &Shared, stream: &TcpStream, hello: Hello) -> io::Result<()> {
+fn control(shared: &Shared, stream: &Socket, hello: Hello) -> io::Result<()> {
     let interval = heartbeat(hello.brief.lease);
     stream.set_read_timeout(Some(interval * 3))?;
     let connection = shared.change(|state| state.begin_connection(hello));
@@ -162,7 +165,7 @@ fn control(shared: &Shared, stream: &TcpStream, hello: Hello) -> io::Result<()> 
     })
 }
 
-fn receive(shared: &Shared, stream: &TcpStream, connection: u64) -> io::Result<()> {
+fn receive(shared: &Shared, stream: &Socket, connection: u64) -> io::Result<()> {
     let mut stream = BufReader::new(stream);
     loop {
         let order = messages::read(&mut stream)?;
@@ -177,7 +180,7 @@ fn receive(shared: &Shared, stream: &TcpStream, connection: u64) -> io::Result<(
     }
 }
 
-fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Duration) -> io::Result<()> {
+fn report(shared: &Shared, stream: &Socket, connection: u64, interval: Duration) -> io::Result<()> {
     let mut stream = BufWriter::new(stream);
     let mut progress = shared.state.lock().progress();
     let mut checkpoint = None;
@@ -231,7 +234,7 @@ fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Durati
 }
 
 /// Sends the output of the running task from these offsets on; waits a moment if there is none.
-fn output(shared: &Shared, stream: &mut TcpStream, task: u32, run: Option<u64>, from: [u64; 2]) -> io::Result<()> {
+fn output(shared: &Shared, stream: &mut Socket, task: u32, run: Option<u64>, from: [u64; 2]) -> io::Result<()> {
     let running =
         || shared.state.lock().running.filter(|running| running.attempt.task == task).map(|running| running.run);
     let began = clock::now();

@@ -4,7 +4,6 @@ use std::{
     collections::BTreeMap,
     fs::{self, File},
     io::{self, Read as _, Write as _},
-    net::TcpStream,
     path::{Path, PathBuf},
 };
 
@@ -47,7 +46,7 @@ impl Supplies {
 
 impl Archive {
     /// Stores the bytes that follow a supply in a folder. The outer error is that of the connection.
-    pub(crate) fn receive(supply: Supply, stream: &TcpStream, folder: &Path) -> io::Result<Result<Self, String>> {
+    pub(crate) fn receive(supply: Supply, stream: &socket2::Socket, folder: &Path) -> io::Result<Result<Self, String>> {
         let size = match supply.size {
             Ok(size) => size,
             Err(reason) => return Ok(Err(reason)),

@@ -59,7 +59,7 @@ impl Worker {
             script,
             address,
             shared: Arc::clone(&shared),
-            thread: thread::spawn(move || work(&shared, listener)),
+            thread: thread::spawn(move || work(&shared, listener.into())),
         }
     }
 

@@ -54,7 +54,8 @@ kernel::settings! {
         /// grant no more privileges than starting the container as root would. It is off unless you set it, but
         /// `tombolo init` writes `sudo = true` into new configurations.
         pub sudo: bool,
-        /// The program that runs containers: "docker" (for Docker or Podman) or "kubernetes".
+        /// The program that runs containers: "docker" (for Docker or Podman), "kubernetes", or "apptainer", which only
+        /// runs jobs and shells.
         pub containers: ContainerEngine,
         /// Maximum size of a container image that Docker or Podman pulls for a workload, compressed, in GiB.
         ///
@@ -183,6 +184,8 @@ pub enum ContainerEngine {
     Docker,
     /// A Kubernetes cluster.
     Kubernetes,
+    /// Apptainer, on this machine.
+    Apptainer,
 }
 
 impl Default for Runtime {

@@ -17,7 +17,7 @@ const EVERYDAY: [&str; 18] = [
 
 /// The heading of each group, and its commands in the order in which people need them.
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("Start", &["demo", "lend", "join", "pool", "machines", "loans", "init", "run", "ui"]),
+    ("Start", &["demo", "lend", "join", "pool", "machines", "slurm", "loans", "init", "run", "ui"]),
     (
         "Run workloads",
         &[

@@ -238,7 +238,11 @@ async fn create(global: &Global, data: &DataDir, new: &NewNode, domain: Domain, 
 pub(super) async fn programs(has_engine: bool, config: &Config) -> Programs {
     let mut programs =
         Programs { runtimes: vec!["wasm".to_owned()], containers: ContainerEngine::Docker, gpus: Vec::new() };
-    if has_engine {
+    if has_engine && config.runtime.containers == ContainerEngine::Apptainer {
+        programs.containers = ContainerEngine::Apptainer;
+        programs.runtimes.push(containers::RUNTIME.to_owned());
+        programs.gpus = containers::find_apptainer_gpus().await;
+    } else if has_engine {
         let gpus = runtime::find_gpus(config.runtime.cdi_dirs.clone()).await;
         node::note_gpu_problems(&gpus);
         programs.runtimes.push(containers::RUNTIME.to_owned());

@@ -1,7 +1,7 @@
 //! `tombolo domain …`: join tokens and members.
 
 use clap::Subcommand;
-use daemon::api::schema::{InviteBody, Invited, Removed};
+use daemon::api::schema::{InviteBody, Invited, Removed, RevokeBody};
 use kernel::Span;
 use rear_proto::{membership::Role, user::UserName};
 
@@ -18,6 +18,10 @@ use crate::cli::{
     terminal,
 };
 
+const USUAL_TTL: Span = Span::secs(3600);
+/// The longest lifetime that nodes allow by default, since a cluster's nodes join with the same token for weeks.
+const TEMPORARY_TTL: Span = Span::secs(30 * 86_400);
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum DomainCommand {
     /// Print a token that lets one node join this domain
@@ -29,9 +33,18 @@ pub(crate) enum DomainCommand {
         /// reports, and taking turns on busy machines
         #[arg(long, value_name = "NAME")]
         user: Option<UserName>,
-        /// The token's lifetime
-        #[arg(long, default_value = "1h", value_name = "SPAN")]
-        ttl: Span,
+        /// The token's lifetime [default: 1h, or 30d with --temporary]
+        #[arg(long, value_name = "SPAN")]
+        ttl: Option<Span>,
+        /// Let any number of temporary nodes join, for `tombolo slurm`. Their membership ends with the token
+        #[arg(long, conflicts_with = "role")]
+        temporary: bool,
+    },
+    /// Withdraw the invitations for temporary nodes, and remove those nodes
+    Revoke {
+        /// Only withdraw the invitations of this user
+        #[arg(long, value_name = "NAME")]
+        user: Option<UserName>,
     },
     /// List the members of this domain that are known to this node
     Members(TableArgs),
@@ -52,17 +65,33 @@ pub(crate) fn name(text: &str) -> Result<String, String> {
 /// Runs `tombolo domain …`.
 pub(crate) async fn domain(global: &Global, command: DomainCommand) -> anyhow::Result<()> {
     match command {
-        DomainCommand::Invite { role, user, ttl } => invite(global, role.into(), user, ttl).await,
+        DomainCommand::Invite { role, user, ttl, temporary } => invite(global, role.into(), user, ttl, temporary).await,
+        DomainCommand::Revoke { user } => {
+            let response = Client::find(global)?.post("/v1/domain/revoke", &RevokeBody { user }).await?;
+            response::print_confirmation(global, &response, "withdrew the invitations, and removed the temporary nodes")
+        }
         DomainCommand::Members(table) => tables::show(global, &tables::MEMBERS, &table).await,
         DomainCommand::Remove { node } => remove(global, &node).await,
     }
 }
 
 /// Prints a token.
-async fn invite(global: &Global, role: Role, user: Option<UserName>, ttl: Span) -> anyhow::Result<()> {
-    let body = InviteBody { role: Some(role), ttl: Some(ttl), user };
+async fn invite(
+    global: &Global,
+    role: Role,
+    user: Option<UserName>,
+    ttl: Option<Span>,
+    temporary: bool,
+) -> anyhow::Result<()> {
+    let ttl = ttl.unwrap_or(if temporary { TEMPORARY_TTL } else { USUAL_TTL });
+    let body = InviteBody { role: Some(role), ttl: Some(ttl), user, temporary };
     let response = Client::find(global)?.post("/v1/domain/invite", &body).await?;
     let Invited { token, command, warning, .. } = response::read(&response)?;
+    if temporary {
+        let command = Some(format!("(umask 077; echo {token} >~/tombolo-invitation)"));
+        let place = format!("on the cluster's login machine, and then `tombolo slurm auto`; it is valid for {ttl}");
+        return Invitation { token, command, warning, place }.print(global, &response);
+    }
     // Unlike `init`, `join` asks before it offers the machine, which may be somebody's laptop.
     let command = if role == Role::Node { Some(format!("tombolo join {token}")) } else { command };
     let invitation = Invitation { token, command, warning, place: format!("on the other machine within {ttl}") };

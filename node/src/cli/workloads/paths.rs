@@ -65,5 +65,5 @@ fn pairs(paths: &[ServicePath], route: &ServiceRoute) -> Option<String> {
         let others = pairs.split_off(MAX_PAIRS - 1).len();
         pairs.push(format!("{others} other pairs"));
     }
-    if pairs.is_empty() { None } else { Some(pairs.join(", ")) }
+    if pairs.is_empty() { None } else { Some(pairs.join(", between ")) }
 }

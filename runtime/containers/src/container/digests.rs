@@ -10,9 +10,9 @@ use rear_proto::pod::{Container, VolumeSource};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
-use super::variables::Variables;
 use crate::engine::label;
 use crate::engine::labels::{DEFINITION, SETTINGS, SPEC};
+use driver::variables::Variables;
 
 /// Digests of the settings that an engine fixes when it creates a container, except for the id of its image.
 #[derive(Debug)]

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::fs::File;
-use std::io::{self, Read as _, SeekFrom};
+use std::io::{self, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use driver::image::Manifest;
 use driver::library::StoredImage;
 use futures::TryStreamExt as _;
 use http_body_util::combinators::BoxBody;
@@ -18,7 +18,6 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use places::{ListenerPlaces, Patience, Seated};
-use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 use tokio::net::TcpListener;
@@ -27,8 +26,6 @@ use tokio_util::io::ReaderStream;
 
 use super::Images;
 
-/// The media type of manifests.
-const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 /// The most open connections.
 const MAX_CONNECTIONS: usize = 256;
 /// When one of them gives way to another from its own address, if all places are taken. A layer may take long to arrive.
@@ -53,40 +50,14 @@ pub(super) fn secret_name(id: &str, reference: &str) -> String {
 
 impl Image {
     /// Writes the manifest of an image.
-    pub(super) fn open(StoredImage { config, layers }: StoredImage) -> io::Result<Self> {
-        let mut blobs = BTreeMap::new();
-        let mut describe = |path: PathBuf, kind: &str| {
-            // The library names files by their digests.
-            let digest = format!("sha256:{}", path.file_name().unwrap_or_default().to_string_lossy());
-            let size = path.metadata()?.len();
-            blobs.insert(digest.clone(), path);
-            Ok::<_, io::Error>(json!({ "mediaType": kind, "digest": digest, "size": size }))
-        };
-        let config = describe(config, "application/vnd.oci.image.config.v1+json")?;
-        let mut described = Vec::<Value>::new();
-        for layer in layers {
-            let kind = format!("application/vnd.oci.image.layer.v1.tar{}", compression(&layer)?);
-            described.push(describe(layer, &kind)?);
-        }
-        let manifest = json!({ "schemaVersion": 2, "mediaType": MANIFEST, "config": config, "layers": described });
-        let manifest = Bytes::from(manifest.to_string());
-        Ok(Self { digest: format!("sha256:{}", hex::encode(Sha256::digest(&manifest))), manifest, blobs })
+    pub(super) fn open(stored: StoredImage) -> io::Result<Self> {
+        let Manifest { digest, text, blobs } = Manifest::of(stored)?;
+        Ok(Self { digest, manifest: text.into(), blobs })
     }
 
     pub(super) fn digest(&self) -> &str {
         &self.digest
     }
-}
-
-/// Returns the end of a layer's media type.
-fn compression(layer: &Path) -> io::Result<&'static str> {
-    let mut start = Vec::new();
-    File::open(layer)?.take(4).read_to_end(&mut start)?;
-    Ok(match &*start {
-        [0x1f, 0x8b, ..] => "+gzip",
-        [0x28, 0xb5, 0x2f, 0xfd] => "+zstd",
-        _ => "",
-    })
 }
 
 /// Answers requests for ever.
@@ -120,7 +91,7 @@ async fn answer(images: &Images, request: &Request<Incoming>) -> Answer {
                 let mut answer =
                     Response::new(Full::new(image.manifest.clone()).map_err(|never| match never {}).boxed());
                 let headers = answer.headers_mut();
-                headers.insert(CONTENT_TYPE, HeaderValue::from_static(MANIFEST));
+                headers.insert(CONTENT_TYPE, HeaderValue::from_static(Manifest::MEDIA_TYPE));
                 headers.insert(CONTENT_LENGTH, image.manifest.len().into());
                 if let Ok(digest) = digest.parse() {
                     headers.insert("docker-content-digest", digest);
@@ -210,7 +181,7 @@ mod tests {
         };
         let layers = vec![file("1", &[0x1f, 0x8b, 8]), file("2", &[0x28, 0xb5, 0x2f, 0xfd, 0]), file("3", b"tar")];
         let image = Image::open(StoredImage { config: file("0", b"{}"), layers }).unwrap();
-        let manifest: Value = serde_json::from_slice(&image.manifest).unwrap();
+        let manifest: serde_json::Value = serde_json::from_slice(&image.manifest).unwrap();
         let kinds: Vec<_> =
             manifest["layers"].as_array().unwrap().iter().map(|layer| layer["mediaType"].as_str()).collect();
         let kind = "application/vnd.oci.image.layer.v1.tar";

@@ -33,6 +33,9 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
     if config.runtime.containers == ContainerEngine::Kubernetes {
         return vec![Check::skipped(CONTAINERS, "this node runs containers in a cluster")];
     }
+    if config.runtime.containers == ContainerEngine::Apptainer {
+        return vec![of_apptainer().await];
+    }
     match try_engine(config).await {
         Err(TrialFailure { step: TrialStep::Search | TrialStep::Connection, problem, .. }) => {
             vec![Check::failed(CONTAINERS, problem.found, problem.remedy)]
@@ -42,6 +45,16 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
             let [containers, limits] = of_trial(trial, &path);
             vec![containers, limits, registries(&path, &config.runtime.registries)]
         }
+    }
+}
+
+async fn of_apptainer() -> Check {
+    match daemon::containers::ApptainerProgram::try_in(&std::env::temp_dir()).await {
+        Ok(program) => {
+            let remark = if program.has_overlays() { "" } else { "; tasks can't change the files of their images" };
+            Check::ok(CONTAINERS, format!("{} ran a trial container{remark}", program.path().display()))
+        }
+        Err(problem) => Check::failed(CONTAINERS, problem.found, problem.remedy),
     }
 }
 

@@ -249,6 +249,18 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
+    /// Reads the job again, and the names of nodes if it has a new provider, which may only just have joined.
+    async fn refresh(&mut self) -> anyhow::Result<()> {
+        let providers = |job: &Intent| job.workloads.iter().filter_map(|workload| workload.node).collect::<Vec<_>>();
+        let known = providers(&self.job);
+        self.job = read(&self.client.get(self.path()?).await?)?;
+        let is_new = |node: &kernel::NodeId| !known.contains(node) && crate::names::of(&node.to_string()).is_none();
+        if providers(&self.job).iter().any(is_new) {
+            self.client.now().learn_names().await;
+        }
+        Ok(())
+    }
+
     /// Follows a job that the user has just stopped. Returns whether all its results have arrived before another signal.
     async fn follow_stop(&mut self, mut signals: Signals) -> anyhow::Result<bool> {
         self.unpacker.is_interrupted = Arc::clone(&signals.has_come);
@@ -294,7 +306,8 @@ impl<'a> Follower<'a> {
                 self.handled += 1;
             }
             if ended || watch.elapsed() >= REFRESH || is_empty && self.single.is_some() {
-                (self.job, watch) = (read(&self.client.get(self.path()?).await?)?, Stopwatch::start());
+                self.refresh().await?;
+                watch = Stopwatch::start();
             }
             if self.plan.has_summary {
                 self.progress.show_prices(&self.job);

@@ -1,23 +1,23 @@
 //! Environment variables of a container, and references to them.
 
-use driver::pod::PodSpec;
-use driver::pod::content;
 use rear_proto::gpu::{NO_DEVICES, VISIBLE_DEVICES};
 use rear_proto::pod::{Container, Value};
+
+use crate::pod::{PodSpec, content};
 
 /// Most bytes of a variable or an argument, as in Linux, and of all variables of a container. References multiply texts.
 const MAX_TEXT: usize = 128 << 10;
 const MAX_VARIABLES: usize = 2 << 20;
 
 /// The variables of a container, in order.
-pub(crate) struct Variables(Vec<(String, String)>);
+pub struct Variables(Vec<(String, String)>);
 
 impl Variables {
     /// Computes the values.
     ///
     /// # Errors
     /// A sentence for the customer, if a value is missing, too long or no text.
-    pub(crate) fn of(spec: &PodSpec, container: &Container) -> Result<Self, String> {
+    pub fn of(spec: &PodSpec, container: &Container) -> Result<Self, String> {
         let mut variables = Self(Vec::new());
         for variable in &container.env {
             let value = match &variable.value {
@@ -41,7 +41,7 @@ impl Variables {
     ///
     /// # Errors
     /// A sentence for the customer, if the result is too long.
-    pub(super) fn expand(&self, text: &str) -> Result<String, String> {
+    pub fn expand(&self, text: &str) -> Result<String, String> {
         let mut expanded = String::new();
         let mut rest = text;
         while let Some(at) = rest.find('$') {
@@ -65,13 +65,14 @@ impl Variables {
         Ok(expanded + rest)
     }
 
-    pub(super) fn get(&self, name: &str) -> Option<&str> {
+    /// Returns the value of a variable.
+    pub fn get(&self, name: &str) -> Option<&str> {
         self.0.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
     /// Returns them as the engine takes them. Where NVIDIA's runtime is the default, a variable of the customer or of the image
     /// would open GPUs that no contract has.
-    pub(super) fn to_engine(&self) -> Vec<String> {
+    pub fn to_engine(&self) -> Vec<String> {
         let own = self
             .0
             .iter()
@@ -85,7 +86,7 @@ impl Variables {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use driver::pod::sample;
+    use crate::pod::sample;
     use rear_proto::pod::{Pod, Variable};
 
     use super::*;

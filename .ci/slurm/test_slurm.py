@@ -1,0 +1,252 @@
+"""`tombolo slurm` on the cluster of the script beside this file. The stage `slurm` runs these tests.
+
+The laptop and a Docker lender listen on the login machine's loopback address, which compute nodes can't reach.
+"""
+
+import itertools
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+HOME = Path("/home/researcher")
+IMAGE = ("--image", "docker-daemon:python:test")
+SMALL = ("--cpu", "1", "--memory", "256Mi")
+PATIENCE = 200
+
+
+def run(*command, **options):
+    result = subprocess.run(command, capture_output=True, text=True, check=False, **options)
+    assert result.returncode == 0, f"{command}:\n{result.stdout[-3000:]}{result.stderr[-3000:]}"
+    return result.stdout.strip()
+
+
+def eventually(look):
+    deadline = time.monotonic() + PATIENCE
+    while not (seen := look()):
+        assert time.monotonic() < deadline, "waited in vain"
+        time.sleep(0.5)
+    return seen
+
+
+def allocations(*filters):
+    return run("squeue", "--noheader", "--name=tombolo", "--format=%A", *filters).split()
+
+
+class Node:
+    def __init__(self, folder, *init):
+        folder.mkdir()
+        self.folder = folder
+        data = folder.with_suffix(".node")
+        self.environment = os.environ | {
+            "TOMBOLO_DATA_DIR": str(data),
+            "XDG_CACHE_HOME": str(folder.with_suffix(".cache")),
+            "UV_PYTHON": "/usr/bin/python3",
+        }
+        self("init", "--domain", folder.name, *init)
+        config = (data / "config.toml").read_text()
+        for line in ["mdns = false", "map-ports = false", "port-443 = false", 'listen = ["/ip4/127.0.0.1/tcp/0"]']:
+            config = re.sub(f"(?m)^(# )?{line.split()[0]} = .*", line, config, count=1)
+        (data / "config.toml").write_text(config)
+        self("node", "start")
+
+    def __call__(self, *arguments):
+        return run("tombolo", *arguments, cwd=self.folder, env=self.environment, timeout=6 * PATIENCE)
+
+    def start(self, *arguments, **options):
+        return subprocess.Popen(["tombolo", *arguments], cwd=self.folder, env=self.environment, text=True, **options)
+
+
+class Auto:
+    """`tombolo slurm auto` on the login machine."""
+
+    def __init__(self, log, *options):
+        self.log = log
+        command = [f"TMPDIR={HOME}/scratch", "tombolo", "slurm", "auto", "--relay", "--memory", "2Gi", *options]
+        with log.open("w") as file:
+            self.process = subprocess.Popen(["as-researcher", *command], stderr=file)
+        eventually(lambda: "waiting for tasks" in log.read_text() or self.process.poll() is not None)
+
+    def stop(self):
+        self.process.send_signal(signal.SIGINT)
+        return self.process.wait(PATIENCE)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def engine(tmp_path_factory):
+    """Starts Docker, with an image that has busybox and this machine's Python."""
+    folder = tmp_path_factory.mktemp("engine")
+    os.environ["DOCKER_HOST"] = "unix:///run/engine.sock"
+    options = [f"--data-root={folder}/data", "--bridge=none", "--iptables=false", "--host", os.environ["DOCKER_HOST"]]
+    with (folder / "log").open("w") as log:
+        process = subprocess.Popen(["dockerd", *options], stderr=log)
+
+    root = folder / "root"
+    (root / "bin").mkdir(parents=True)
+    (root / "tmp").mkdir()
+    script = """
+        cp /bin/busybox bin && bin/busybox --install bin && chmod 1777 tmp
+        ldd /bin/bash /usr/bin/python3 /usr/lib/python3.*/lib-dynload/*.so | grep -o '/[^ :]*' | xargs cp --parents -n -t .
+        ln -s python3 usr/bin/$(readlink /usr/bin/python3)
+        cp -rn --parents /usr/lib/python3.* . && rm -rf usr/lib/python3.*/config-*
+        until docker version; do sleep 0.2; done >/dev/null
+        tar -c . | docker import --change 'ENV PATH=/bin:/usr/bin' - python:test
+    """
+    run("sh", "-ec", script, cwd=root, timeout=PATIENCE)
+    yield
+    process.terminate()
+    process.wait()
+
+
+@pytest.fixture
+def laptop(tmp_path):
+    node = Node(tmp_path / "laptop", "--no-offer")
+    (HOME / "tombolo-invitation").write_text(node("domain", "invite", "--temporary"))
+    run("as-researcher", "mkdir", "-p", "scratch")
+    yield node
+    node("node", "stop")
+
+
+@pytest.fixture
+def auto(laptop, tmp_path):
+    """Starts `tombolo slurm auto`, and checks after the test that it leaves nothing behind."""
+    started = []
+
+    def start(*options):
+        started.append(Auto(tmp_path / f"auto-{len(started)}.log", *options))
+        return started[-1]
+
+    yield start
+    for it in started:
+        it.stop()
+        print(it.log.read_text())
+    eventually(lambda: not allocations())
+    os.environ.get("QUICK") or eventually(lambda: len(json.loads(laptop("--json", "domain", "members"))) == 1)
+    assert list(HOME.glob("scratch/*")) == []
+    shutil.rmtree(HOME / "tombolo-slurm", ignore_errors=True)
+
+
+def test_a_task_gets_an_allocation_which_ends_when_it_is_idle(laptop, auto):
+    (HOME / "secret").write_text("private")
+    (HOME / "corpus").mkdir()
+    (HOME / "corpus/words").write_text("shared\n")
+    running = auto("--cpu", "2", "--idle", "5s", "--data", f"corpus={HOME}/corpus")
+    assert allocations() == []
+
+    script = f"cat /data/words; cat {HOME}/secret || echo hidden; id -u"
+    seen = laptop("job", "run", *IMAGE, *SMALL, "--mount", "/data=data:corpus", "--", script)
+    assert seen.split() == ["shared", "hidden", "2000"]
+    eventually(lambda: ": ended" in running.log.read_text())
+    assert running.log.read_text().count("submitted") == 1
+    assert running.stop() == 0
+    assert not (HOME / "tombolo-slurm").exists()
+
+
+def test_a_checkpoint_survives_the_end_of_its_allocation(laptop, auto):
+    auto("--cpu", "1")
+    script = """
+        cat $TOMBOLO_CHECKPOINT/step && exit
+        trap 'echo saved >$TOMBOLO_CHECKPOINT/step; exit 143' TERM
+        echo started; sleep 1d & wait
+    """
+    job = laptop.start("job", "run", *IMAGE, *SMALL, "--", "sh", "-c", script, stdout=subprocess.PIPE)
+    assert job.stdout.readline() == "started\n"
+    run("scancel", *allocations())
+    assert job.communicate(timeout=PATIENCE)[0].split()[-1] == "saved"
+
+
+def test_a_task_that_takes_too_much_memory_is_stopped(laptop, auto):
+    auto("--cpu", "1")
+    script = "import time; data = b'x' * 10**9; time.sleep(600)"
+    job = laptop.start("job", "run", *IMAGE, *SMALL, "--", "python3", "-c", script, stderr=subprocess.PIPE)
+    assert "memory" in job.communicate(timeout=PATIENCE)[1]
+    assert job.returncode != 0
+
+
+def test_slurms_refusal_is_shown(auto):
+    refused = auto("--cpu", "1", "--", "--partition=nowhere")
+    assert refused.process.wait(PATIENCE) != 0
+    assert "invalid partition" in refused.log.read_text()
+
+
+def test_allocations_that_keep_failing_end_the_command(laptop, auto):
+    failing = auto("--cpu", "1", "--", "--export=PATH=/usr/bin,SLURM_CONF")
+    laptop("job", "run", *IMAGE, *SMALL, "--detach", "--", "true")
+    assert failing.process.wait(PATIENCE) != 0
+    assert re.search("stopped after 3 .*module load apptainer", failing.log.read_text())
+
+
+def test_a_revoked_invitation_ends_the_command(laptop, auto):
+    running = auto("--cpu", "1")
+    laptop("domain", "revoke")
+    assert running.process.wait(PATIENCE) != 0
+    assert "withdrawn" in running.log.read_text()
+
+
+def test_snakemake_runs_a_workflow(laptop, auto):
+    auto("--cpu", "2")
+    (laptop.folder / "Snakefile").write_text(
+        'rule total:\n  input: expand("{n}.id", n=[1, 2, 3])\n  output: "ids"\n  shell: "cat {input} >{output}"\n'
+        'rule each:\n  output: "{n}.id"\n  shell: "echo {wildcards.n} $(id -u) >{output}"\n'
+    )
+    options = ["--executor", "tombolo", "--jobs", "3", "--container-image", IMAGE[1]]
+    run("snakemake", *options, cwd=laptop.folder, env=laptop.environment, timeout=PATIENCE)
+    assert (laptop.folder / "ids").read_text() == "1 2000\n2 2000\n3 2000\n"
+
+
+def cancel(job):
+    run("scancel", job)
+
+
+def preempt(job):
+    node = run("squeue", "--noheader", "--format=%N", f"--jobs={job}")
+    run("sbatch", "--partition=urgent", "--exclusive", f"--nodelist={node}", "--output=/dev/null", "--wrap=true")
+
+
+def end_at_time_limit(job):
+    """The allocation was submitted with a short limit."""
+
+
+def test_a_sweep_with_a_docker_lender_outlasts_twenty_interruptions(laptop, auto, tmp_path):
+    lender = Node(tmp_path / "ben", "--runtime", "wasm,docker")
+    laptop("join", lender("lend", "--to", "laptop", "--cpu", "1"))
+    running = auto("--cpu", "2", "--max", "4", "--time", "1m")
+
+    (laptop.folder / "requirements.txt").write_text(f"--no-index\n--find-links {os.environ['WHEELS']}\nmpmath\n")
+    (laptop.folder / "digits").write_text("200")
+    (laptop.folder / "root.py").write_text(
+        "import mpmath, sys\nmpmath.mp.dps = int(open('digits').read())\nprint(mpmath.sqrt(int(sys.argv[1])))\n"
+    )
+    # The pause makes the sweep last long enough.
+    script = "sleep 3; python3 root.py {#} >>results/root; echo {#} $(id -u)"
+    files = ["--packages", "requirements.txt", "--in", ".", "--out", "results"]
+    with (tmp_path / "output").open("w") as output:
+        job = laptop.start("job", "run", *IMAGE, *SMALL, *files, "--tasks", "500", "--", script, stdout=output)
+
+    ended = set()
+    ways = itertools.cycle([cancel, preempt, cancel, preempt, end_at_time_limit])
+    while len(ended) < 20:
+        assert job.poll() is None, f"the sweep has ended after {len(ended)} interruptions"
+        joined = eventually(lambda: set(re.findall(r"job (\d+): running", running.log.read_text())) & {*allocations()})
+        victim = min(joined, key=int)
+        next(ways)(victim)
+        eventually(lambda victim=victim: victim not in allocations())
+        ended.add(victim)
+    assert job.wait(6 * PATIENCE) == 0
+    lender("node", "stop")
+
+    lines = [line.split()[-2:] for line in (tmp_path / "output").read_text().splitlines()]
+    assert sorted(int(number) for number, _ in lines) == list(range(1, 501))
+    assert {user for _, user in lines} == {"0", "2000"}
+    sys.path.append(str(next(Path(os.environ["WHEELS"]).glob("mpmath*"))))
+    mpmath = __import__("mpmath")
+    mpmath.mp.dps = 200
+    for number in range(1, 501):
+        assert (laptop.folder / f"results/{number}/root").read_text() == f"{mpmath.sqrt(number)}\n"

@@ -1,0 +1,144 @@
+//! The command that starts the container of a slot.
+
+use std::{ffi::OsString, fs, path::Path};
+
+use driver::{
+    image::search_path,
+    lifecycle::Ended,
+    pod::PodSpec,
+    program::{self, WORKER_ARGS},
+    variables::Variables,
+};
+use rear_proto::{
+    pod::Container,
+    tasks::{SKIPPED_ENTRYPOINT_VARIABLE, UNMANAGED_VARIABLE},
+};
+use tokio::process::Command;
+
+use crate::{Machine, images::Image, slot::not_started, slot_folder::SlotFolder};
+
+/// The home folder in a container. The user's own one isn't mounted.
+const HOME: &str = "/home/tombolo";
+/// The variables that tell programs how to reach the internet, which a container on the machine's network needs too.
+const PROXY_VARIABLES: [&str; 6] = ["HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy", "NO_PROXY", "no_proxy"];
+
+/// The parts of a slot's container.
+pub(crate) struct Launch<'a> {
+    pub(crate) machine: &'a Machine,
+    pub(crate) spec: &'a PodSpec,
+    pub(crate) container: &'a Container,
+    pub(crate) image: &'a Image,
+    pub(crate) folder: &'a SlotFolder,
+    /// The options that mount its volumes.
+    pub(crate) mounts: Vec<OsString>,
+    pub(crate) shares_network: bool,
+}
+
+impl Launch<'_> {
+    pub(crate) fn command(&self) -> Result<Command, Ended> {
+        let Self { machine, spec, container, image, folder, .. } = *self;
+        let run = folder.run();
+        for name in ["overlay", "temporary", "home"] {
+            fs::create_dir_all(run.join(name)).map_err(not_started)?;
+        }
+        let mut home = run.join("home").into_os_string();
+        home.push(format!(":{HOME}"));
+        let start_folder =
+            [&container.working_dir, &image.settings.working_dir].into_iter().flatten().find(|path| !path.is_empty());
+
+        let mut command = machine.program.exec(&run.join("overlay"));
+        command.arg("--workdir").arg(run.join("temporary")).arg("--home").arg(home);
+        command.args(["--pwd", start_folder.map_or("/", String::as_str), "--hostname", &spec.hostname()]);
+        command.args(bind(&machine.own_files.folder, program::FOLDER, true)).args(&self.mounts);
+        self.add_network(&mut command).map_err(not_started)?;
+
+        let image_variables = image.settings.env.clone().unwrap_or_default();
+        let env = search_path::resolve(container, search_path::of_image(&image_variables).as_deref());
+        let variables = Variables::of(spec, &Container { env, ..container.clone() }).map_err(Ended::Final)?;
+        for entry in image_variables.iter().chain(&variables.to_engine()) {
+            if let Some((name, value)) = entry.split_once('=') {
+                set(&mut command, name, value);
+            }
+        }
+        set(&mut command, UNMANAGED_VARIABLE, &spec.limits.memory_bytes.to_string());
+        self.add_gpus(&mut command);
+
+        let task = self.task(&variables, &mut command).map_err(Ended::Final)?;
+        command.arg(&image.root).args(machine.own_files.command(WORKER_ARGS)).args(task);
+        Ok(command)
+    }
+
+    /// Apptainer can't filter connections, so a container has either the machine's network or none.
+    fn add_network(&self, command: &mut Command) -> std::io::Result<()> {
+        let mut hosts = format!("127.0.0.1 localhost {}\n", self.spec.hostname());
+        if self.shares_network {
+            hosts += &fs::read_to_string("/etc/hosts").unwrap_or_default();
+            for name in PROXY_VARIABLES {
+                if let Ok(value) = std::env::var(name) {
+                    set(command, name, &value);
+                }
+            }
+        } else {
+            command.args(["--net", "--network", "none"]);
+        }
+        let file = self.folder.run().join("hosts");
+        fs::write(&file, hosts)?;
+        command.args(bind(&file, "/etc/hosts", true));
+        Ok(())
+    }
+
+    /// A container without GPUs gets no devices. One with GPUs gets all that this process may use, and is told which are its own.
+    fn add_gpus(&self, command: &mut Command) {
+        let count = usize::try_from(self.spec.place.gpus).unwrap_or_default();
+        let granted: Vec<_> = self.spec.place.devices.iter().take(count).map(String::as_str).collect();
+        if !granted.is_empty() {
+            command.arg("--nv");
+            set(command, "CUDA_VISIBLE_DEVICES", &granted.join(","));
+        }
+    }
+
+    /// Returns the command of the tasks, as a container engine would put it together.
+    fn task(&self, variables: &Variables, command: &mut Command) -> Result<Vec<String>, String> {
+        let mut words = Vec::new();
+        for word in self.container.command.iter().chain(&self.container.args) {
+            words.push(variables.expand(word)?);
+        }
+        let entry_point = self.image.settings.entrypoint.clone().unwrap_or_default();
+        if !self.container.command.is_empty() {
+            if !words.starts_with(&entry_point) {
+                set(command, SKIPPED_ENTRYPOINT_VARIABLE, &entry_point.join(" "));
+            }
+            return Ok(words);
+        }
+        if words.is_empty() {
+            words = self.image.settings.cmd.clone().unwrap_or_default();
+        }
+        Ok([entry_point, words].concat())
+    }
+}
+
+/// Sets a variable in the container. With this prefix, it means nothing to the programs that run on the machine.
+fn set(command: &mut Command, name: &str, value: &str) {
+    command.env(format!("APPTAINERENV_{name}"), value);
+}
+
+/// Returns the option that mounts a file or a folder.
+pub(crate) fn bind(source: &Path, target: &str, is_read_only: bool) -> [OsString; 2] {
+    // The value is a line of CSV, so a comma in a quoted field can't add another source.
+    let field = |name: &str, path: &str| format!("\"{name}={}\"", path.replace('"', "\"\""));
+    let access = if is_read_only { ",ro" } else { "" };
+    let value =
+        format!("type=bind,{},{}{access}", field("source", &source.to_string_lossy()), field("destination", target));
+    ["--mount".into(), value.into()]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_target_stays_one_field() {
+        let [_, value] = bind(Path::new("/a"), r#"/b",source=/home"#, true);
+        assert_eq!(value, r#"type=bind,"source=/a","destination=/b"",source=/home",ro"#);
+    }
+}

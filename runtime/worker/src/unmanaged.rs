@@ -1,0 +1,77 @@
+//! What a worker does itself where no container engine does it, as under Apptainer: it limits its memory, and ends with its node.
+
+use std::{
+    fs,
+    io::{self, Write as _},
+    os::fd::AsFd as _,
+    thread,
+    time::Duration,
+};
+
+use rear_proto::tasks::{READY_LINE, UNMANAGED_VARIABLE};
+use rustix::{
+    event::{PollFd, PollFlags, poll},
+    process::WaitStatus,
+};
+use socket2::Socket;
+
+use crate::{kernel_files, signals};
+
+/// How much later than its task a worker may get the signal with which Slurm ends their job.
+const SIGNAL_DELAY: Duration = Duration::from_millis(100);
+/// A task that has succeeded is held up for at most this part of its duration.
+const DELAY_PARTS: u32 = 20;
+
+/// Returns the memory limit if this worker is unmanaged.
+pub(crate) fn memory_limit() -> Option<u64> {
+    std::env::var(UNMANAGED_VARIABLE).ok()?.parse().ok()
+}
+
+/// Returns the socket that the node has passed. It has no path in the container, so no task can replace it.
+pub(crate) fn listener() -> io::Result<Socket> {
+    Ok(io::stdin().as_fd().try_clone_to_owned()?.into())
+}
+
+/// Tells the node that the worker is ready, and exits when the node is gone. That ends all processes of the container.
+pub(crate) fn follow_node() -> io::Result<()> {
+    writeln!(io::stdout(), "{READY_LINE}")?;
+    let watch = || {
+        let output = io::stdout();
+        // A pipe reports an error once its reader has closed it, without being asked for any event.
+        while poll(&mut [PollFd::new(&output, PollFlags::empty())], None).is_err() {}
+        signals::exit()
+    };
+    thread::Builder::new().spawn(watch).map(drop)
+}
+
+/// Pauses after a task has exited. Slurm signals all processes of a job in any order, so that exit may be the task's answer to
+/// a SIGTERM that has yet to reach the worker.
+pub(crate) fn await_own_signal(status: Option<WaitStatus>, duration: Duration) {
+    let has_succeeded = status.and_then(WaitStatus::exit_status) == Some(0);
+    thread::sleep(if has_succeeded { SIGNAL_DELAY.min(duration / DELAY_PARTS) } else { SIGNAL_DELAY });
+}
+
+/// Returns the bytes that the tasks use, without the page cache.
+pub(crate) fn memory_used(limit: u64) -> u64 {
+    // The first sum counts a page once for each process that shares it. The exact one is slow, so it only confirms an excess.
+    let at_most = sum_over_tasks("status", ["RssAnon:", "RssShmem:"]);
+    if at_most <= limit { at_most } else { sum_over_tasks("smaps_rollup", ["Pss_Anon:", "Pss_Shmem:"]) }
+}
+
+/// Adds up some fields of a file in `/proc`, for all processes except the worker.
+fn sum_over_tasks(file: &str, fields: [&str; 2]) -> u64 {
+    let mut kibibytes = 0;
+    for process in fs::read_dir("/proc").into_iter().flatten().flatten() {
+        let is_task = process.file_name().to_string_lossy().parse().is_ok_and(|id: u32| id != std::process::id());
+        if !is_task {
+            continue;
+        }
+        for line in kernel_files::read(process.path().join(file)).unwrap_or_default().lines() {
+            let mut words = line.split_whitespace();
+            if words.next().is_some_and(|name| fields.contains(&name)) {
+                kibibytes += words.next().and_then(|number| number.parse::<u64>().ok()).unwrap_or(0);
+            }
+        }
+    }
+    kibibytes << 10
+}
