@@ -74,6 +74,11 @@ class Auto:
             self.process = subprocess.Popen(["as-researcher", *command], stderr=file)
         eventually(lambda: "waiting for tasks" in log.read_text() or self.process.poll() is not None)
 
+    def joined(self):
+        """Returns the allocations whose nodes are running, oldest first."""
+        log = self.log.read_text()
+        return [job for job in re.findall(r"job (\d+): running", log) if f"job {job}: ended" not in log]
+
     def stop(self):
         self.process.send_signal(signal.SIGINT)
         return self.process.wait(PATIENCE)
@@ -206,12 +211,8 @@ def cancel(job):
 
 
 def preempt(job):
-    node = run("squeue", "--noheader", "--format=%N", f"--jobs={job}")
+    node = run("squeue", "--noheader", "--states=all", "--format=%N", f"--jobs={job}")
     run("sbatch", "--partition=urgent", "--exclusive", f"--nodelist={node}", "--output=/dev/null", "--wrap=true")
-
-
-def end_at_time_limit(job):
-    """The allocation was submitted with a short limit."""
 
 
 def test_a_sweep_with_a_docker_lender_outlasts_twenty_interruptions(laptop, auto, tmp_path):
@@ -225,20 +226,19 @@ def test_a_sweep_with_a_docker_lender_outlasts_twenty_interruptions(laptop, auto
         "import mpmath, sys\nmpmath.mp.dps = int(open('digits').read())\nprint(mpmath.sqrt(int(sys.argv[1])))\n"
     )
     # The pause makes the sweep last long enough.
-    script = "sleep 3; python3 root.py {#} >>results/root; echo {#} $(id -u)"
+    script = "sleep 5; python3 root.py {#} >>results/root; echo {#} $(id -u)"
     files = ["--packages", "requirements.txt", "--in", ".", "--out", "results"]
     with (tmp_path / "output").open("w") as output:
         job = laptop.start("job", "run", *IMAGE, *SMALL, *files, "--tasks", "500", "--", script, stdout=output)
 
-    ended = set()
-    ways = itertools.cycle([cancel, preempt, cancel, preempt, end_at_time_limit])
-    while len(ended) < 20:
-        assert job.poll() is None, f"the sweep has ended after {len(ended)} interruptions"
-        joined = eventually(lambda: set(re.findall(r"job (\d+): running", running.log.read_text())) & {*allocations()})
-        victim = min(joined, key=int)
-        next(ways)(victim)
-        eventually(lambda victim=victim: victim not in allocations())
-        ended.add(victim)
+    # The newest allocation is interrupted, so that the older ones reach their time limit.
+    ways = itertools.cycle([cancel, preempt])
+    while running.log.read_text().count(": ended") < 20:
+        assert job.poll() is None, "the sweep has ended too early"
+        if len(joined := running.joined()) >= 3:
+            next(ways)(joined[-1])
+            eventually(lambda: joined[-1] not in running.joined())  # noqa: B023
+        time.sleep(0.5)
     assert job.wait(6 * PATIENCE) == 0
     lender("node", "stop")
 
@@ -250,3 +250,17 @@ def test_a_sweep_with_a_docker_lender_outlasts_twenty_interruptions(laptop, auto
     mpmath.mp.dps = 200
     for number in range(1, 501):
         assert (laptop.folder / f"results/{number}/root").read_text() == f"{mpmath.sqrt(number)}\n"
+
+
+@pytest.mark.skipif("COMPARE" not in os.environ, reason="a benchmark: set COMPARE to run it")
+def test_short_tasks_beside_a_job_array(laptop, auto):
+    began = time.monotonic()
+    array = ["sbatch", "--wait", "--array=1-1000", "--output=/dev/null", "--wrap=echo $SLURM_ARRAY_TASK_ID >>array"]
+    run("as-researcher", *array)
+    array_seconds = time.monotonic() - began
+
+    auto("--cpu", "4", "--max", "2")
+    began = time.monotonic()
+    numbers = laptop("job", "run", *IMAGE, *SMALL, "--tasks", "1000", "--", "echo {#}")
+    print(f"job array: {array_seconds:.0f} s, Tombolo: {time.monotonic() - began:.1f} s")
+    assert sorted(numbers.split()) == sorted((HOME / "array").read_text().split())

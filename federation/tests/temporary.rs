@@ -50,7 +50,7 @@ fn a_forgotten_member_can_return() {
 #[test]
 fn revoking_removes_the_members_and_admits_no_more() {
     let (mut net, token) = with_temporary_members();
-    net.done(1, OperatorCommand::RevokeTemporary(Some("other".parse().unwrap())));
+    net.refused(1, OperatorCommand::RevokeTemporary(Some("other".parse().unwrap())));
     assert_eq!(net.live(1), [2, 3, 4]);
 
     net.done(1, OperatorCommand::RevokeTemporary(None));
