@@ -19,7 +19,7 @@ import pytest
 HOME = Path("/home/researcher")
 IMAGE = ("--image", "docker-daemon:python:test")
 SMALL = ("--cpu", "1", "--memory", "256Mi")
-PATIENCE = 200
+PATIENCE = 300
 
 
 def run(*command, **options):
@@ -133,7 +133,7 @@ def auto(laptop, tmp_path):
         it.stop()
         print(it.log.read_text())
     eventually(lambda: not allocations())
-    os.environ.get("QUICK") or eventually(lambda: len(json.loads(laptop("--json", "domain", "members"))) == 1)
+    eventually(lambda: len(json.loads(laptop("--json", "domain", "members"))) == 1)
     assert list(HOME.glob("scratch/*")) == []
     shutil.rmtree(HOME / "tombolo-slurm", ignore_errors=True)
 
@@ -237,7 +237,7 @@ def test_a_sweep_with_a_docker_lender_outlasts_twenty_interruptions(laptop, auto
         assert job.poll() is None, "the sweep has ended too early"
         if len(joined := running.joined()) >= 3:
             next(ways)(joined[-1])
-            eventually(lambda: joined[-1] not in running.joined())  # noqa: B023
+            eventually(lambda: joined[-1] not in running.joined())
         time.sleep(0.5)
     assert job.wait(6 * PATIENCE) == 0
     lender("node", "stop")

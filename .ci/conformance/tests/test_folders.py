@@ -74,6 +74,7 @@ def test_a_lender_can_offer_a_folder_as_a_data_set(borrow, lender, site):
     """A lender can offer a folder of its own with `lend --data`."""
     folder = site.folder / f"data-of-{lender.name}"
     checksum = fill(folder, 3)
+    (folder / "run").chmod(0o755)
     (site.folder / "secret").write_text("private")
     (folder / "outside").symlink_to(site.folder / "secret")
     mira = borrow(lender, terms=("--data", f"pictures={folder}"))

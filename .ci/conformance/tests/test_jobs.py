@@ -32,7 +32,9 @@ def test_each_task_gets_only_its_own_scattered_file(mira):
     assert output_of(mira.job(*options, "--", "test -f {} && cat *", image="dev")).split() == ["a", "b", "c"]
 
 
-@pytest.mark.differs("apptainer", "It runs as the user of the provider's node.", "Without root, there is no other user.")
+@pytest.mark.differs(
+    "apptainer", "It runs as the user of the provider's node.", "Without root, there is no other user."
+)
 def test_a_job_runs_as_the_user_of_its_image(mira):
     """A job runs as the user of its image."""
     output_of(mira.job("--out", "results", "--", "id -un >results/user", image="dev"))

@@ -69,6 +69,8 @@ def test_a_package_without_a_build_for_the_provider_is_named(mira):
     assert "native" in failed.stderr and "--setup" in failed.stderr
 
 
+@pytest.mark.differs("apptainer", "Only the program's own error appears.", "Its container has no name server.")
 def test_a_failed_task_names_the_hosts_that_were_refused(mira):
+    """A failed task names the internet hosts that it wasn't allowed to reach."""
     failed = mira.job("--rm", "--setup", "wget -q http://index.example.org", "--", "true")
     assert "--reach index.example.org" in failed.stderr

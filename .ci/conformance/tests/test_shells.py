@@ -71,7 +71,7 @@ def test_a_shell_outlives_its_terminal_and_returns_files_without_overwriting_loc
         terminal.type("\x03")
         terminal.expect("^C")
         # A command that runs out of memory only ends itself.
-        terminal.type("python3 -c 'b\"x\" * 10**9'; echo code $?; exit 3\r")
+        terminal.type("python3 -c 'import time; x = b\"x\" * 10**9; time.sleep(60)'; echo code $?; exit 3\r")
         terminal.expect("code 137")
         assert terminal.process.wait(PATIENCE) == 3
     assert [mira.read(name) for name in ["remote", "both", "both.app"]] == ["new", "mine", "new"]

@@ -171,6 +171,7 @@ impl Process<'_> {
         let mut command =
             if program == SHELL_PROGRAM { own_command(std::slice::from_ref(program))? } else { Command::new(program) };
         command.args(args).envs(self.invocation.variables.iter().cloned()).env_remove(KEY_VARIABLE);
+        unmanaged::remove_prompt(&mut command);
         self.folder.map(|folder| command.current_dir(folder));
         reaping::reap_orphans();
         let others = self.owns_daemons.then(Others::now).flatten();
@@ -351,7 +352,7 @@ impl Process<'_> {
                 // The task can no longer succeed, and might wait for the killed process for ever.
                 if next_measurement > began && !watched.has_exited.load(Ordering::Relaxed) {
                     match watched.kills.check(clock::now(), watched.peak_memory) {
-                        Some(Kill::OwnLimit) if self.is_shell() => {}
+                        Some(Kill::OwnLimit) if self.is_shell() => unmanaged::kill_largest(),
                         Some(Kill::OwnLimit) if watched.kills.is_up_to_worker() => {
                             watched.stop(Cause::OutOfMemory, Duration::ZERO);
                         }

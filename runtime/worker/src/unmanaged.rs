@@ -4,6 +4,7 @@ use std::{
     fs,
     io::{self, Write as _},
     os::fd::AsFd as _,
+    process::Command,
     thread,
     time::Duration,
 };
@@ -11,7 +12,7 @@ use std::{
 use rear_proto::tasks::{READY_LINE, UNMANAGED_VARIABLE};
 use rustix::{
     event::{PollFd, PollFlags, poll},
-    process::WaitStatus,
+    process::{Pid, Signal, WaitStatus, getpid, kill_process},
 };
 use socket2::Socket;
 
@@ -44,6 +45,13 @@ pub(crate) fn follow_node() -> io::Result<()> {
     thread::Builder::new().spawn(watch).map(drop)
 }
 
+/// Keeps the prompt that Apptainer sets from a task, so that a shell shows its host and its folder.
+pub(crate) fn remove_prompt(command: &mut Command) {
+    if memory_limit().is_some() {
+        command.env_remove("PS1").env_remove("PROMPT_COMMAND");
+    }
+}
+
 /// Pauses after a task has exited. Slurm signals all processes of a job in any order, so that exit may be the task's answer to
 /// a SIGTERM that has yet to reach the worker.
 pub(crate) fn await_own_signal(status: Option<WaitStatus>, duration: Duration) {
@@ -54,23 +62,40 @@ pub(crate) fn await_own_signal(status: Option<WaitStatus>, duration: Duration) {
 /// Returns the bytes that the tasks use, without the page cache.
 pub(crate) fn memory_used(limit: u64) -> u64 {
     // The first sum counts a page once for each process that shares it. The exact one is slow, so it only confirms an excess.
-    let at_most = sum_over_tasks("status", ["RssAnon:", "RssShmem:"]);
-    if at_most <= limit { at_most } else { sum_over_tasks("smaps_rollup", ["Pss_Anon:", "Pss_Shmem:"]) }
+    let at_most = task_processes().map(resident).sum();
+    if at_most <= limit {
+        return at_most;
+    }
+    task_processes().map(|process| sum_of(process, "smaps_rollup", ["Pss_Anon:", "Pss_Shmem:"])).sum()
 }
 
-/// Adds up some fields of a file in `/proc`, for all processes except the worker.
-fn sum_over_tasks(file: &str, fields: [&str; 2]) -> u64 {
+/// Kills the largest process if the tasks exceed their limit, as Linux does in a control group.
+pub(crate) fn kill_largest() {
+    if memory_limit().is_some_and(|limit| memory_used(limit) > limit)
+        && let Some(largest) = task_processes().max_by_key(|process| resident(*process))
+    {
+        let _ = kill_process(largest, Signal::KILL);
+    }
+}
+
+/// Returns all processes of the container except the worker.
+fn task_processes() -> impl Iterator<Item = Pid> {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let ids = entries.filter_map(|entry| Pid::from_raw(entry.file_name().to_str()?.parse().ok()?));
+    ids.filter(|id| *id != getpid())
+}
+
+fn resident(process: Pid) -> u64 {
+    sum_of(process, "status", ["RssAnon:", "RssShmem:"])
+}
+
+/// Adds up some fields of a process's file in `/proc`, in bytes.
+fn sum_of(process: Pid, file: &str, fields: [&str; 2]) -> u64 {
     let mut kibibytes = 0;
-    for process in fs::read_dir("/proc").into_iter().flatten().flatten() {
-        let is_task = process.file_name().to_string_lossy().parse().is_ok_and(|id: u32| id != std::process::id());
-        if !is_task {
-            continue;
-        }
-        for line in kernel_files::read(process.path().join(file)).unwrap_or_default().lines() {
-            let mut words = line.split_whitespace();
-            if words.next().is_some_and(|name| fields.contains(&name)) {
-                kibibytes += words.next().and_then(|number| number.parse::<u64>().ok()).unwrap_or(0);
-            }
+    for line in kernel_files::read(format!("/proc/{}/{file}", process.as_raw_nonzero())).unwrap_or_default().lines() {
+        let mut words = line.split_whitespace();
+        if words.next().is_some_and(|name| fields.contains(&name)) {
+            kibibytes += words.next().and_then(|number| number.parse::<u64>().ok()).unwrap_or(0);
         }
     }
     kibibytes << 10
