@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use crate::{
     gpus::{GpuRequest, NodeGpus},
     objects::{DOMAIN, TYPE, belongs_to_daemon_set, node_terms},
+    offloading::{self, Unfit},
 };
 
 /// The labels of virtual nodes that a pod can ask for.
@@ -39,6 +40,8 @@ pub(crate) struct CapacityRequest {
     pub(crate) is_annotated: bool,
     /// Whether it refuses to share its node with some pods.
     pub(crate) needs_own_node: bool,
+    /// Whether it refuses the nodes of this program, and only accepts those of Liqo.
+    pub(crate) needs_liqo: bool,
 }
 
 impl CapacityRequest {
@@ -50,6 +53,9 @@ impl CapacityRequest {
     /// Returns whether a node that was bought for `place` is meant for the pod; `node` has its GPUs once it exists. A pod without
     /// GPUs would keep a dear node, and the room that the pods with GPUs need.
     pub(crate) fn may_use(&self, place: &Constraints, node: Option<&NodeGpus>) -> bool {
+        if self.needs_liqo && node.is_some() {
+            return false;
+        }
         if self.resources.gpu.is_zero() {
             return self.is_at(place) && place.gpu.is_empty() && node.is_none_or(|gpus| gpus.resources.is_empty());
         }
@@ -79,6 +85,11 @@ impl CapacityRequest {
 /// A sentence for the pod's owner, if no provider can run the pod.
 pub(crate) fn capacity_request(pod: &Pod) -> Result<CapacityRequest, String> {
     let mut spec = pod.spec.clone().unwrap_or_default();
+    let needs_liqo = offloading::needs_liqo(&spec);
+    if needs_liqo {
+        offloading::remove_rules(&mut spec);
+    }
+    let needs_liqo = needs_liqo && spec.node_name.is_none();
     if spec.node_name.is_some() && !chooses_place(pod) {
         // The scheduler has already decided about the rules for its node.
         (spec.node_selector, spec.affinity) = (None, None);
@@ -134,6 +145,12 @@ pub(crate) fn capacity_request(pod: &Pod) -> Result<CapacityRequest, String> {
     intent.place.domains.extend(domain);
     let resources = intent.workloads.first().map(|component| component.workload.resources).unwrap_or_default();
     let resources = Resources { pods: Quantity::units(1), ..resources };
+    if needs_liqo {
+        offloading::check(pod).map_err(offloading::refusal)?;
+        if !resources.gpu.is_zero() {
+            return Err(offloading::refusal(Unfit::Gpus));
+        }
+    }
     Ok(CapacityRequest {
         uid: pod.uid().unwrap_or_default(),
         resources,
@@ -143,6 +160,7 @@ pub(crate) fn capacity_request(pod: &Pod) -> Result<CapacityRequest, String> {
         gpus,
         is_annotated: chooses_place(pod),
         needs_own_node,
+        needs_liqo,
     })
 }
 

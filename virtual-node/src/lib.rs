@@ -17,6 +17,7 @@
 //! | `nodes.rs`, `nodes/` | virtual nodes, from the purchase of their capacity to its release |
 //! | `pods.rs`, `pods/` | the pods on a node, from their start to their end |
 //! | `capacity_request.rs`, `application.rs` | the capacity that a pod needs; its conversion to an intent |
+//! | `offloading.rs` | whether a pod may run on the nodes of Liqo, or must |
 //! | `gpus.rs` | the resource and the labels of a node's GPUs |
 //! | `eviction.rs` | the eviction of pods |
 //! | `objects.rs`, `pod_id.rs`, `remote_pods.rs` | labels and states of the cluster's objects; the id of a pod; all pods that run at providers |
@@ -35,6 +36,7 @@ mod kubelet;
 mod mirrors;
 mod nodes;
 mod objects;
+mod offloading;
 mod pod_id;
 mod pods;
 mod policies;

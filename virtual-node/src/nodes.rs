@@ -163,7 +163,7 @@ impl Runner {
             true => DaemonSetPods::list(&self.context.client).await,
             false => DaemonSetPods::default(),
         };
-        Some(Observed { claims, nodes, pods, pending, daemon_sets, liqo: BTreeMap::new() })
+        Some(Observed { claims, nodes, pods, pending, daemon_sets, liqo: BTreeMap::new(), uses_liqo: false })
     }
 
     /// Runs the pods of a node, and renews its lease.

@@ -1,4 +1,4 @@
-"""Extends the consumer's namespaces that have a NamespaceOffloading to the provider. Knows only the default strategies."""
+"""Extends the consumer's namespaces that have a NamespaceOffloading to the provider. Knows no cluster selectors."""
 import base64
 import json
 
@@ -38,12 +38,20 @@ def offload(peering):
 
 
 def admit_pods(peering):
-    """Adds the toleration for Liqo's nodes to new pods of offloaded namespaces. Older pods never get it."""
+    """Adds the toleration for Liqo's nodes to new pods of offloaded namespaces. Older pods never get it.
+
+    With the strategy `Remote`, it also requires such a node. Unlike Liqo, it then replaces the pod's own affinity.
+    """
 
     def decide(request):
         toleration = {"key": TAINT["key"], "operator": "Exists", "effect": TAINT["effect"]}
         tolerations = request["object"]["spec"].get("tolerations", []) + [toleration]
         patch = [{"op": "add", "path": "/spec/tolerations", "value": tolerations}]
+        offloading = OFFLOADINGS.find(peering.consumer, request["namespace"])["offloading"]
+        if offloading["spec"]["podOffloadingStrategy"] == "Remote":
+            rule = {"key": "liqo.io/type", "operator": "In", "values": ["virtual-node"]}
+            required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [{"matchExpressions": [rule]}]}}
+            patch.append({"op": "add", "path": "/spec/affinity", "value": {"nodeAffinity": required}})
         return {"patchType": "JSONPatch", "patch": base64.b64encode(json.dumps(patch).encode()).decode()}
 
     rule = {"apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"], "operations": ["CREATE"]}

@@ -55,6 +55,8 @@ pub(crate) struct Observed {
     pub(crate) daemon_sets: DaemonSetPods,
     /// The claims whose nodes Liqo makes, and for each whether the scheduler has yet to use its capacity.
     pub(crate) liqo: BTreeMap<IntentId, bool>,
+    /// Whether new claims may use Liqo.
+    pub(crate) uses_liqo: bool,
 }
 
 /// Decides about the virtual nodes of a cluster.
@@ -103,7 +105,7 @@ impl NodeManager {
         let unschedulable: Vec<_> = pending.iter().filter(|pod| needs_node(pod)).cloned().collect();
         self.requests.update(observed.pods.values().flatten().chain(&unschedulable));
         self.purchases.retain(&unschedulable, claims);
-        let requests = self.purchases.requests(&unschedulable, &self.requests, &mut out);
+        let requests = self.purchases.requests(&unschedulable, &self.requests, observed.uses_liqo, &mut out);
         for claim in claims {
             match (&claim.phase, nodes.get(&claim.id)) {
                 (_, None) if observed.liqo.contains_key(&claim.id) => self.purchases.succeeded(now, &claim.id),

@@ -27,7 +27,7 @@ use serde_json::json;
 use tokio::sync::Notify;
 
 use self::{
-    choice::{Reason, choose, is_offloaded},
+    choice::{Reason, choose},
     decide::{LiqoManager, LiqoObjects, Step, claim_of_slice},
 };
 use super::{
@@ -39,6 +39,7 @@ use super::{
 use crate::{
     Context,
     objects::OWNER,
+    offloading::{self, is_offloaded, needs_liqo},
     pool::{ClaimPhase, NodeClaim},
 };
 
@@ -66,6 +67,8 @@ enum Choice {
     /// It has waited for an answer since this time, for the pods with these ids if they are known.
     Open(Time, Option<Vec<String>>),
     Own,
+    /// Liqo can't make its node, and its pods accept no other.
+    Release,
 }
 
 impl Liqo {
@@ -103,6 +106,11 @@ impl Liqo {
         }
         let open = self.choices.iter().filter(|(_, choice)| matches!(choice, Choice::Open(..)));
         observed.liqo = open.map(|(id, _)| (*id, true)).chain(self.manager.coming(now)).collect();
+        for (id, _) in self.choices.iter().filter(|(_, choice)| matches!(choice, Choice::Release)) {
+            observed.liqo.insert(*id, false);
+            actions.push(Action::ReleaseCapacity(*id));
+        }
+        observed.uses_liqo = true;
         observed.pods.extend(objects.pods);
         if observed.pending.iter().any(|pod| needs_node(pod) && is_offloaded(pod)) {
             observed.daemon_sets.count_for_liqo();
@@ -171,6 +179,12 @@ impl Liqo {
                     self.manager.add(claim.id, slice);
                 }
                 Err(Reason::NoAnswer(_)) if context.now().since(since) < CHOICE_TIMEOUT => {}
+                Err(reason) if !pods.is_empty() && pods.iter().all(|pod| pod.spec.as_ref().is_some_and(needs_liqo)) => {
+                    self.choices.insert(claim.id, Choice::Release);
+                    for pod in pods {
+                        context.warn(pod, "NoVirtualNode", "Schedule", offloading::refusal(&reason)).await;
+                    }
+                }
                 Err(reason) => {
                     tracing::info!(claim = %claim.id, %reason, "making a virtual node without Liqo");
                     self.choices.insert(claim.id, Choice::Own);

@@ -28,6 +28,8 @@ pub(crate) struct Purchase {
     pub(crate) place: Constraints,
     pub(crate) max_price: Option<Rate>,
     pub(crate) max_gpu_price: Option<Rate>,
+    /// Whether its pods only accept a node of Liqo.
+    pub(crate) needs_liqo: bool,
     /// The pods for which it is bought.
     pub(crate) pods: Vec<String>,
 }
@@ -40,7 +42,9 @@ impl Purchase {
         let largest = own.fold(Resources::default(), |largest, request| larger(largest, &request.resources));
         // A second GPU for the same pod would be a dear precaution.
         let is_other = |request: &&CapacityRequest| !bought.contains(&request.uid) && request.resources.gpu.is_zero();
-        let others = requests.iter().filter(is_other).filter(|request| request.may_use(&self.place, None));
+        let others = requests.iter().filter(is_other);
+        let others =
+            others.filter(|request| request.needs_liqo == self.needs_liqo && request.may_use(&self.place, None));
         for CapacityRequest { uid, resources, .. } in others {
             let sum = self.resources.saturating_add(resources);
             if resources.holds(&largest).is_err() && size.holds(&sum).is_ok() {
@@ -82,7 +86,10 @@ pub(crate) fn plan(
         let fits = |purchase: &&mut Purchase| {
             let sum = purchase.resources.saturating_add(resources);
             let has_prices = (purchase.max_price, purchase.max_gpu_price) == (*max_price, *max_gpu_price);
-            purchase.place == *place && has_prices && size.holds(&sum).is_ok()
+            purchase.place == *place
+                && purchase.needs_liqo == request.needs_liqo
+                && has_prices
+                && size.holds(&sum).is_ok()
         };
         match purchases.iter_mut().find(fits).filter(|_| !needs_own_node) {
             Some(purchase) => {
@@ -94,6 +101,7 @@ pub(crate) fn plan(
                 place: place.clone(),
                 max_price: *max_price,
                 max_gpu_price: *max_gpu_price,
+                needs_liqo: request.needs_liqo,
                 pods: vec![uid.clone()],
             }),
         }

@@ -19,7 +19,8 @@ use super::{
     requests::CapacityRequests,
 };
 use crate::{
-    TAINT, capacity_request::CapacityRequest, config::Limits, objects::belongs_to_daemon_set, pool::NodeClaim,
+    TAINT, capacity_request::CapacityRequest, config::Limits, objects::belongs_to_daemon_set, offloading,
+    pool::NodeClaim,
 };
 
 /// First pause before capacity is bought again for a pod that has no node yet; doubles each time.
@@ -88,11 +89,16 @@ impl Purchases {
         &mut self,
         unschedulable: &[Arc<Pod>],
         known: &CapacityRequests,
+        uses_liqo: bool,
         out: &mut Vec<Action>,
     ) -> Vec<CapacityRequest> {
         let mut requests = Vec::new();
         for pod in unschedulable {
             match known.of(pod) {
+                Ok(request) if request.needs_liqo && !uses_liqo => {
+                    let reason = "Tombolo doesn't buy through Liqo here: set `liqo.buy=true` in its chart";
+                    self.warn(pod, offloading::refusal(reason), out);
+                }
                 Ok(request) => requests.push(request.clone()),
                 Err(reason) => self.warn(pod, reason.to_owned(), out),
             }
@@ -237,7 +243,7 @@ fn with_uids<'a>(pods: &'a [Arc<Pod>], uids: &'a [String]) -> impl Iterator<Item
 
 /// Returns the intent that buys the capacity of a node.
 fn intent(id: &IntentId, purchase: Purchase, limits: &Limits) -> Intent {
-    let Purchase { resources, place, max_price, max_gpu_price, pods } = purchase;
+    let Purchase { resources, place, max_price, max_gpu_price, pods, .. } = purchase;
     // If there is no offer for many pods, there may be some for fewer.
     let wait = if pods.len() > 1 { Span::ZERO } else { WAIT };
     let lower = |own: Option<Rate>, limit: Option<Rate>| match (own, limit) {

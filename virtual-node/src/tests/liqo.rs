@@ -285,3 +285,68 @@ async fn refused_pod_closes_its_node_but_the_other_pods_run_on() {
         assert!(cluster.api.find(&path).unwrap()["metadata"]["deletionTimestamp"].is_null());
     }
 }
+
+fn select_liqo(spec: &mut Value) {
+    spec["nodeSelector"] = json!({"liqo.io/type": "virtual-node"});
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_of_liqos_ways_to_run_elsewhere_buys_a_slice() {
+    let ways: [fn(&mut Value); 3] = [
+        select_liqo,
+        |spec| spec["runtimeClassName"] = json!("liqo"),
+        |spec| {
+            let rule = json!({"key": "liqo.io/type", "operator": "In", "values": ["virtual-node"]});
+            let terms = json!({"nodeSelectorTerms": [{"matchExpressions": [rule]}]});
+            spec["affinity"] = json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}});
+        },
+    ];
+    for way in ways {
+        let cluster = peered().await;
+        offload_with(&cluster, "web", way);
+        make_node(&cluster, &slice(&cluster).await).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn pod_that_needs_liqo_gets_the_reason_and_no_other_node() {
+    type Change = fn(&mut Cluster);
+    let cases: [(Change, &str, &str); 3] = [
+        (|cluster| cluster.liqo = None, "Always", "liqo.buy=true"),
+        (|_| (), "Never", "runs to completion"),
+        (|cluster| cluster.agent.state().liqo = Some(Err(Obstacle::Off)), "Always", "runtime.liqo"),
+    ];
+    for (change, restart, reason) in cases {
+        let mut cluster = peered().await;
+        change(&mut cluster);
+        cluster.restart().await;
+        offload_with(&cluster, "web", |spec| {
+            select_liqo(spec);
+            spec["restartPolicy"] = json!(restart);
+        });
+        cluster.until(reason, || cluster.has_event("web", reason) && cluster.agent.state().claims.is_empty()).await;
+        assert!(cluster.api.paths(NODES).is_empty(), "{reason}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn slice_that_somebody_else_deletes_is_not_replaced() {
+    let (cluster, slice, node) = running().await;
+    let _kubelet = Kubelet::start(cluster.api.clone());
+    cluster.delete(&slice);
+    until_ended(&cluster, &slice).await;
+    cluster.delete(&node);
+    offload(&cluster, "next");
+    cluster.until("it does without Liqo", || cluster.has_event("next", "deleted its slice")).await;
+    assert_eq!(purchases(&cluster), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn slice_that_was_idle_is_replaced() {
+    let (cluster, first, node) = running().await;
+    cluster.api.delete(&format!("{PODS}/web"), &json!({"gracePeriodSeconds": 0})).unwrap();
+    until_ended(&cluster, &first).await;
+    cluster.delete(&node);
+    offload(&cluster, "next");
+    assert_ne!(slice(&cluster).await, first);
+}

@@ -3,37 +3,32 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Pod;
-use kube::{Error, ResourceExt as _, api::DynamicObject};
+use kube::{Error, api::DynamicObject};
 use kubernetes::{
-    liqo::{ClusterId, Obstacle, TAINT, new_slice, own_cluster, refused_container, tenant_namespace},
+    liqo::{ClusterId, Obstacle, new_slice, own_cluster, tenant_namespace},
     with_timeout,
 };
 
-use crate::{Context, pool::NodeClaim};
+use crate::{
+    Context,
+    offloading::{Unfit, check},
+    pool::NodeClaim,
+};
 
 /// Why a claim gets a virtual node of this program.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Reason {
     #[error("no pod is waiting for this capacity")]
     NoPods,
-    #[error("Liqo doesn't offload the pod {0}: run `liqoctl offload namespace`, and create the pod again")]
-    NotOffloaded(String),
-    #[error("the pod {0} runs to completion, and a finished pod would keep using Liqo's quota until it is deleted")]
-    Completes(String),
-    #[error(
-        "Liqo's quota would refuse the pod {0}: to use Liqo, give its container '{1}' requests for cpu and memory, and \
-         limits that equal its requests"
-    )]
-    Refused(String, String),
-    #[error("contracts with GPUs don't use Liqo")]
-    Gpus,
+    #[error(transparent)]
+    Pod(#[from] Unfit),
     #[error("this node can't find Liqo in its cluster: run `tombolo doctor`")]
     NoLiqo,
     #[error("Liqo has not peered this cluster with the provider's cluster {0}: run `liqoctl peer`")]
     NotPeered(ClusterId),
     #[error(
-        "Liqo did not create a node for the last contract with this provider, or did not start one of its pods: run \
-         `liqoctl info peer`"
+        "Liqo did not create a node for the last contract with this provider, did not start one of its pods, or somebody \
+         deleted its slice, so it isn't used there for ten minutes: run `liqoctl info peer`"
     )]
     HasFailed,
     #[error(transparent)]
@@ -55,7 +50,7 @@ pub(super) async fn choose(
     let contract = claim.contract.filter(|_| !pods.is_empty()).ok_or(Reason::NoPods)?;
     pods.iter().try_for_each(|pod| check(pod))?;
     if !claim.resources.gpu.is_zero() {
-        return Err(Reason::Gpus);
+        return Err(Unfit::Gpus.into());
     }
     let failed = |error: Error| match error {
         Error::Api(status) if matches!(status.code, 403 | 404) => Reason::NoLiqo,
@@ -70,20 +65,4 @@ pub(super) async fn choose(
         Some(tenant) => Ok(new_slice(&contract, &claim.resources, &own, &provider, &tenant)),
         None => Err(Reason::NotPeered(provider)),
     }
-}
-
-/// Checks that Liqo would run a pod, and give its room to the next one.
-fn check(pod: &Pod) -> Result<(), Reason> {
-    let name = format!("{}/{}", pod.namespace().unwrap_or_default(), pod.name_any());
-    let Some(spec) = pod.spec.as_ref().filter(|_| is_offloaded(pod)) else { return Err(Reason::NotOffloaded(name)) };
-    if spec.restart_policy.as_deref().is_some_and(|policy| policy != "Always") {
-        return Err(Reason::Completes(name));
-    }
-    refused_container(spec).map_or(Ok(()), |container| Err(Reason::Refused(name, container.name.clone())))
-}
-
-/// Returns whether the scheduler may bind a pod to Liqo's nodes.
-pub(super) fn is_offloaded(pod: &Pod) -> bool {
-    let mut tolerations = pod.spec.iter().flat_map(|spec| spec.tolerations.iter().flatten());
-    tolerations.any(|toleration| toleration.key.as_deref() == Some(TAINT))
 }

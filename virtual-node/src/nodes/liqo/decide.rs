@@ -13,7 +13,6 @@ use kernel::{IntentId, Span, Time};
 use kube::{ResourceExt as _, api::DynamicObject};
 use kubernetes::liqo::Slice;
 
-use super::choice::is_offloaded;
 use crate::{
     nodes::{
         action::Action,
@@ -22,6 +21,7 @@ use crate::{
         purchases::needs_node,
     },
     objects::{OWNER, TYPE},
+    offloading::is_offloaded,
     pool::{ClaimPhase, NodeClaim},
 };
 
@@ -70,7 +70,7 @@ pub(super) struct LiqoManager {
     /// How long a node without pods stays.
     idle: Span,
     claims: BTreeMap<IntentId, State>,
-    /// When Liqo last failed to make a node or to start a pod, by the tenant namespace of the provider.
+    /// When Liqo last failed to make a node or to start a pod, or lost a slice, by the tenant namespace of the provider.
     failures: BTreeMap<Option<String>, Time>,
 }
 
@@ -88,6 +88,8 @@ struct State {
     unreported_since: BTreeMap<Option<String>, Time>,
     /// Since when its pods have to leave.
     ends_since: Option<Time>,
+    /// Whether this program has deleted its slice, because its node was idle.
+    is_given_up: bool,
 }
 
 /// A claim with its objects.
@@ -166,6 +168,10 @@ impl LiqoManager {
                 ClaimPhase::Pending | ClaimPhase::Open => false,
                 ClaimPhase::Failed(_) | ClaimPhase::Ending => true,
             };
+            // `liqoctl unpeer` deletes all slices, and waits until there is none. So the evicted pods must not cause new ones.
+            if is_deleted && !has_ended && state.ends_since.is_none() && !state.is_given_up {
+                self.failures.extend(slice.map(|slice| (slice.namespace(), now)));
+            }
             if is_deleted || has_ended || state.ends_since.is_some() {
                 state.end(now, parts, &mut out);
             } else if let Some(reason) = state.failure(now, parts) {
@@ -232,11 +238,13 @@ impl State {
         let is_used = pods.iter().any(|pod| uses_node(pod));
         let is_idle = lasts(&mut self.idle_since, !is_used, now, idle);
         if is_used || self.awaits_pods(now) {
+            self.is_given_up = false;
             // The scheduler may have bound a pod just before the node was cordoned.
             if is_cordoned_as_idle(node) {
                 out.push(Step::Act(Action::Uncordon { node: node.name_any() }));
             }
         } else if is_idle {
+            self.is_given_up = is_cordoned(node);
             out.push(match is_cordoned(node) {
                 false => Step::Act(Action::Cordon { node: node.name_any(), is_idle: true }),
                 true => Step::DeleteSlice(Arc::clone(slice)),

@@ -201,6 +201,7 @@ impl Cluster {
             pending: self.pods.values().filter(|pod| self.node_of(pod).is_none()).cloned().collect(),
             daemon_sets: DaemonSetPods::new(self.daemon_sets.clone()),
             liqo: BTreeMap::new(),
+            uses_liqo: false,
         };
         let actions = self.manager.decide(self.now, &observed);
         actions.into_iter().map(|action| self.act(action)).collect()
