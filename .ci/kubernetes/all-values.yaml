@@ -6,12 +6,13 @@ partners: [beta]
 isolatesPods: true
 timeSlicedForPartners: true
 runtimeClass: gvisor
+gpuRuntimeClass: nvidia
 virtualNodes: { enabled: true, servicePorts: 20000-20999, maxPrice: 0.5EUR/h, fluidos: true }
 liqo: { sell: true, buy: true, policy: true }
 service: { type: NodePort, nodePort: 30001, annotations: { a: b } }
 externalAddresses: [/dns/tombolo.example.org/tcp/7401]
 metrics: { enabled: true, podMonitor: true, podMonitorLabels: { release: monitoring } }
-storage: { className: fast }
+storage: { className: fast, customerClassName: large }
 imagePullSecrets: [{ name: pull }]
 nodeSelector: { disk: ssd }
 tolerations: [{ key: a, operator: Exists }]

@@ -255,6 +255,7 @@ pub(crate) async fn connect_cluster(
     classes.firm = some(&config.kube_firm_class);
     classes.reclaim = some(&config.kube_reclaim_class);
     let cluster = Kubernetes::connect(settings, events).await?.with_priority_classes(classes).with_sudo(config.sudo);
+    let cluster = cluster.with_storage_class(&config.kube_storage_class).with_gpu_class(&config.kube_gpu_class);
     cluster.limit_services(usize::try_from(config.kube_services).unwrap_or(usize::MAX));
     Ok(cluster)
 }

@@ -9,9 +9,11 @@ allowHostIPC: false
 allowHostNetwork: false
 allowHostPID: false
 allowHostPorts: false
-allowPrivilegeEscalation: false
+# Only `runtime.sudo` uses escalation and AUDIT_WRITE.
+allowPrivilegeEscalation: true
+defaultAllowPrivilegeEscalation: false
 allowPrivilegedContainer: false
-allowedCapabilities: [CHOWN, DAC_OVERRIDE, FOWNER, SETUID, SETGID, KILL, NET_BIND_SERVICE, SYS_CHROOT]
+allowedCapabilities: [AUDIT_WRITE, CHOWN, DAC_OVERRIDE, FOWNER, FSETID, SETUID, SETGID, KILL, NET_BIND_SERVICE, SYS_CHROOT]
 readOnlyRootFilesystem: false
 runAsUser: { type: RunAsAny }
 seLinuxContext: { type: MustRunAs }

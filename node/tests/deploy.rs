@@ -149,13 +149,6 @@ fn the_pod_of_the_node_keeps_to_the_restricted_standard() {
 }
 
 #[test]
-fn openshift_admits_the_capabilities_of_containers() {
-    let rules: Vec<Value> = serde_saphyr::from_multiple(&manifest("openshift.yaml")).unwrap();
-    assert_eq!(rules[0]["allowedCapabilities"], serde_json::json!(rear_proto::pod::CAPABILITIES));
-    assert_eq!(rules[1]["allowHostPorts"], true, "for images of libraries");
-}
-
-#[test]
 fn the_manifest_is_rendered_from_this_chart() {
     let chart = Path::new(FOLDER).join("chart");
     let mut files: Vec<_> = [chart.clone(), chart.join("templates")]

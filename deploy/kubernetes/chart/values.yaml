@@ -28,6 +28,8 @@ timeSlicedForPartners: false
 isolatesPods: false
 # The RuntimeClass for containers of partners, such as gvisor.
 runtimeClass: ""
+# The RuntimeClass for other containers with NVIDIA GPUs. k3s needs nvidia.
+gpuRuntimeClass: ""
 
 priority:
   # Creates PriorityClasses, with which the cluster's own pods preempt borrowers that have a notice.
@@ -94,7 +96,10 @@ metrics:
 # if you lend the cluster. An upgrade can't change these values: resize the PersistentVolumeClaim instead.
 storage:
   size: 1Gi
+  # The storage class of this volume and of customers' volumes. A cluster without a default class, such as EKS, needs it.
   className: null
+  # Another class for customers' volumes. An upgrade can change this one.
+  customerClassName: null
 
 resources:
   requests: { cpu: 100m, memory: 128Mi }

@@ -3,6 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `access.rs`, `rights.rs`, `version.rs` | access to the API server; the rights of this program's account; the cluster's version |
+//! | `classes.rs` | its storage classes and RuntimeClasses |
 //! | `errors.rs`, `amount.rs` | the errors of calls; amounts in objects |
 //! | `watched.rs`, `own_pods.rs` | follows the objects of one kind; the states of this node's pods |
 //! | `namespaces.rs` | the namespaces of contracts and of this node |
@@ -11,6 +12,7 @@
 
 pub(crate) mod access;
 pub(crate) mod amount;
+pub(crate) mod classes;
 pub(crate) mod errors;
 pub(crate) mod exec;
 pub(crate) mod namespaces;
@@ -111,6 +113,10 @@ pub(super) struct Cluster {
     pub(super) refuses_root: AtomicBool,
     pub(super) allows_sudo: AtomicBool,
     pub(super) priority_classes: OnceLock<PriorityClasses>,
+    /// The class of customers' claims, instead of the default one.
+    pub(super) storage_class: OnceLock<String>,
+    /// The RuntimeClass of pods with NVIDIA's GPUs.
+    pub(super) gpu_class: OnceLock<String>,
     pub(super) displacements: Displacements,
 }
 
@@ -178,6 +184,8 @@ impl Cluster {
             refuses_root: AtomicBool::new(false),
             allows_sudo: AtomicBool::new(false),
             priority_classes: OnceLock::new(),
+            storage_class: OnceLock::new(),
+            gpu_class: OnceLock::new(),
             displacements: Displacements::default(),
         })
     }

@@ -125,6 +125,24 @@ impl Kubernetes {
         self
     }
 
+    /// Gives new claims this storage class; the default one if it is empty. Only the first name counts.
+    #[must_use]
+    pub fn with_storage_class(self, name: &str) -> Self {
+        if !name.is_empty() {
+            self.cluster.storage_class.get_or_init(|| name.to_owned());
+        }
+        self
+    }
+
+    /// Gives new pods with NVIDIA's GPUs this RuntimeClass, unless it is empty or they have one. Only the first name counts.
+    #[must_use]
+    pub fn with_gpu_class(self, name: &str) -> Self {
+        if !name.is_empty() {
+            self.cluster.gpu_class.get_or_init(|| name.to_owned());
+        }
+        self
+    }
+
     /// With `true`, set-user-ID programs such as `sudo` work in new containers that want them.
     #[must_use]
     pub fn with_sudo(self, is_allowed: bool) -> Self {

@@ -125,6 +125,11 @@ kernel::settings! {
         /// it preempt pods with a lower priority. The class should have the same priority as the class in
         /// runtime.kube-firm-class. If this setting is empty, the node doesn't preempt pods to get that capacity back.
         pub kube_reclaim_class: String,
+        /// The storage class of customers' new volumes. If this setting is empty, they get the cluster's default class.
+        pub kube_storage_class: String,
+        /// The RuntimeClass of pods with NVIDIA GPUs. On k3s, this must be `nvidia`. The pods of partners keep the class
+        /// in runtime.oci-runtime, if that is set.
+        pub kube_gpu_class: String,
         /// Percentage of each cluster machine's capacity that is kept for your own use and never offered. The rest is
         /// offered, using the first `[[offer]]` that runs containers as a template. That offer's price is scaled to the
         /// size of each machine.
@@ -226,6 +231,8 @@ impl Default for Runtime {
             kube_guest_class: String::new(),
             kube_firm_class: String::new(),
             kube_reclaim_class: String::new(),
+            kube_storage_class: String::new(),
+            kube_gpu_class: String::new(),
             keep_percent: 20,
             time_sliced_for_partners: false,
             liqo: false,

@@ -50,6 +50,12 @@ data:
     kube-{{ $purpose }}-class = {{ $class.name | quote }}
     {{- end }}
     oci-runtime = {{ .Values.runtimeClass | quote }}
+    {{- with .Values.gpuRuntimeClass }}
+    kube-gpu-class = {{ . | quote }}
+    {{- end }}
+    {{- with .Values.storage.customerClassName | default .Values.storage.className }}
+    kube-storage-class = {{ . | quote }}
+    {{- end }}
     {{- with .Values.config.runtime }}
     {{- . | nindent 4 }}
     {{- end }}

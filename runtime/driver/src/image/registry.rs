@@ -11,9 +11,26 @@ pub fn registry_of(image: &str) -> &str {
     image.split_once('/').map(|(host, _)| host).filter(is_host).unwrap_or(DEFAULT_REGISTRY)
 }
 
+/// Returns the reference of an image with its registry, as Docker would complete it.
+pub fn full_name(image: &str) -> String {
+    if image.split_once('/').is_some_and(|(first, _)| first == registry_of(image)) {
+        image.to_owned()
+    } else if image.contains('/') {
+        format!("{DEFAULT_REGISTRY}/{image}")
+    } else {
+        format!("{DEFAULT_REGISTRY}/library/{image}")
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn short_names_are_those_of_docker_hub() {
+        let names = ["nginx:1", "grafana/loki", "lan:5000/web"].map(full_name);
+        assert_eq!(names, ["docker.io/library/nginx:1", "docker.io/grafana/loki", "lan:5000/web"]);
+    }
 
     #[test]
     fn registries_are_read_from_references() {

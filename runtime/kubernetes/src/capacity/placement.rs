@@ -77,16 +77,20 @@ impl<'a> Placement<'a> {
         let names = asked.all_containers().map(|container| container.name.as_str());
         let counts: BTreeMap<_, _> =
             names.zip(asked.divide_gpus(total)).map(|(name, own)| (name, own.end - own.start)).collect();
-        let is_of_others = matches!(self.resource.and_then(vendor), Some(Vendor::Amd | Vendor::Intel));
         for container in pod.init_containers.iter_mut().flatten().chain(&mut pod.containers) {
             let count = counts.get(container.name.as_str()).copied().unwrap_or_default();
             self.request(container, count);
             // A value in the pod would replace the one in which the device plugin names the GPUs.
             container.env.get_or_insert_default().retain(|variable| variable.name != VISIBLE_DEVICES);
-            if count == 0 || is_of_others {
+            if count == 0 || self.is_of_other_vendor() {
                 hide_gpus(container);
             }
         }
+    }
+
+    /// Returns whether the GPUs are known not to be NVIDIA's.
+    pub(crate) fn is_of_other_vendor(&self) -> bool {
+        matches!(self.resource.and_then(vendor), Some(Vendor::Amd | Vendor::Intel))
     }
 
     /// Lets a container request GPUs.

@@ -3,6 +3,7 @@
 //! That isn't possible for an image that was loaded into the cluster's machines by hand, or if only they reach its registry.
 
 mod fetching;
+mod known;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,6 +27,8 @@ pub(crate) struct ImageConfigs {
     configs: BTreeMap<String, ImageConfig>,
     /// The `VOLUME`s that an inspection has found in the other images.
     pub(crate) inspected: BTreeMap<String, Vec<String>>,
+    /// Sentences for the customer, about configurations that are missing because of a registry's limit.
+    pub(crate) notes: Vec<String>,
 }
 
 impl ImageConfigs {
@@ -47,6 +50,7 @@ impl ImageConfigs {
         references.sort();
         references.dedup();
         let mut configs = BTreeMap::new();
+        let mut notes = Vec::new();
         for reference in references {
             let file = if Reference::is_one(reference) {
                 from_library(spec, library, reference).await
@@ -58,6 +62,11 @@ impl ImageConfigs {
                 Err(Failure::Lasting(error)) => {
                     tracing::info!(id = spec.id, image = reference, error, "cannot read the configuration of an image");
                 }
+                // The machines may have the image, or get it from a mirror.
+                Err(Failure::Limited) => notes.push(format!(
+                    "cannot read the configuration of image '{reference}', because the pull rate limit of its registry \
+                     has been reached: run `docker login` and pass --with-registry-auth"
+                )),
                 Err(Failure::Passing(error)) => {
                     tracing::warn!(id = spec.id, image = reference, error, "cannot read the configuration of an image");
                     let text = format!("cannot get image '{reference}': its registry is busy or failing");
@@ -65,7 +74,7 @@ impl ImageConfigs {
                 }
             }
         }
-        Ok(Self { configs, inspected: BTreeMap::new() })
+        Ok(Self { configs, inspected: BTreeMap::new(), notes })
     }
 
     /// Returns the configuration of a container's image; `None` if it is unknown.

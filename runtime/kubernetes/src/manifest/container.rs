@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use driver::image::{ImageConfig, search_path};
+use driver::image::{ImageConfig, full_name, search_path};
 use driver::pod::{PodSpec, Pull, capabilities, limits};
 use k8s_openapi::api::core::v1::{
     Capabilities, Container as ContainerObject, EnvVar, EnvVarSource, ExecAction, GRPCAction, HTTPGetAction,
@@ -11,6 +11,7 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use rear_proto::library::Reference;
 use rear_proto::pod::{Check, Container, PreStop, Probe, Value};
 
 use super::volumes::mount;
@@ -55,7 +56,7 @@ pub(super) fn container(
     let of_image = || image.and_then(|image| image.check.as_ref()).filter(|_| container.image_check).map(literal_probe);
     let mut made = ContainerObject {
         name: container.name.clone(),
-        image: Some(container.image.clone()),
+        image: Some(image_name(spec, &container.image)),
         image_pull_policy: Some(if always { "Always" } else { "IfNotPresent" }.to_owned()),
         command: list(&container.command),
         args: list(&container.args),
@@ -92,6 +93,11 @@ pub(super) fn container(
         worker::start(&mut made, container, image)?;
     }
     Ok(made)
+}
+
+/// CRI-O refuses short names. But the machines may know an image that was loaded into them under no other name.
+fn image_name(spec: &PodSpec, image: &String) -> String {
+    if Reference::is_one(image) || spec.local_images.contains(image) { image.clone() } else { full_name(image) }
 }
 
 /// Returns a probe whose command refers to no variables of the pod.

@@ -127,7 +127,12 @@ fn unfinished(pod: &Pod, status: &PodStatus, memory: &str) -> Status {
             "CreateContainerConfigError" | "CreateContainerError" | "RunContainerError" => {
                 cannot_start(container, &message)
             }
-            _ => continue,
+            "" | "ContainerCreating" | "PodInitializing" => continue,
+            // The message may describe the provider's machine.
+            _ => {
+                let text = format!("cannot start container '{}': the cluster reports {why:.64}", container.name);
+                return Status::BackingOff { reason: Reason::new(Cause::NotStarted, text), delay: BACKOFF_PAUSE };
+            }
         };
         let is_final = FINAL.contains(&why.as_str()) || LASTING.iter().any(|part| message.contains(part));
         let is_crash = why == "CrashLoopBackOff";
@@ -223,7 +228,7 @@ fn pull_problem(message: &str) -> &'static str {
     let message = message.to_lowercase();
     let has = |parts: &[&str]| parts.iter().any(|part| message.contains(part));
     if has(&["toomanyrequests", "too many requests"]) {
-        ": the pull rate limit of its registry has been reached"
+        ": the pull rate limit of its registry has been reached: run `docker login` and pass --with-registry-auth"
     } else if has(&["no match for platform", "no image found in"]) {
         ": it isn't built for the provider's architecture"
     } else if has(&["unauthorized", "access denied", "authentication required"]) {

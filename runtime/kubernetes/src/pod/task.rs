@@ -149,6 +149,7 @@ impl PodTask {
         let runs =
             || cluster.pods.find(key).is_some_and(|pod| Cluster::is_same(&pod, spec) && !status::has_ended(&pod));
         let mut configs = configs.or_else(|ended| if runs() { Ok(ImageConfigs::default()) } else { Err(ended) })?;
+        configs.notes.iter().for_each(|note| self.workload.logs.note(note));
         configs.inspected.clone_from(&self.image_volumes.lock());
         // The pod's copies of the folders count towards its disk limit.
         let mut options = data.options();

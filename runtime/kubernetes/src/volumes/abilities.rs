@@ -5,20 +5,17 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::PersistentVolume;
-use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::{ListParams, PostParams};
-use kube::{Api, Error, ResourceExt as _};
+use kube::{Api, Error};
 use tokio::sync::watch;
 
 use super::helper;
 use super::quota::{is_passing, once_permitted};
 use crate::cluster::Cluster;
+use crate::cluster::classes::has_storage_class;
 use crate::cluster::errors::{code, message};
 use crate::cluster::namespaces::Security;
 
-/// The annotations of the class that claims get if they name none.
-const DEFAULT_CLASS: [&str; 2] =
-    ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
 /// Pause between two looks at the storage classes, so that an administrator soon sees the effect of a new one.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -59,15 +56,8 @@ pub(crate) async fn follow(cluster: Arc<Cluster>, limits: watch::Sender<VolumeLi
 
 impl Cluster {
     /// Returns whether new claims get a storage class. Otherwise they depend on volumes that an administrator has made.
-    pub(crate) async fn has_default_class(&self) -> Result<bool, Error> {
-        match Api::<StorageClass>::all(self.client.clone()).list_metadata(&ListParams::default()).await {
-            Ok(classes) => Ok(classes.iter().any(|class| {
-                DEFAULT_CLASS.iter().any(|name| class.annotations().get(*name).is_some_and(|value| value == "true"))
-            })),
-            // Most clusters have one.
-            Err(error) if code(&error) == 403 => Ok(true),
-            Err(error) => Err(error),
-        }
+    pub(crate) async fn has_class_for_claims(&self) -> Result<bool, Error> {
+        has_storage_class(&self.client, self.storage_class.get().map(String::as_str)).await
     }
 
     /// Returns whether this program can run as root beside a workload's volumes, to fill and to copy them.
@@ -77,7 +67,7 @@ impl Cluster {
 
     /// A volume that a customer has already counts too: its workload must be able to return to it.
     async fn lacks_storage(&self) -> Result<bool, Error> {
-        if self.has_default_class().await? {
+        if self.has_class_for_claims().await? {
             return Ok(false);
         }
         let own: Vec<_> = self.contracts().await?.into_iter().map(|(namespace, _)| Some(namespace)).collect();

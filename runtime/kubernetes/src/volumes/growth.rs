@@ -26,7 +26,7 @@ impl Cluster {
         }
         self.permit_claims(&key.0, requested.saturating_add(size)).await.map_err(failed)?;
         // Without a class, the claim stays as it is, which may still be enough.
-        if self.expand(old, size).await.map_err(failed)? || !self.has_default_class().await.map_err(failed)? {
+        if self.expand(old, size).await.map_err(failed)? || !self.has_class_for_claims().await.map_err(failed)? {
             return Ok(());
         }
         self.copy_to_larger(id, key, old, size).await

@@ -50,7 +50,7 @@ async fn next_run_replaces_a_pod_with_another_specification() {
     let (mut provider, _) = Provider::running(web()).await;
     provider.restart().await;
     let pod = provider.run(web_with(|spec| spec.pod.containers[0].image = "web:2".to_owned())).await;
-    assert_eq!(provider.object(&pod)["spec"]["containers"][0]["image"], "web:2");
+    assert_eq!(provider.object(&pod)["spec"]["containers"][0]["image"], "docker.io/library/web:2");
 }
 
 #[tokio::test(start_paused = true)]

@@ -90,13 +90,17 @@ async fn kubelet_restarts_an_ended_container_in_the_same_pod() {
 #[tokio::test(start_paused = true)]
 async fn workload_fails_if_another_attempt_cannot_start_its_container() {
     for (reason, message, text) in [
-        ("ErrImagePull", "mirror.corp/web:1: not found", "cannot get image 'web:1': its registry has no such image"),
+        (
+            "ErrImagePull",
+            "mirror.corp/web:1: not found",
+            "cannot get image 'docker.io/library/web:1': its registry has no such image",
+        ),
         (
             "RunContainerError",
             "/run/runc: exec: \"pyton\": executable file not found in $PATH: unknown",
             "cannot start container 'main': exec: \"pyton\": executable file not found in $PATH",
         ),
-        ("InvalidImageName", "", "cannot get image 'web:1'"),
+        ("InvalidImageName", "", "cannot get image 'docker.io/library/web:1'"),
         (
             "CreateContainerConfigError",
             "container has runAsNonRoot and image will run as root",
@@ -116,7 +120,10 @@ async fn workload_waits_for_a_registry_that_does_not_respond() {
     provider.kubelet.wait(&pod, "ImagePullBackOff", "dial tcp: i/o timeout");
     assert_eq!(
         provider.back_off(WEB).await,
-        Reason::new(Cause::NotStarted, "cannot get image 'web:1': the provider can't reach its registry")
+        Reason::new(
+            Cause::NotStarted,
+            "cannot get image 'docker.io/library/web:1': the provider can't reach its registry"
+        )
     );
     provider.kubelet.run(&pod, true);
     provider.until_status(WEB, &Status::Running).await;

@@ -46,6 +46,7 @@ pub(crate) struct Provider {
     /// The statuses that the driver has reported since its start, by the ids of their workloads.
     statuses: watch::Receiver<BTreeMap<String, Vec<Status>>>,
     _controllers: JoinSet<()>,
+    _violations: crate::openshift::Violations,
 }
 
 impl Setup {
@@ -128,9 +129,11 @@ impl Setup {
         let mut controllers = JoinSet::new();
         controllers.spawn(scheduler::run(Arc::clone(&api), scheduler::fits));
         controllers.spawn(collector::run(Arc::clone(&api)));
+        let violations = crate::openshift::Violations::default();
+        controllers.spawn(violations.collect(Arc::clone(&api)));
         let (driver, statuses) = self.connect().await.unwrap();
         let kubelet = Kubelet::start(Arc::clone(&api));
-        Provider { api, kubelet, driver, setup: self, statuses, _controllers: controllers }
+        Provider { api, kubelet, driver, setup: self, statuses, _controllers: controllers, _violations: violations }
     }
 }
 

@@ -42,7 +42,7 @@ async fn container_has_its_image_command_and_folder() {
         (container.working_dir, container.stdin) = (Some("/srv".to_owned()), true);
     });
     let made = made.await;
-    assert_eq!([&made["name"], &made["image"], &made["workingDir"]], ["main", "web:1", "/srv"]);
+    assert_eq!([&made["name"], &made["image"], &made["workingDir"]], ["main", "docker.io/library/web:1", "/srv"]);
     assert_eq!(
         [&made["command"], &made["args"], &made["stdin"]],
         [&json!(["sh", "-c"]), &json!(["serve"]), &json!(true)]

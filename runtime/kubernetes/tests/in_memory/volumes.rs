@@ -372,7 +372,7 @@ async fn seeded_volume_is_a_folder_that_a_container_of_its_image_fills_first() {
     let pod = provider.run(spec).await;
     let spec = &provider.object(&pod)["spec"];
     assert_eq!(spec["containers"][0]["volumeMounts"][0]["subPath"], VolumeId::of("data").to_string());
-    assert_eq!([0, 1].map(|number| &spec["initContainers"][number]["image"]), [PROGRAM, "web:1"]);
+    assert_eq!([0, 1].map(|number| &spec["initContainers"][number]["image"]), [PROGRAM, "docker.io/library/web:1"]);
     let end = json!({"terminated": {"exitCode": 0, "reason": "Completed", "message": "conflict: a"}});
     let status = json!([{"name": "tombolo-volumes-0", "state": end, "image": "", "imageID": "", "ready": true, "restartCount": 0}]);
     provider.api.edit(&pod, |pod| pod["status"]["initContainerStatuses"] = status);

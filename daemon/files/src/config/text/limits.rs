@@ -18,6 +18,7 @@ const NO_LIMITS: &[(&str, &str)] = &[
         "runtime",
         "reach own-reach scratch registries shared-images data-sets oci-runtime sudo containers docker-stats cdi-dirs
          check-gpus-every kube-context count-outside-use always-lent-cores kube-guest-class kube-firm-class kube-reclaim-class
+         kube-storage-class kube-gpu-class
          reaches-pods isolates-pods kube-image kube-image-port kube-role kube-service time-sliced-for-partners liqo liqo-namespace",
     ),
     ("virtual-nodes", "enabled delay idle port service-ports fluidos kube-role liqo"),

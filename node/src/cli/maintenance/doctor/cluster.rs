@@ -1,5 +1,6 @@
 //! Checks of a Kubernetes cluster that provides capacity or gets virtual nodes.
 
+mod classes;
 mod gpus;
 mod liqo;
 
@@ -48,7 +49,7 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
         Ok((cluster, missing, autoscaler)) => {
             let mut checks = vec![access(&missing)];
             if sells && missing.is_empty() {
-                checks.extend(gpus(&cluster, config).await);
+                checks.extend(offered(&cluster, config).await);
             }
             checks.extend(liqo::check(&cluster, config).await);
             checks.extend(buys.then(|| purchases(config, autoscaler.as_deref())));
@@ -62,12 +63,22 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
     }
 }
 
-async fn gpus(cluster: &ClusterAccess, config: &Config) -> Vec<Check> {
-    let survey = tokio::time::timeout(TIMEOUT, cluster.gpus()).await;
-    match survey.unwrap_or_else(|_| Err(format!("the cluster did not list its GPUs within {} s", TIMEOUT.as_secs()))) {
-        Ok(survey) => gpus::checks(&survey, Limits::of(&config.runtime)),
+/// Checks the GPUs and the classes that customers' pods get.
+async fn offered(cluster: &ClusterAccess, config: &Config) -> Vec<Check> {
+    let late = |what| format!("the cluster did not list its {what} within {} s", TIMEOUT.as_secs());
+    let survey = tokio::time::timeout(TIMEOUT, cluster.gpus()).await.unwrap_or_else(|_| Err(late("GPUs")));
+    let mut checks = match &survey {
+        Ok(survey) => gpus::checks(survey, Limits::of(&config.runtime)),
         Err(error) => vec![Check::skipped(gpus::ID, format!("cannot read the GPUs of the cluster: {error}"))],
+    };
+
+    let has_gpus = survey.is_ok_and(|survey| survey.open.iter().any(|machine| !machine.gpus.is_empty()));
+    let classes = tokio::time::timeout(TIMEOUT, classes::checks(cluster, &config.runtime, has_gpus)).await;
+    match classes.unwrap_or_else(|_| Err(late("classes"))) {
+        Ok(found) => checks.extend(found),
+        Err(error) => checks.push(Check::skipped(classes::STORAGE_ID, format!("cannot read the classes: {error}"))),
     }
+    checks
 }
 
 /// Reads the rights that a role grants in the whole cluster. Those for single objects are left out: their names differ.

@@ -12,15 +12,19 @@ use driver::tls::TlsClient;
 use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper::body::Bytes;
 use hyper::header::{ACCEPT, AUTHORIZATION, HOST, HeaderName, LOCATION, USER_AGENT, WWW_AUTHENTICATE};
-use hyper::{Request, Response, StatusCode, Uri};
+use hyper::{Method, Request, Response, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use serde::Deserialize;
 use tokio::net::TcpStream;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::known;
+
 /// The media types of manifests and of their lists.
 const MANIFESTS: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
     application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json";
+/// The header with the digest of a manifest.
+const DIGEST: HeaderName = HeaderName::from_static("docker-content-digest");
 /// The largest document, as registries limit manifests.
 const MAX_DOCUMENT: usize = 4 << 20;
 /// Registries redirect once or twice, to the storage of their files.
@@ -37,6 +41,8 @@ pub(super) enum Failure {
     Passing(String),
     /// This node can't reach the registry, or the registry doesn't give it the image.
     Lasting(String),
+    /// The registry permits no more pulls for now.
+    Limited,
 }
 
 /// A manifest, or a list of them.
@@ -106,8 +112,22 @@ fn is_local(host: &str) -> bool {
 }
 
 impl Repository<'_> {
+    /// Asks for the image's digest, which doesn't count as a pull, and shows that this login may read the image.
     async fn config(&mut self, architecture: &str) -> Result<Vec<u8>, Failure> {
-        let mut manifest = self.manifest(self.name.version).await?;
+        let ImageName { host, repository, version } = self.name;
+        let response = self.request(Method::HEAD, &format!("manifests/{version}")).await?;
+        let digest = header(&response, DIGEST);
+        let config = if response.status() == StatusCode::OK && !digest.is_empty() {
+            let key = format!("{host}/{repository}@{digest} {architecture}");
+            known::get_or(key, self.download(digest, architecture)).await?
+        } else {
+            self.download(version, architecture).await?
+        };
+        Ok(config.into())
+    }
+
+    async fn download(&mut self, version: &str, architecture: &str) -> Result<Bytes, Failure> {
+        let mut manifest = self.manifest(version).await?;
         let fits = |platform: &Platform| {
             platform.os == "linux" && (architecture.is_empty() || platform.architecture == architecture)
         };
@@ -117,7 +137,7 @@ impl Repository<'_> {
         let config = manifest
             .config
             .ok_or_else(|| Failure::lasting("the registry has no version of the image for this platform"))?;
-        Ok(self.document(&format!("blobs/{}", config.digest)).await?.into())
+        self.document(&format!("blobs/{}", config.digest)).await
     }
 
     async fn manifest(&mut self, version: &str) -> Result<Manifest, Failure> {
@@ -125,13 +145,17 @@ impl Repository<'_> {
     }
 
     async fn document(&mut self, path: &str) -> Result<Bytes, Failure> {
+        body(self.request(Method::GET, path).await?)
+    }
+
+    async fn request(&mut self, method: Method, path: &str) -> Result<Response<Bytes>, Failure> {
         let url = format!("{}://{}/v2/{}/{path}", self.scheme, self.name.host, self.name.repository);
-        let mut response = follow(&url, self.authorisation.as_deref()).await?;
+        let mut response = follow(&method, &url, self.authorisation.as_deref()).await?;
         if response.status() == StatusCode::UNAUTHORIZED {
             self.authorisation = self.authorise(header(&response, WWW_AUTHENTICATE)).await?;
-            response = follow(&url, self.authorisation.as_deref()).await?;
+            response = follow(&method, &url, self.authorisation.as_deref()).await?;
         }
-        body(response)
+        Ok(response)
     }
 
     /// Returns the header that meets a challenge.
@@ -151,7 +175,7 @@ impl Repository<'_> {
             .extend_pairs(parameter("service").map(|service| ("service", service)))
             .finish();
         let url = format!("{realm}{}{query}", if realm.contains('?') { '&' } else { '?' });
-        let response = follow(&url, basic.as_deref().filter(|_| realm.starts_with("https:"))).await?;
+        let response = follow(&Method::GET, &url, basic.as_deref().filter(|_| realm.starts_with("https:"))).await?;
         let issued: Token = serde_json::from_slice(&body(response)?).map_err(Failure::lasting)?;
         Ok(issued.token.or(issued.access_token).map(|token| format!("Bearer {token}")))
     }
@@ -160,7 +184,8 @@ impl Repository<'_> {
 fn body(response: Response<Bytes>) -> Result<Bytes, Failure> {
     match response.status() {
         StatusCode::OK => Ok(response.into_body()),
-        status if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS => Err(Failure::passing(status)),
+        StatusCode::TOO_MANY_REQUESTS => Err(Failure::Limited),
+        status if status.is_server_error() => Err(Failure::passing(status)),
         status => Err(Failure::lasting(status)),
     }
 }
@@ -170,12 +195,12 @@ fn header(response: &Response<Bytes>, name: HeaderName) -> &str {
 }
 
 /// Sends a request and follows its redirects. Only the first host gets the authorisation.
-async fn follow(url: &str, authorisation: Option<&str>) -> Result<Response<Bytes>, Failure> {
+async fn follow(method: &Method, url: &str, authorisation: Option<&str>) -> Result<Response<Bytes>, Failure> {
     let first: Uri = url.parse().map_err(Failure::lasting)?;
     let origin = |url: &Uri| format!("{}://{}", url.scheme_str().unwrap_or_default(), authority(url));
     let mut url = first.clone();
     for _ in 0..=MAX_REDIRECTS {
-        let response = send(&url, authorisation.filter(|_| origin(&url) == origin(&first))).await?;
+        let response = send(method, &url, authorisation.filter(|_| origin(&url) == origin(&first))).await?;
         if !response.status().is_redirection() {
             return Ok(response);
         }
@@ -190,12 +215,14 @@ fn authority(url: &Uri) -> &str {
     url.authority().map_or("", |authority| authority.as_str())
 }
 
-async fn send(url: &Uri, authorisation: Option<&str>) -> Result<Response<Bytes>, Failure> {
+async fn send(method: &Method, url: &Uri, authorisation: Option<&str>) -> Result<Response<Bytes>, Failure> {
     let stream = tokio::time::timeout(CONNECT_TIMEOUT, connect(url)).await.map_err(Failure::lasting)?;
     let stream = TokioIo::new(stream.map_err(Failure::lasting)?);
     let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await.map_err(Failure::lasting)?;
     let _connection = AbortOnDropHandle::new(driver::tasks::spawn(connection));
-    let mut request = Request::get(url.path_and_query().map_or("/", |path| path.as_str()))
+    let mut request = Request::builder()
+        .method(method)
+        .uri(url.path_and_query().map_or("/", |path| path.as_str()))
         .header(HOST, authority(url))
         .header(ACCEPT, MANIFESTS)
         .header(USER_AGENT, "tombolo");
@@ -246,6 +273,9 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use std::convert::Infallible;
+    use std::net::SocketAddr;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
 
     use http_body_util::Full;
     use hyper::body::Incoming;
@@ -268,7 +298,10 @@ mod tests {
                 let challenge = format!(r#"Bearer realm="http://{host}/token",service="test""#);
                 (with(401, WWW_AUTHENTICATE, challenge), String::new())
             }
-            "/v2/web/manifests/1" => document(json!({ "manifests": [platform("amd64"), platform("arm64")] })),
+            "/v2/web/manifests/1" | "/v2/web/manifests/sha256:list" => {
+                let (head, list) = document(json!({ "manifests": [platform("amd64"), platform("arm64")] }));
+                (head.header(DIGEST, "sha256:list"), list)
+            }
             "/v2/web/manifests/sha256:arm64" => document(json!({ "config": { "digest": "sha256:c" } })),
             "/v2/web/blobs/sha256:c" => (with(307, LOCATION, "/files/c".to_owned()), String::new()),
             "/files/c" => document(json!("for arm64")),
@@ -278,27 +311,46 @@ mod tests {
         head.body(body.into()).unwrap()
     }
 
-    #[tokio::test]
-    async fn configuration_is_that_of_the_architecture() {
+    /// Starts that registry. Returns its address, and the number of downloads of the list, which count as pulls.
+    async fn registry() -> (SocketAddr, Arc<AtomicUsize>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
+        let pulls = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&pulls);
+        let service = service_fn(move |request: Request<Incoming>| {
+            let response = respond(&address.to_string(), &request);
+            if request.method() == Method::GET && response.headers().contains_key(DIGEST) {
+                counter.fetch_add(1, Ordering::Relaxed);
+            }
+            async { Ok::<_, Infallible>(response) }
+        });
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let service =
-                    service_fn(
-                        move |request| async move { Ok::<_, Infallible>(respond(&address.to_string(), &request)) },
-                    );
-                tokio::spawn(
-                    hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service),
-                );
+                let builder = hyper::server::conn::http1::Builder::new();
+                tokio::spawn(builder.serve_connection(TokioIo::new(stream), service.clone()));
             }
         });
+        (address, pulls)
+    }
+
+    #[tokio::test]
+    async fn the_slots_of_a_job_share_one_pull() {
+        let (address, pulls) = registry().await;
+        let image = format!("{address}/web:1");
+        let slots = (0..64).map(|_| config(&image, "arm64", Vec::new()));
+        futures::future::try_join_all(slots).await.unwrap();
+        assert_eq!(pulls.load(Ordering::Relaxed), 1);
+    }
+
+    #[tokio::test]
+    async fn configuration_is_that_of_the_architecture() {
+        let (address, _) = registry().await;
         let of =
             async |tag: &str, architecture| config(&format!("{address}/web:{tag}"), architecture, Vec::new()).await;
         assert_eq!(of("1", "arm64").await.unwrap(), br#""for arm64""#);
         assert!(matches!(of("1", "riscv64").await, Err(Failure::Lasting(_))));
         assert!(matches!(of("2", "arm64").await, Err(Failure::Lasting(_))));
-        assert!(matches!(of("busy", "arm64").await, Err(Failure::Passing(_))));
+        assert!(matches!(of("busy", "arm64").await, Err(Failure::Limited)));
     }
 
     #[test]

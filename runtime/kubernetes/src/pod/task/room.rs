@@ -71,6 +71,10 @@ impl PodTask {
         };
         placement.restrict(pod);
         placement.give_gpus(pod, &spec.pod, bought);
+        // A sandbox for partners must stay, even if it can't pass a GPU.
+        if bought > 0 && !placement.is_of_other_vendor() && pod.runtime_class_name.is_none() {
+            pod.runtime_class_name = cluster.gpu_class.get().cloned();
+        }
         Ok(priority)
     }
 

@@ -151,7 +151,7 @@ impl PodTask {
             let Ok(stored) = cluster.claims(&spec.id, key).await else { continue };
             let is_waiting = |name: &String| stored.current.iter().any(|claim| claim.name == *name && !claim.is_bound);
             let lacks_room = states.borrow().as_deref().is_some_and(status::is_unschedulable);
-            let text = match cluster.has_default_class().await {
+            let text = match cluster.has_class_for_claims().await {
                 _ if !volumes.layout.claims.iter().any(|claim| is_waiting(&claim.name)) => continue,
                 Ok(false) => "the provider's cluster has no default storage class, and no volume that suits the pod",
                 Ok(true) if !lacks_room => {

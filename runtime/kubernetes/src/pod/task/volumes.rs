@@ -124,7 +124,7 @@ impl PodTask {
         };
         let wants_more =
             layout.claims.iter().enumerate().any(|(index, claim)| is_optional(claim, layout.is_declared(index)));
-        let is_limited = !can_prepare || wants_more && !cluster.has_default_class().await.map_err(refusal)?;
+        let is_limited = !can_prepare || wants_more && !cluster.has_class_for_claims().await.map_err(refusal)?;
         let mut warnings = warnings.unwrap_or_default();
         let mut unkept = None;
         if is_limited {
@@ -175,7 +175,7 @@ impl PodTask {
             let why = if !has_pod && !old.is_bound {
                 cluster.delete_claim(old).await.map_err(refusal)?;
                 continue;
-            } else if has_pod || !may_copy || !cluster.has_default_class().await.map_err(refusal)? {
+            } else if has_pod || !may_copy || !cluster.has_class_for_claims().await.map_err(refusal)? {
                 "the provider's cluster can't expand it".to_owned()
             } else {
                 logs.note(&format!("the cluster can't expand volume '{name}', so it is being copied to a larger one"));

@@ -1,0 +1,70 @@
+//! What common platforms need: full names of images, a RuntimeClass for GPUs, and a storage class that isn't the default.
+
+use driver::data::PodOptions;
+use driver::pod::{Place, PodSpec};
+use kernel::{Quantity, Resources};
+use serde_json::json;
+
+use crate::provider::{Provider, Setup, WEB, add_machine, beside, on, soon, web, with_gpus, workload};
+use crate::volumes::{CLAIM, database};
+
+#[tokio::test(start_paused = true)]
+async fn image_has_its_full_name_unless_the_machines_share_it() {
+    let (provider, pod) = Provider::running(web()).await;
+    assert_eq!(provider.object(&pod)["spec"]["containers"][0]["image"], "docker.io/library/web:1");
+    let (provider, pod) = Provider::running(PodSpec { local_images: vec!["web:1".to_owned()], ..web() }).await;
+    assert_eq!(provider.object(&pod)["spec"]["containers"][0]["image"], "web:1");
+}
+
+#[tokio::test(start_paused = true)]
+async fn unknown_reason_for_waiting_reaches_the_customer() {
+    let provider = Provider::new().await;
+    let pod = provider.schedule(web()).await;
+    let state = json!({"waiting": {"reason": "ImageInspectError", "message": "/var/lib/private does not exist"}});
+    let status =
+        json!([{"name": "main", "state": state, "image": "", "imageID": "", "ready": false, "restartCount": 0}]);
+    provider.api.edit(&pod, |pod| pod["status"]["containerStatuses"] = status);
+    assert_eq!(
+        provider.back_off(WEB).await.text(),
+        "cannot start container 'main': the cluster reports ImageInspectError"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_pods_with_gpus_get_their_runtime_class() {
+    let setup = Setup::new();
+    add_machine(&setup.api, "g", with_gpus);
+    setup.api.create("/apis/node.k8s.io/v1/runtimeclasses/nvidia", json!({"handler": "nvidia"})).unwrap();
+    let mut provider = setup.start().await;
+    provider.driver = provider.driver.with_gpu_class("nvidia");
+
+    let within = Resources { gpu: Quantity::units(1), ..web().within };
+    let pod = provider.run(PodSpec { place: Place { gpus: 1, ..on("g") }, within, ..web() }).await;
+    assert_eq!(provider.object(&pod)["spec"]["runtimeClassName"], "nvidia");
+    let pod = provider.run(workload("other/plain")).await;
+    assert!(provider.object(&pod)["spec"]["runtimeClassName"].is_null());
+}
+
+#[tokio::test(start_paused = true)]
+async fn claims_get_the_chosen_storage_class() {
+    let mut provider = Provider::new().await;
+    provider.driver = provider.driver.with_storage_class("gp3");
+    let mut limits = provider.driver.volume_limits();
+    soon(limits.wait_for(|limits| limits.lacks_storage)).await.unwrap();
+    provider.api.create("/apis/storage.k8s.io/v1/storageclasses/gp3", json!({})).unwrap();
+    soon(limits.wait_for(|limits| !limits.lacks_storage)).await.unwrap();
+
+    let pod = provider.run(database()).await;
+    assert_eq!(provider.object(&beside(&pod, CLAIM))["spec"]["storageClassName"], "gp3");
+}
+
+#[tokio::test(start_paused = true)]
+async fn openshift_admits_a_container_with_sudo() {
+    let mut provider = Provider::new().await;
+    provider.driver = provider.driver.with_sudo(true);
+    let mut options = PodOptions::default();
+    options.data.wants_sudo = true;
+    driver::Driver::start_pod_with(&provider.driver, web(), options).await.unwrap();
+    let pod = provider.object(&provider.scheduled(WEB).await);
+    assert_eq!(pod["spec"]["containers"][0]["securityContext"]["allowPrivilegeEscalation"], true);
+}
