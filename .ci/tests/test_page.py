@@ -1,5 +1,6 @@
 """Checks that .ci/page notices stale commands, and that some stage runs every guide."""
 
+import re
 import subprocess
 import tempfile
 import unittest
@@ -23,13 +24,14 @@ class Page(unittest.TestCase):
         scripts = (CI / "package").read_text() + (CI / "kubernetes/page").read_text()
         tests = (CI.parent / "integrations/snakemake/tests/test_workflows.py").read_text()
         tests += (CI / "installs").read_text()
+        recipes = re.search(r"guides=\(([a-z ]+)\)", (CI / "recipes").read_text())[1].split()
         guides = sorted(CI.parent.glob("docs/guides/*.md"))
         self.assertTrue(guides)
         for guide in guides:
             with self.subTest(guide.name):
                 listed = page("--list", guide)
                 self.assertEqual(listed.returncode, 0, listed.stderr)
-                if f'"docs/guides/{guide.name}"' in tests:
+                if f'"docs/guides/{guide.name}"' in tests or guide.stem in recipes:
                     continue
                 has_setup = (CI / "guides/setups" / guide.stem).exists()
                 if not has_setup and f"\n.ci/page docs/guides/{guide.name}" not in scripts:
