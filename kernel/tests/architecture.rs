@@ -127,6 +127,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &[
             "kernel",
             "rear-proto",
+            "manager-messages",
             "orchestrator",
             "rear",
             "discovery",
@@ -138,6 +139,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "system",
             "durable",
             "blob-store",
+            "archive",
             "volume-sync",
             "agent",
             "ledger",

@@ -54,7 +54,7 @@ async fn each_side_can_suspend_and_remove_the_other() {
     let sandbox = support::sandbox();
     let (mut sa, sb) = two_domains(&sandbox).await;
     let node = sandbox.join_as("node", &sa, "node", FAST).await.unwrap();
-    partner_is(&node, |partner| partner["state"] == "On" && partner["usedBy"] == true).await;
+    partner_is(&node, |partner| partner["state"] == "Active" && partner["usedBy"] == true).await;
 
     let shown = sa.json(&["partner", "suspend", "beta"]).await.unwrap();
     assert_eq!((&shown["state"], &shown["usedBy"]), (&"Suspended".into(), &false.into()));

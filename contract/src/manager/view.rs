@@ -1,6 +1,6 @@
 //! Tables and counts for other crates.
 
-use kernel::{AllocationId, ContractId, DomainKey, Key, Resources, Time};
+use kernel::{AllocationId, ContractId, DomainKey, Key, NodeId, Resources, Time};
 use manager_messages::RemoteData;
 use rear_proto::{
     extensions::{
@@ -54,6 +54,11 @@ impl Manager {
     /// Returns whether the other end of a contract's channel is in another domain.
     pub fn is_abroad(&self, contract: &ContractId) -> bool {
         self.contracts.get(contract).is_some_and(|entry| entry.record.abroad)
+    }
+
+    /// Returns the node that really provides a bought contract, as far as this node may know.
+    pub fn provider(&self, contract: &ContractId) -> Option<NodeId> {
+        Some(self.contracts.get(contract)?.provider(self.me.domain))
     }
 
     /// Returns the user that the order of a contract names, if both ends are in this domain.

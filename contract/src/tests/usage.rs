@@ -182,7 +182,11 @@ fn first_start_after_an_upgrade_fills_the_sums_once() {
         world.run(MINUTE.times(5));
     }
     for node in [C, SC, SP, P4] {
-        let before = (amounts(&world, node, Day::ALL), accounts(&world, node)[0]);
+        let mut before = (amounts(&world, node, Day::ALL), accounts(&world, node)[0]);
+        if node == C {
+            // A member's hours from before the upgrade count for its own supernode.
+            before.1.peer = Some(id(SC));
+        }
         let tables = &mut world.nodes[node].tables;
         tables.retain(|(table, key), _| *table != Table::Starts || !is_usage_row(key));
         let offline =

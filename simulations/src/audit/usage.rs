@@ -15,7 +15,7 @@ use contract::{
 };
 use federation::commands::OperatorCommand;
 use kernel::{AllocationId, ContractId, NodeId, Resources, Span, Time};
-use rear_proto::{Table, local::Side};
+use rear_proto::{Table, local::Side, membership::Role};
 
 use self::receipts::{ANSWERED_WITHIN, Counted, SIGNED_WITHIN};
 use super::{Checked, failed};
@@ -73,6 +73,7 @@ impl Usage {
     pub(super) fn record_batch(&mut self, world: &World, node: NodeNo, event: &str, batch: &Batch) {
         let Some(managers) = world.managers(node) else { return };
         let now = world.clock(node);
+        let role = world.plan().nodes[node as usize].role;
         let Log { batches, entries, .. } = self.logs.entry(node).or_default();
         let mut add = |entry| entries.push((batches.len(), now, entry));
         match (event, batches.last()) {
@@ -89,7 +90,7 @@ impl Usage {
                     add(Entry::Ended(id));
                     continue;
                 };
-                if let Some(used) = contract_use(managers, &contract) {
+                if let Some(used) = contract_use(managers, role, &contract) {
                     add(Entry::Active(id, Box::new(used)));
                 }
                 add(Entry::Term(id, managers.contract.term_end(&contract.id).unwrap_or_default()));
@@ -228,13 +229,14 @@ fn add(total: &mut Amounts, amounts: Amounts, times: u64) {
 }
 
 /// Returns how a contract counts, if it does.
-fn contract_use(managers: &Managers, contract: &ContractView) -> Option<Use> {
+fn contract_use(managers: &Managers, role: Role, contract: &ContractView) -> Option<Use> {
     let contracts = &managers.contract;
     let is_inner = contract.part == Part::Forwarder && !contracts.is_abroad(&contract.id);
     let (direction, peer) = match (contract.role, is_inner) {
         _ if contract.state != ContractState::Active => return None,
         (Side::Provider, false) => (Direction::Lent, contract.buyer),
-        (Side::Consumer, false) => (Direction::Borrowed, contract.seller),
+        (Side::Consumer, false) if role == Role::Supernode => (Direction::Borrowed, contract.seller),
+        (Side::Consumer, false) => (Direction::Borrowed, contracts.provider(&contract.id)?),
         (Side::Consumer, true) if !contracts.is_abroad(&contracts.joined_with(&contract.id)?) => {
             (Direction::Relayed, contract.seller)
         }

@@ -156,6 +156,8 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(answer::RUN, 0x0102, 1, "02010000");
     pin!(answer::SAME_HOP, (), 3, "");
     pin!(services::MORE_PORTS, vec![1, 2], 3, "0102");
+    pin!(services::PERMIT, vec![1, 2], 4, "0102");
+    pin!(certificate::TEMPORARY, (kernel::Digest([0xfe; 32]), None), 1, &format!("{key} 00"));
     let pool = || (FederationId([0xfe; 32]), "p".to_owned());
     pin!(accept::POOL, pool(), 2, &format!("{key} 0170"));
     pin!(accepted::POOL, pool(), 1, &format!("{key} 0170"));

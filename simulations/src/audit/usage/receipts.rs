@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use contract::usage::{Day, Direction};
 use federation::receipt::{Hours, Month};
 use kernel::{Span, Time};
+use rear_proto::membership::Role;
 
 use super::{Amounts, DAY, Totals, add};
 use crate::{
@@ -83,7 +84,9 @@ pub(super) fn check(world: &World, counted: &BTreeMap<NodeNo, Counted>) -> Check
                 }
             }
         }
-        if own.signed_by.is_none_or(|due| world.now() < due) {
+        // A member's hours are part of its supernode's receipts.
+        let signs = world.plan().nodes[node as usize].role == Role::Supernode;
+        if !signs || own.signed_by.is_none_or(|due| world.now() < due) {
             continue;
         }
         let is_partner = |other: &NodeNo| world.has_as_partner(node, *other) && world.has_as_partner(*other, node);
