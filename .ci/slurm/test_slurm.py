@@ -154,6 +154,13 @@ def test_a_task_gets_an_allocation_which_ends_when_it_is_idle(laptop, auto):
     assert not (HOME / "tombolo-slurm").exists()
 
 
+def test_a_task_has_only_its_own_cores_and_no_network_unless_it_asks(laptop, auto):
+    auto("--cpu", "2")
+    script = "echo $OMP_NUM_THREADS $(grep -c uplink /proc/net/dev)"
+    assert laptop("job", "run", *IMAGE, *SMALL, "--", script) == "1 0"
+    assert laptop("job", "run", *IMAGE, *SMALL, "--reach", "example.org", "--", script) == "1 1"
+
+
 def test_a_checkpoint_survives_the_end_of_its_allocation(laptop, auto):
     auto("--cpu", "1")
     script = """

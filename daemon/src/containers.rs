@@ -63,6 +63,12 @@ pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernete
     }
 }
 
+/// Returns the hosts that a workload of this domain gets if it asks for none. With Apptainer, any host means the machine's own
+/// network, where other users could reach the workload's ports.
+pub(crate) fn unasked_reach(settings: &config::Runtime) -> Vec<String> {
+    if settings.containers == ContainerEngine::Apptainer { Vec::new() } else { settings.own_reach.clone() }
+}
+
 /// Returns the entries of a list of reachable hosts that an engine can provide. Apptainer gives all of the network, or none.
 fn enforceable(hosts: &[String], engine: ContainerEngine) -> Vec<String> {
     let is_possible =

@@ -185,6 +185,7 @@ impl RunningNode {
             let policy = Policy {
                 reach: runtime.reach.clone(),
                 own_reach: runtime.own_reach.clone(),
+                unasked_reach: crate::containers::unasked_reach(runtime),
                 scratch: runtime.scratch,
                 registries: runtime.registries.clone(),
                 shared_images: runtime.shared_images.clone(),

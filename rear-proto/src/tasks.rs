@@ -35,6 +35,8 @@ pub const SKIPPED_ENTRYPOINT_VARIABLE: &str = "TOMBOLO_SKIPPED_ENTRYPOINT";
 /// The variable with the memory limit, in bytes, at which a worker's container was killed. A worker that is started with it only
 /// stores the result of the task that was running, and fails if there was none.
 pub const SALVAGE_VARIABLE: &str = "TOMBOLO_SALVAGE";
+/// The variables with the number of a task's CPUs. Without them, libraries start a thread for each CPU of the machine.
+pub const CPU_VARIABLES: [&str; 3] = ["TOMBOLO_CPUS", "OMP_NUM_THREADS", "PYTHON_CPU_COUNT"];
 /// The variable with the memory limit, in bytes, of a worker that runs without a container engine. Such a worker enforces the
 /// limit itself, accepts connections at the socket that is its standard input, prints [`READY_LINE`] once it does, and exits when
 /// nobody reads its standard output.

@@ -38,4 +38,6 @@ pub struct Machine {
     pub resumes_at: Option<Time>,
     /// The data sets that jobs can mount there.
     pub data_sets: Vec<String>,
+    /// The only user whose work it runs, because it belongs to her cluster account.
+    pub only_for: Option<String>,
 }

@@ -21,8 +21,10 @@ pub(crate) const NODE_VARIABLE: &str = "TOMBOLO_NODE";
 pub struct Policy {
     /// Hosts to which workloads may send requests, if they ask for them; none by default.
     pub reach: Vec<String>,
-    /// Further hosts for the workloads of this domain, which needn't ask for them.
+    /// Further hosts for the workloads of this domain.
     pub own_reach: Vec<String>,
+    /// The hosts that those workloads get if they ask for none.
+    pub unasked_reach: Vec<String>,
     /// Whether workloads may have a scratch directory.
     pub scratch: bool,
     /// Registries from which this node gets container images of other domains.
@@ -40,7 +42,7 @@ impl Policy {
             return permitted_hosts(requested, &self.reach);
         }
         if requested.is_empty() {
-            return permitted_hosts(&[PERMITTED_HOSTS.to_owned()], &self.own_reach);
+            return permitted_hosts(&[PERMITTED_HOSTS.to_owned()], &self.unasked_reach);
         }
         permitted_hosts(requested, &[self.reach.as_slice(), &self.own_reach].concat())
     }
@@ -216,7 +218,8 @@ mod tests {
     #[test]
     fn only_own_workloads_get_the_hosts_of_own_reach_and_need_not_ask() {
         let lending = Policy { reach: vec!["lent.test".to_owned()], ..Policy::default() };
-        let open = Policy { own_reach: vec![PERMITTED_HOSTS.to_owned()], ..lending.clone() };
+        let all = vec![PERMITTED_HOSTS.to_owned()];
+        let open = Policy { own_reach: all.clone(), unasked_reach: all, ..lending.clone() };
         assert_eq!(open.hosts(&[], false), ["*"]);
         assert_eq!(open.hosts(&["git.test:22".to_owned()], false), ["git.test:22"]);
         assert!(open.hosts(&[NO_HOSTS.to_owned()], false).is_empty());

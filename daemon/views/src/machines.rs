@@ -56,6 +56,7 @@ fn of_provider(provider: &Provider, own_lab: &str) -> Vec<Machine> {
         hours: None,
         resumes_at: None,
         data_sets: Vec::new(),
+        only_for: None,
     };
     if provider.offers.is_empty() {
         return vec![without_offer];
@@ -81,6 +82,7 @@ fn with_offer(mut row: Machine, Offer { flavour, limit, .. }: &Offer) -> Machine
         None => MachineState::Available,
     };
     row.resumes_at = closed.and_then(|closed| closed.until);
+    row.only_for = manager_messages::allocations::only_user(&flavour.properties).map(|user| user.to_string());
     row.free = Amounts(free);
     row.total = Some(Amounts(total));
     let is_charged = !row.is_this_machine && flavour.price.amount.0 > 0;

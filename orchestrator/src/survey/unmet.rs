@@ -186,7 +186,12 @@ fn remedy(word: &str, offer: &Flavour) -> &'static str {
             "ask the cluster's operator to upgrade Tombolo and, if the daemon runs outside the cluster, to set \
              `runtime.kube-image`"
         }
-        (Some(Ability::NoVolumes), _) => "ask the cluster's operator to add a default storage class",
+        (Some(Ability::NoVolumes), _) => {
+            "ask the cluster's operator to add a default storage class, or to set `runtime.kube-storage-class`"
+        }
+        (Some(Ability::NoServers), _) => {
+            "it uses Apptainer: use `tombolo job run`, or a provider with Docker, Podman or Kubernetes"
+        }
         (Some(Ability::NoRoot), _) => {
             "the cluster refuses containers that run as root: ask its operator to permit the Pod Security level \
              `baseline`"

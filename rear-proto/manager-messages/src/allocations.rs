@@ -24,6 +24,11 @@ pub fn mark_personal(properties: &mut Properties, user: Option<UserName>) {
     properties.additional.insert(name.to_owned(), value.to_owned());
 }
 
+/// Returns the name of the only user whom an offer serves, if it has one.
+pub fn only_user(properties: &Properties) -> Option<UserName> {
+    properties.additional.get(ONLY_FOR)?.parse().ok()
+}
+
 /// Returns whether an offer serves the holder of an order; `None` stands for an order from another domain.
 pub fn serves(properties: &Properties, holder: Option<Holder>) -> bool {
     let Some(name) = properties.additional.get(ONLY_FOR) else { return true };

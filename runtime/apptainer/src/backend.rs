@@ -99,6 +99,12 @@ impl Backend for Apptainer {
                 "this provider uses Apptainer, which has only one user: leave out --user and --new",
             )),
             PodRequest::Command(command) => slot.serve_command(command.command, command.streams, command.upgrade),
+            PodRequest::Call(PodCall { action: PodAction::Read { .. } | PodAction::Write { .. }, .. }) => {
+                Ok(text_answer(
+                    400,
+                    "this provider uses Apptainer, where `cp` doesn't work: use `tombolo exec` with `cat`",
+                ))
+            }
             _ => Err(CallError::Unsupported),
         }
     }

@@ -11,7 +11,7 @@ use driver::{
 };
 use rear_proto::{
     pod::Container,
-    tasks::{SKIPPED_ENTRYPOINT_VARIABLE, UNMANAGED_VARIABLE},
+    tasks::{CPU_VARIABLES, SKIPPED_ENTRYPOINT_VARIABLE, UNMANAGED_VARIABLE},
 };
 use tokio::process::Command;
 
@@ -52,6 +52,11 @@ impl Launch<'_> {
         command.args(bind(&machine.own_files.folder, program::FOLDER, true)).args(&self.mounts);
         self.add_network(&mut command).map_err(not_started)?;
 
+        // The worker finds no control group with this limit. The image and the user can replace these values.
+        let cpus = (spec.limits.cpu_millis / 1000).max(1).to_string();
+        for name in CPU_VARIABLES {
+            set(&mut command, name, &cpus);
+        }
         let image_variables = image.settings.env.clone().unwrap_or_default();
         let env = search_path::resolve(container, search_path::of_image(&image_variables).as_deref());
         let variables = Variables::of(spec, &Container { env, ..container.clone() }).map_err(Ended::Final)?;

@@ -10,7 +10,7 @@ use std::{
 
 use kernel::Span;
 use rear_proto::{
-    tasks::{Attempt, Brief, COUNT_VARIABLE, SKIPPED_ENTRYPOINT_VARIABLE, TASK_VARIABLE, TaskEnd},
+    tasks::{Attempt, Brief, COUNT_VARIABLE, CPU_VARIABLES, SKIPPED_ENTRYPOINT_VARIABLE, TASK_VARIABLE, TaskEnd},
     workload::Cause,
 };
 
@@ -39,8 +39,6 @@ const VALUE_VARIABLE: &str = "TOMBOLO_VALUE";
 pub(crate) const CHECKPOINT_VARIABLE: &str = "TOMBOLO_CHECKPOINT";
 /// Python holds back its output if that is no terminal, unless this variable is set.
 const UNBUFFERED_VARIABLE: &str = "PYTHONUNBUFFERED";
-/// The variables with the number of the task's CPUs. Without them, libraries start a thread for each CPU of the machine.
-const CPU_VARIABLES: [&str; 3] = ["TOMBOLO_CPUS", "OMP_NUM_THREADS", "PYTHON_CPU_COUNT"];
 /// The way around the cost of independent tasks.
 const SHARING: &str = "if it's acceptable for tasks to see each other's files, pass --shared-folder";
 /// The pause after a task has exceeded the disk limit, in which the provider sees that the space is free again.

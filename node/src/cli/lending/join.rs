@@ -19,6 +19,7 @@ use daemon::{
     init::Domain,
 };
 use federation::WarningKind;
+use orchestrator::intent::Ability;
 use rear_proto::{
     Code,
     membership::{Role, Token},
@@ -206,11 +207,14 @@ async fn offers_of(client: &Client, lender: &Partner) -> anyhow::Result<(Vec<Fla
 
 /// Returns a command that runs something on one of the offers. It names their domain if others could take the workload.
 fn first_command(global: &Global, offers: &[&Flavour], domain: Option<&String>) -> String {
-    let mut runtimes = offers.iter().flat_map(|offer| offer.characteristics.runtimes.iter().flatten());
-    if !runtimes.any(|runtime| runtime == RUNTIME) {
+    let has = |offer: &Flavour, word: &str| offer.characteristics.runtimes.iter().flatten().any(|it| it == word);
+    if !offers.iter().any(|offer| has(offer, RUNTIME)) {
         return global.command("tombolo intent new | tombolo submit --wait -");
     }
     let place = domain.map(|name| format!(" --where domain={name}")).unwrap_or_default();
+    if offers.iter().all(|offer| has(offer, Ability::NoServers.word())) {
+        return global.command(&format!("tombolo job run{place} -- uname -a"));
+    }
     global.command(&format!("tombolo submit --image nginx --port 80{place}"))
 }
 

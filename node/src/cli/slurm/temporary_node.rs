@@ -75,6 +75,8 @@ impl TemporaryNode {
         config.mdns = false;
         config.announce = false;
         config.listen = vec!["/ip4/127.0.0.1/tcp/0".to_owned(), "/ip4/0.0.0.0/udp/0/quic-v1".to_owned()];
+        // Nor does it need the usual port, which `init` has chosen.
+        let _ = std::fs::remove_file(data.listened());
         // The disk goes with the node, so a contract must not promise to keep anything.
         config.rear.keep_data = Span::ZERO;
 

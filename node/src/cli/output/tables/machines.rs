@@ -25,8 +25,9 @@ pub(crate) const MACHINES: Table<Machine> = Table {
         ("PRICE", |machine| machine.price.cell()),
         ("HOURS", |machine| machine.hours.cell()),
         ("DATA SETS", |machine| machine.data_sets.cell()),
+        ("ONLY FOR", |machine| machine.only_for.cell()),
     ],
-    optional: &["MACHINE", "FREE GPUS", "PRICE", "HOURS", "DATA SETS"],
+    optional: &["MACHINE", "FREE GPUS", "PRICE", "HOURS", "DATA SETS", "ONLY FOR"],
     narrowings: &[Cut("HOURS", 12), Cut("DATA SETS", 12), Cut("MACHINE", 12), Cut("FREE GPUS", 10), Cut("LAB", 12)],
     note: resumption,
     ..Table::PLAIN
