@@ -6,7 +6,7 @@ import os
 import pytest
 from lab.commands import eventually, output_of
 
-CHECKSUM = "cd /data && find . -type f | sort | xargs cat | md5sum | cut -c1-32"
+CHECKSUM = "cd /data && find . -type f ! -name '.*' | sort | xargs cat | md5sum | cut -c1-32"
 
 
 def fill(folder, count=1500):

@@ -21,8 +21,10 @@ def providers(lender_with):
 @pytest.fixture
 def partners(providers):
     first, second = providers
-    invitation = first("partner", "invite", second.name)
-    second("partner", "accept", re.findall(r"tombolo-partner-\S+", invitation)[-1])
+    for provider in providers:
+        provider("node", "start")
+    invitation = first("partner", "invite", "--name", second.name)
+    second("partner", "accept", "--name", first.name, re.findall(r"tombolo-partner-\S+", invitation)[-1])
     yield providers
     for provider, other in [(first, second), (second, first)]:
         provider.node.attempt("partner", "remove", other.name, "--force-local")

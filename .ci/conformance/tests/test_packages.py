@@ -32,8 +32,8 @@ def mira(mira):
 def test_a_job_has_its_packages_and_their_commands_beside_those_of_the_image(mira):
     script = "greet; python -c 'import greet; greet.main()'; command -v initdb"
     first = mira.job("--rm", *PACKAGES, "--setup", "greet", "--", script, image="dev")
-    assert output_of(first).split() == ["hello", "hello", "hello", "/usr/lib/postgresql/15/bin/initdb"]
-    assert "installing" in first.stderr
+    assert output_of(first).split() == ["hello", "hello", "/usr/lib/postgresql/15/bin/initdb"]
+    assert "installing" in first.stderr and "hello" in first.stderr
 
     second = mira.job("--rm", *PACKAGES, "--", "greet")
     assert output_of(second) == "hello"

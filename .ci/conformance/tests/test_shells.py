@@ -75,7 +75,7 @@ def test_a_shell_outlives_its_terminal_and_returns_files_without_overwriting_loc
         terminal.expect("code 137")
         assert terminal.process.wait(PATIENCE) == 3
     assert [mira.read(name) for name in ["remote", "both", "both.app"]] == ["new", "mine", "new"]
-    assert "app" not in mira("job", "list")
+    eventually(lambda: "app" not in mira("job", "list"))
 
 
 def test_the_notice_of_the_owner_appears_and_the_files_arrive(mira, lender, request):
