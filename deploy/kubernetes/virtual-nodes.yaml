@@ -1,6 +1,6 @@
 # Tombolo in a cluster that also gets virtual nodes from partners, with the default settings. Build the image first
 # (`just release`), and write its name in two places below. Then: kubectl apply -f deploy/kubernetes/virtual-nodes.yaml
-# `just manifest` renders this file from the chart with the digest b38d8d5f5285304b.
+# `just manifest` renders this file from the chart with the digest c2c41801dff3216f.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -62,11 +62,17 @@ impl ImageConfigs {
                 Err(Failure::Lasting(error)) => {
                     tracing::info!(id = spec.id, image = reference, error, "cannot read the configuration of an image");
                 }
-                // The machines may have the image, or get it from a mirror.
-                Err(Failure::Limited) => notes.push(format!(
-                    "cannot read the configuration of image '{reference}', because the pull rate limit of its registry \
-                     has been reached: run `docker login` and pass --with-registry-auth"
-                )),
+                Err(Failure::Limited) => {
+                    let text = format!(
+                        "cannot read the configuration of image '{reference}', because the pull rate limit of its \
+                         registry has been reached: run `docker login` and pass --with-registry-auth"
+                    );
+                    if needs_entry_point(spec, reference) {
+                        return Err(Ended::Failure(Reason::new(Cause::NotStarted, text)));
+                    }
+                    // The machines may have the image, or get it from a mirror.
+                    notes.push(text);
+                }
                 Err(Failure::Passing(error)) => {
                     tracing::warn!(id = spec.id, image = reference, error, "cannot read the configuration of an image");
                     let text = format!("cannot get image '{reference}': its registry is busy or failing");
@@ -81,6 +87,12 @@ impl ImageConfigs {
     pub(crate) fn of(&self, container: &Container) -> Option<&ImageConfig> {
         self.configs.get(&container.image)
     }
+}
+
+/// Returns whether a worker has to run the entry point of an image, which only its configuration tells.
+fn needs_entry_point(spec: &PodSpec, reference: &str) -> bool {
+    let mut workers = spec.pod.all_containers().filter(|container| container.worker);
+    workers.any(|worker| worker.image == reference && worker.command.is_empty())
 }
 
 async fn from_library(spec: &PodSpec, library: &dyn Library, reference: &str) -> Result<Vec<u8>, Failure> {

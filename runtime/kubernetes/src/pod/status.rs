@@ -229,6 +229,8 @@ fn pull_problem(message: &str) -> &'static str {
     let has = |parts: &[&str]| parts.iter().any(|part| message.contains(part));
     if has(&["toomanyrequests", "too many requests"]) {
         ": the pull rate limit of its registry has been reached: run `docker login` and pass --with-registry-auth"
+    } else if has(&["invalid reference format"]) {
+        ": that isn't a valid name of an image"
     } else if has(&["no match for platform", "no image found in"]) {
         ": it isn't built for the provider's architecture"
     } else if has(&["unauthorized", "access denied", "authentication required"]) {

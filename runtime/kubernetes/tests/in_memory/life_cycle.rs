@@ -102,6 +102,11 @@ async fn workload_fails_if_another_attempt_cannot_start_its_container() {
         ),
         ("InvalidImageName", "", "cannot get image 'docker.io/library/web:1'"),
         (
+            "InvalidImageName",
+            "invalid reference format",
+            "cannot get image 'docker.io/library/web:1': that isn't a valid name of an image",
+        ),
+        (
             "CreateContainerConfigError",
             "container has runAsNonRoot and image will run as root",
             "cannot start container 'main'",

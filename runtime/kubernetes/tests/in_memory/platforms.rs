@@ -4,8 +4,10 @@ use driver::data::PodOptions;
 use driver::pod::{Place, PodSpec};
 use kernel::{Quantity, Resources};
 use serde_json::json;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpListener;
 
-use crate::provider::{Provider, Setup, WEB, add_machine, beside, on, soon, web, with_gpus, workload};
+use crate::provider::{Provider, Setup, WEB, add_machine, beside, on, soon, web, web_with, with_gpus, workload};
 use crate::volumes::{CLAIM, database};
 
 #[tokio::test(start_paused = true)]
@@ -67,4 +69,37 @@ async fn openshift_admits_a_container_with_sudo() {
     driver::Driver::start_pod_with(&provider.driver, web(), options).await.unwrap();
     let pod = provider.object(&provider.scheduled(WEB).await);
     assert_eq!(pod["spec"]["containers"][0]["securityContext"]["allowPrivilegeEscalation"], true);
+}
+
+/// Starts a registry that answers every request with its limit, and returns the name of an image there.
+async fn image_at_the_limit() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let image = format!("{}/web", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let _ = stream.read(&mut [0; 4096]).await;
+            let _ = stream.write_all(b"HTTP/1.1 429 Too Many Requests\r\ncontent-length: 0\r\n\r\n").await;
+        }
+    });
+    image
+}
+
+#[tokio::test]
+async fn limit_of_a_registry_only_holds_up_a_job_that_needs_the_entrypoint() {
+    let image = image_at_the_limit().await;
+    let worker = |command: Vec<String>| {
+        web_with(|spec| {
+            let container = &mut spec.pod.containers[0];
+            container.worker = true;
+            container.image.clone_from(&image);
+            container.command = command;
+        })
+    };
+    let provider = Setup::inside().start().await;
+    provider.schedule(worker(vec!["true".to_owned()])).await;
+
+    let provider = Setup::inside().start().await;
+    provider.start(worker(Vec::new())).await;
+    let reason = provider.back_off(WEB).await;
+    assert!(reason.text().contains("pull rate limit"), "{reason}");
 }

@@ -21,7 +21,7 @@ pub(super) async fn checks(cluster: &ClusterAccess, settings: &Runtime, has_gpus
 }
 
 fn storage(name: Option<&str>, exists: bool) -> Check {
-    let remedy = "choose one from `kubectl get storageclasses` as `storage.className` in the chart, or as \
+    let remedy = "choose one from `kubectl get storageclasses` as `storage.customerClassName` in the chart, or as \
          `runtime.kube-storage-class`";
     match (name, exists) {
         (Some(name), true) => Check::ok(STORAGE_ID, format!("customers' volumes have the storage class {name}")),
