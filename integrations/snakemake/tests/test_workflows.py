@@ -313,7 +313,7 @@ def test_python_code_needs_snakemake_in_the_image(node):
 def test_a_step_that_fits_nowhere_fails_with_the_reason(node, resource, reason):
     rule("output: 'out'", f"resources: {resource}", TOOLS, "shell: 'touch out'")
     said = failure("--tombolo-wait=5s", "--quiet")
-    assert reason in said and "code 125" in said and "adjust the rule's" in said
+    assert reason in said and "code 125" in said and "check the rule's" in said
 
 
 @pytest.mark.parametrize(
