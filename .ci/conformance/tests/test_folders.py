@@ -4,7 +4,7 @@ import hashlib
 import os
 
 import pytest
-from lab.commands import eventually, output_of
+from lab.commands import Failed, eventually, output_of
 
 CHECKSUM = "cd /data && find . -type f ! -name '.*' | sort | xargs cat | md5sum | cut -c1-32"
 
@@ -77,7 +77,10 @@ def test_a_lender_can_offer_a_folder_as_a_data_set(borrow, lender, site):
     (folder / "run").chmod(0o755)
     (site.folder / "secret").write_text("private")
     (folder / "outside").symlink_to(site.folder / "secret")
-    mira = borrow(lender, terms=("--data", f"pictures={folder}"))
+    try:
+        mira = borrow(lender, terms=("--data", f"pictures={folder}"))
+    except Failed as refusal:
+        raise AssertionError("the lender refuses the data set") from refusal
     script = f"{CHECKSUM}; cat /data/outside || echo missing; touch /data/new || echo refused"
     seen = output_of(mira.job("--mount", "/data=data:pictures", "--", script))
     assert seen.split() == [checksum, "missing", "refused"]

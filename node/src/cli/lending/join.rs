@@ -205,14 +205,17 @@ async fn offers_of(client: &Client, lender: &Partner) -> anyhow::Result<(Vec<Fla
     }
 }
 
+fn has_runtime(offer: &Flavour, word: &str) -> bool {
+    offer.characteristics.runtimes.iter().flatten().any(|runtime| runtime == word)
+}
+
 /// Returns a command that runs something on one of the offers. It names their domain if others could take the workload.
 fn first_command(global: &Global, offers: &[&Flavour], domain: Option<&String>) -> String {
-    let has = |offer: &Flavour, word: &str| offer.characteristics.runtimes.iter().flatten().any(|it| it == word);
-    if !offers.iter().any(|offer| has(offer, RUNTIME)) {
+    if !offers.iter().any(|offer| has_runtime(offer, RUNTIME)) {
         return global.command("tombolo intent new | tombolo submit --wait -");
     }
     let place = domain.map(|name| format!(" --where domain={name}")).unwrap_or_default();
-    if offers.iter().all(|offer| has(offer, Ability::NoServers.word())) {
+    if offers.iter().all(|offer| has_runtime(offer, Ability::NoServers.word())) {
         return global.command(&format!("tombolo job run{place} -- uname -a"));
     }
     global.command(&format!("tombolo submit --image nginx --port 80{place}"))
