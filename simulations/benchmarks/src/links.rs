@@ -38,7 +38,7 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let runtimes = "runtimes = [\"wasm\", \"oci\"]";
     let offer = offer(30).replace("architecture", &format!("{runtimes}, storage = \"20Gi\", architecture"));
     let settings = format!("[vfabric]\n{runtimes}\n[runtime]\nshared-images = [\"{IMAGE}\"]\n{offer}");
-    let first = sandbox.create_domain("first", "alpha", &settings).await?;
+    let first = sandbox.create_domain_as("first", "alpha", "supernode", &settings).await?;
     let second = sandbox.join("second", &first, &settings).await?;
     let mut customer = sandbox.join("customer", &first, "").await?;
 
@@ -62,9 +62,9 @@ async fn transfer(sandbox: &Sandbox, customer: &mut Node, providers: [&Node; 2])
 
     let mut sinks = Vec::new();
     for provider in providers {
-        let containers = docker(&["ps", "--format={{.Names}}", &owned_by(provider)]).await?;
-        let is_sink = |name: &&str| name.contains("sink") && !name.ends_with("-net");
-        sinks.extend(containers.lines().filter(is_sink).map(str::to_owned));
+        let listing = ["ps", "--format={{.Names}}", "--filter=label=io.tombolo.name=sink", &owned_by(provider)];
+        // Each pod also has a container for its network.
+        sinks.extend(docker(&listing).await?.lines().filter(|name| !name.ends_with("-net")).map(str::to_owned));
     }
     let [sink] = &sinks[..] else { anyhow::bail!("expected one container of the service 'sink', found {sinks:?}") };
 
