@@ -3,7 +3,7 @@
 const PACKAGES: &str = "packages";
 
 /// The usual package indexes and model hubs, with the hosts that they redirect downloads to.
-const PACKAGE_HOSTS: [&str; 17] = [
+const PACKAGE_HOSTS: [&str; 16] = [
     // Python
     "pypi.org",
     "files.pythonhosted.org",
@@ -19,9 +19,8 @@ const PACKAGE_HOSTS: [&str; 17] = [
     "*.r-project.org",
     "bioconductor.org",
     "mghp.osn.xsede.org",
-    // Node.js and Debian
+    // Node.js
     "registry.npmjs.org",
-    "deb.debian.org",
     // Hugging Face
     "huggingface.co",
     "*.huggingface.co",
