@@ -1,8 +1,7 @@
 //! The events that a node can receive, and the outputs that its agent asks the daemon to carry out.
 
 use kernel::{
-    ClockCorrection, ContractId, Digest, IntentId, NodeId, OutgoingRequestId, RequestId, Span, Ticket,
-    planted::{self, Bug},
+    ClockCorrection, ContractId, Digest, IntentId, NodeId, OutgoingRequestId, RequestId, Span, Ticket, planted::Bug,
 };
 use network::messages::{RelayRoute, Route};
 use rear_proto::{
@@ -341,7 +340,7 @@ impl Output {
                 | Request::Keeping(_) => false,
             },
             Self::Reply { response, .. } => match response.answer {
-                Response::Contract(_) if planted::is(Bug::SpeakEarly) => false,
+                Response::Contract(_) if Bug::SpeakEarly.is_active() => false,
                 Response::Reserved(_)
                 | Response::Contract(_)
                 | Response::Renewed(_)

@@ -70,7 +70,6 @@ mod event;
 mod input_queue;
 pub mod invariants;
 mod managers;
-mod renamed;
 mod route;
 mod trace;
 
@@ -80,4 +79,3 @@ pub use config::Config;
 pub use event::{Batch, Event, Output, Watch};
 pub use managers::Managers;
 pub use rear_proto::local::NodeIdentity as Identity;
-pub use renamed::*;

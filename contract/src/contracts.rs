@@ -16,10 +16,7 @@ mod renew;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use self::entry::ContractEntry;
-use kernel::{
-    ClockCorrection, ContractId, NodeId, Rebase as _, Rng, Span, Time,
-    planted::{self, Bug},
-};
+use kernel::{ClockCorrection, ContractId, NodeId, Rebase as _, Rng, Span, Time, planted::Bug};
 use manager_messages::Share;
 use rear_proto::{Renewal, Row, Signed, flavour::Party, local::Side};
 
@@ -182,7 +179,7 @@ impl Contracts {
         for (id, renewals) in std::mem::take(&mut self.early_renewals) {
             let Some(entry) = self.by_id.get_mut(&id) else { continue };
             for renewal in renewals.into_values() {
-                if planted::is(Bug::ForgetRenewals) {
+                if Bug::ForgetRenewals.is_active() {
                     continue;
                 }
                 let term = renewal.claimed().map_or(Span::ZERO, |renewal| renewal.term);

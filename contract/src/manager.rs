@@ -17,10 +17,7 @@ mod selling;
 mod upkeep;
 mod view;
 
-use kernel::{
-    ClockCorrection, NodeId, OutgoingRequestId, Rebase as _, Rng, Time, Wake,
-    planted::{self, Bug},
-};
+use kernel::{ClockCorrection, NodeId, OutgoingRequestId, Rebase as _, Rng, Time, Wake, planted::Bug};
 use manager_messages::{PeerOutcome, ToContract, ToRear};
 use rear_proto::{Code, Refusal, Request, Response, local::NodeIdentity, message::EndReason};
 
@@ -194,11 +191,11 @@ impl Manager {
     /// Handles a time limit that has run out.
     fn expire(&mut self, cx: &mut Context<'_>, expiry: Expiry) {
         match expiry {
-            Expiry::Activation(_) if planted::is(Bug::NeverLapse) => {}
-            Expiry::Lease(_) if planted::is(Bug::EndlessLease) => {}
-            Expiry::ReleaseRetries(_) if planted::is(Bug::TellForEver) => {}
+            Expiry::Activation(_) if Bug::NeverLapse.is_active() => {}
+            Expiry::Lease(_) if Bug::EndlessLease.is_active() => {}
+            Expiry::ReleaseRetries(_) if Bug::TellForEver.is_active() => {}
             Expiry::Hold(name) if name.buyer == self.me.id => self.bought_hold_lapsed(cx, name.key),
-            Expiry::Hold(_) if planted::is(Bug::KeepLapsedHold) => {}
+            Expiry::Hold(_) if Bug::KeepLapsedHold.is_active() => {}
             Expiry::Hold(name) => {
                 // The buyer's own timer started earlier, so the buyer knows that the hold has expired. It needs no
                 // RELEASE, and is rated as silent because it should have released the hold itself.
@@ -281,7 +278,7 @@ impl Manager {
             ToContract::LocalUseEnded { allocation } => self.usage.stop(cx.now, Subject::Local(allocation)),
             ToContract::Shares(shares) => self.contracts.shares_changed(cx, &self.me, &mut self.agenda, shares),
             ToContract::PeerUp { node } => self.peer_up(cx, node),
-            ToContract::MemberGone { .. } if planted::is(Bug::TradeWithRemoved) => {}
+            ToContract::MemberGone { .. } if Bug::TradeWithRemoved.is_active() => {}
             ToContract::MemberGone { node } => self.member_gone(cx, node),
             ToContract::Credentials(credentials) => self.me.credentials = Some(*credentials),
         }

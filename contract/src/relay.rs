@@ -15,11 +15,7 @@
 //!  Released ◄─────────────────────── confirmed ◄────────────── Released
 //! ```
 
-use kernel::{
-    FlavourId, Key, NodeId, Span, Time,
-    planted::{self, Bug},
-    rebase,
-};
+use kernel::{FlavourId, Key, NodeId, Span, Time, planted::Bug, rebase};
 use manager_messages::{NextHop, Share, ToNetwork};
 use rear_proto::{
     Code, Endorsement, Order, Purchase, Refusal, Signed, Signer, Trace, away,
@@ -202,7 +198,7 @@ impl NestedTime {
     /// # Errors
     /// `Expired` if less than two margins would be left.
     pub(crate) fn within(&self, back_limit: Span) -> Result<Span, Refusal> {
-        let deduction = if planted::is(Bug::OutlastBack) { Span::ZERO } else { self.spent.plus(self.margin) };
+        let deduction = if Bug::OutlastBack.is_active() { Span::ZERO } else { self.spent.plus(self.margin) };
         let left = back_limit.minus(deduction);
         if left < self.margin.times(2) || left == Span::ZERO {
             return Err(Refusal::new(

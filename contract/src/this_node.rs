@@ -5,11 +5,7 @@
 
 use std::sync::Arc;
 
-use kernel::{
-    DomainKey, Key, NodeId, Span, Time,
-    planted::{self, Bug},
-    rebase,
-};
+use kernel::{DomainKey, Key, NodeId, Span, Time, planted::Bug, rebase};
 use manager_messages::{Holder, Partner, Roster};
 use rear_proto::{
     Code, Endorsement, Order, Refusal, Signer,
@@ -129,7 +125,7 @@ impl ThisNode {
 
     /// Checks that the disk has room for a promise.
     pub(crate) fn check_storage(&self) -> Result<(), Refusal> {
-        if self.has_disk_space || planted::is(Bug::PromiseWhenFull) { Ok(()) } else { Err(full_disk_of(&self.id)) }
+        if self.has_disk_space || Bug::PromiseWhenFull.is_active() { Ok(()) } else { Err(full_disk_of(&self.id)) }
     }
 
     /// Returns the user of an order from this domain: the user that the buyer's node was invited for, or else the user

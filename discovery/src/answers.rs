@@ -6,10 +6,7 @@ mod queries;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use kernel::{
-    FlavourId, NodeId, QueryId, RateLimit, Ticket, Time,
-    planted::{self, Bug},
-};
+use kernel::{FlavourId, NodeId, QueryId, RateLimit, Ticket, Time, planted::Bug};
 use rear_proto::{
     Action, Code, Flavour, Refusal, Selector, Trace,
     extensions::{
@@ -100,7 +97,7 @@ impl Answers {
     ) -> Result<bool, Refusal> {
         let Pending { from, ref list, trace, .. } = *pending;
         match self.queries.known(cx.now, &list.query, &from, ticket, trace) {
-            QueryLookup::Looped if planted::is(Bug::IgnoreLoop) => Ok(true),
+            QueryLookup::Looped if Bug::IgnoreLoop.is_active() => Ok(true),
             QueryLookup::New if !list.trail.contains(&query::trail_mark(&list.query, &offers.me())) => Ok(true),
             QueryLookup::Looped | QueryLookup::New => {
                 let text = format!("query {} has already reached this node by another path", list.query);

@@ -20,10 +20,7 @@ use std::{
     sync::Arc,
 };
 
-use kernel::{
-    DomainKey, FlavourId, NodeId, Resources, Span, Time,
-    planted::{self, Bug},
-};
+use kernel::{DomainKey, FlavourId, NodeId, Resources, Span, Time, planted::Bug};
 use manager_messages::{OpenZone, Partner, ZoneTerms};
 use rear_proto::{
     Flavour,
@@ -429,7 +426,7 @@ impl ViewerFilter<'_> {
 
     /// Returns whether an `expose` rule of the configuration shows an offer to the viewer.
     fn is_exposed(&self, scope: OfferScope, flavour: &Flavour) -> bool {
-        if planted::is(Bug::ShowHidden) {
+        if Bug::ShowHidden.is_active() {
             return true;
         }
         if flavour.properties.is_domain_only() {

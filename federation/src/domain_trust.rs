@@ -10,10 +10,7 @@
 
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
-use kernel::{
-    Digest, NodeId, Span, Time,
-    planted::{self, Bug},
-};
+use kernel::{Digest, NodeId, Span, Time, planted::Bug};
 use rear_proto::{
     Extensions, Signed, Signer,
     flavour::{Domain, Party},
@@ -165,7 +162,7 @@ impl DomainTrust {
 
         // The removals count even if the description isn't the newest.
         for Revocation { node, until } in &descriptor.revoked {
-            if *until <= now || planted::is(Bug::IgnoreRemovals) {
+            if *until <= now || Bug::IgnoreRemovals.is_active() {
                 continue;
             }
             if self.revoke(*node, *until) {

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use kernel::planted::{self, Bug};
+use kernel::planted::Bug;
 use kernel::{AllocationId, ContractId, DomainKey, Quantity, Resource, Resources, Shortage, Span, Time};
 use manager_messages::QuotaOrder;
 use rear_proto::{
@@ -134,7 +134,7 @@ impl QuotaTable {
         let taken = self.kept(partner, &zone);
         let left = quota.limit.saturating_sub(&taken);
         let verdict = match left.holds(&checked) {
-            Err(Shortage { resource, .. }) if !planted::is(Bug::ExceedQuota) => {
+            Err(Shortage { resource, .. }) if !Bug::ExceedQuota.is_active() => {
                 Err(quota_exceeded(resource, quota, &taken))
             }
             Ok(_) | Err(_) => {

@@ -25,7 +25,6 @@ mod random;
 mod rate;
 mod reach;
 mod rebase;
-mod renamed;
 mod resources;
 #[cfg(feature = "schema")]
 mod schema;
@@ -45,7 +44,6 @@ pub use random::Rng;
 pub use rate::RateLimit;
 pub use reach::{Reach, ip_of};
 pub use rebase::{ClockCorrection, Rebase};
-pub use renamed::*;
 pub use resources::{Resource, Resources, Shortage};
 pub use settings::Settings;
 pub use time::{ParseSpanError, Span, Time};

@@ -1,8 +1,8 @@
 //! Planted bugs: mistakes that a maintainer might make. Simulations must find each of them.
 //!
-//! A manager calls [`is`] at the place where the mistake would be made. Without the feature `planted`, that is a
+//! A manager calls [`Bug::is_active`] at the place where the mistake would be made. Without the feature `planted`, that is a
 //! constant `false`, and the compiler removes the bug from shipped builds. With it, one bug at a time is active on one
-//! thread, for as long as the guard that `plant` returns.
+//! thread, for as long as the guard that `Bug::plant` returns.
 
 /// Declares each bug once: its description, its variant, its name.
 macro_rules! bugs {
@@ -140,46 +140,8 @@ bugs! {
     ForgetTasks = "forget-tasks",
     /// An intent looks for a place although an earlier one with the same need still waits.
     JumpLine = "jump-line",
-}
 
-/// Declares the mistakes that came after [`Bug`], in the same way.
-macro_rules! mutations {
-    ($(#[doc = $what:literal] $bug:ident = $name:literal,)*) => {
-        /// Any mistake that can be planted. [`Bug`] is frozen, so new ones go here.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-        #[non_exhaustive]
-        pub enum Mutation {
-            /// One of those that version 0.3 had.
-            Released(Bug),
-            $(#[doc = $what] $bug,)*
-        }
-
-        impl Mutation {
-            /// Returns all mistakes.
-            pub fn all() -> impl Iterator<Item = Self> {
-                Bug::ALL.iter().copied().map(Self::Released).chain([$(Self::$bug,)*])
-            }
-
-            /// Returns its name.
-            pub const fn name(self) -> &'static str {
-                match self {
-                    Self::Released(bug) => bug.name(),
-                    $(Self::$bug => $name,)*
-                }
-            }
-
-            /// Returns its description, one sentence.
-            pub const fn what(self) -> &'static str {
-                match self {
-                    Self::Released(bug) => bug.what(),
-                    $(Self::$bug => $what.trim_ascii(),)*
-                }
-            }
-        }
-    };
-}
-
-mutations! {
+    // -- data, preemption and pools ---------------------------------------------------------------------
     /// A provider deletes kept data when its disk is nearly full.
     DeleteOnFullDisk = "delete-on-full-disk",
     /// The owner's node has the volumes of a workload deleted when it exits with code 0.
@@ -218,59 +180,37 @@ mutations! {
     LinkAnyPeer = "link-any-peer",
 }
 
-impl From<Bug> for Mutation {
-    fn from(bug: Bug) -> Self {
-        Self::Released(bug)
-    }
-}
-
 #[cfg(not(feature = "planted"))]
-impl Mutation {
-    /// Returns whether this mistake is active: never, in shipped builds.
+impl Bug {
+    /// Returns whether this bug is active: never, in shipped builds.
     pub const fn is_active(self) -> bool {
         false
     }
 }
 
-/// Returns whether this bug is active: never, in shipped builds.
-#[cfg(not(feature = "planted"))]
-pub const fn is(_: Bug) -> bool {
-    false
-}
-
 #[cfg(feature = "planted")]
-pub use active::{Planted, is, plant};
+pub use active::Planted;
 
 #[cfg(feature = "planted")]
 mod active {
     use std::{cell::Cell, marker::PhantomData};
 
-    use super::{Bug, Mutation};
+    use super::Bug;
 
     thread_local! {
-        static HERE: Cell<Option<Mutation>> = const { Cell::new(None) };
+        static HERE: Cell<Option<Bug>> = const { Cell::new(None) };
         static TIMES: Cell<u64> = const { Cell::new(0) };
     }
 
-    /// Returns whether this bug is active on this thread.
-    pub fn is(bug: Bug) -> bool {
-        Mutation::Released(bug).is_active()
-    }
-
-    /// Activates a bug on this thread, until the guard is dropped.
-    pub fn plant(bug: Bug) -> Planted {
-        Mutation::Released(bug).plant()
-    }
-
-    impl Mutation {
-        /// Returns whether this mistake is active on this thread.
+    impl Bug {
+        /// Returns whether this bug is active on this thread.
         pub fn is_active(self) -> bool {
             let is_planted = HERE.get() == Some(self);
             TIMES.set(TIMES.get() + u64::from(is_planted));
             is_planted
         }
 
-        /// Activates this mistake on this thread, until the guard is dropped.
+        /// Activates this bug on this thread, until the guard is dropped.
         pub fn plant(self) -> Planted {
             TIMES.set(0);
             Planted { before: HERE.replace(Some(self)), not_send: PhantomData }
@@ -281,12 +221,12 @@ mod active {
     #[derive(Debug)]
     #[must_use = "the bug is active only until this guard is dropped"]
     pub struct Planted {
-        before: Option<Mutation>,
+        before: Option<Bug>,
         not_send: PhantomData<*const ()>,
     }
 
     impl Planted {
-        /// Returns how often the active bug was reached, and so may have done harm, since the last call of [`plant`].
+        /// Returns how often the active bug was reached, and so may have done harm, since the last call of [`Bug::plant`].
         pub fn times(&self) -> u64 {
             TIMES.get()
         }
@@ -303,13 +243,13 @@ mod active {
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::{Bug, Mutation};
+    use super::Bug;
 
     #[test]
     fn each_bug_has_a_name_of_its_own_and_a_sentence() {
-        let names: BTreeSet<_> = Mutation::all().map(Mutation::name).collect();
-        assert_eq!(names.len(), Mutation::all().count());
-        for bug in Mutation::all() {
+        let names: BTreeSet<_> = Bug::ALL.iter().map(|bug| bug.name()).collect();
+        assert_eq!(names.len(), Bug::ALL.len());
+        for bug in Bug::ALL {
             assert!(bug.name().chars().all(|c| c.is_ascii_lowercase() || c == '-'), "{bug:?}");
             assert!(bug.what().ends_with('.'), "{bug:?}");
             assert!(!bug.what().starts_with(' '), "{bug:?}");
@@ -319,28 +259,27 @@ mod tests {
     #[cfg(not(feature = "planted"))]
     #[test]
     fn no_bug_is_active_in_shipped_builds() {
-        const { assert!(!super::is(Bug::SkipHoldCheck)) };
-        assert!(!Mutation::all().any(Mutation::is_active));
+        const { assert!(!Bug::SkipHoldCheck.is_active()) };
+        assert!(!Bug::ALL.iter().any(|bug| bug.is_active()));
     }
 
     #[cfg(feature = "planted")]
     #[test]
     fn one_bug_is_active_on_a_thread_until_its_guard_is_dropped() {
-        use super::{is, plant};
-        assert!(!is(Bug::SkipHoldCheck));
+        assert!(!Bug::SkipHoldCheck.is_active());
         {
-            let outer = plant(Bug::SkipHoldCheck);
-            assert!(is(Bug::SkipHoldCheck));
-            assert!(!is(Bug::StaleEpoch));
+            let outer = Bug::SkipHoldCheck.plant();
+            assert!(Bug::SkipHoldCheck.is_active());
+            assert!(!Bug::StaleEpoch.is_active());
             assert_eq!(outer.times(), 1);
             {
-                let _inner = plant(Bug::StaleEpoch);
-                assert!(!is(Bug::SkipHoldCheck));
-                assert!(is(Bug::StaleEpoch));
+                let _inner = Bug::StaleEpoch.plant();
+                assert!(!Bug::SkipHoldCheck.is_active());
+                assert!(Bug::StaleEpoch.is_active());
             }
-            assert!(is(Bug::SkipHoldCheck));
-            assert!(std::thread::spawn(|| !is(Bug::SkipHoldCheck)).join().unwrap_or(false));
+            assert!(Bug::SkipHoldCheck.is_active());
+            assert!(std::thread::spawn(|| !Bug::SkipHoldCheck.is_active()).join().unwrap_or(false));
         }
-        assert!(!is(Bug::SkipHoldCheck));
+        assert!(!Bug::SkipHoldCheck.is_active());
     }
 }

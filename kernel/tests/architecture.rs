@@ -9,7 +9,7 @@ use std::{
 };
 
 use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, PackageId};
-use kernel::planted::{self, Bug};
+use kernel::planted::Bug;
 
 /// Our crates, each with those of ours that it may use.
 const MAY_USE: &[(&str, &[&str])] = &[
@@ -195,7 +195,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     ("dev-features", &["transport", "daemon", "simulations", "tombolo"]),
-    ("compatibility", &["kernel", "rear-proto", "runtime", "transport", "agent", "simulations"]),
     (
         "fuzz",
         &[
@@ -320,7 +319,7 @@ const NAMED_BY: &[(&str, &[&str])] = &[
 ];
 
 /// Crates without code that runs. They name the features and the types of any dependency.
-const DECLARATIONS_ONLY: &[&str] = &["dev-features", "compatibility"];
+const DECLARATIONS_ONLY: &[&str] = &["dev-features"];
 
 /// Crates on which no pure crate may depend, not even indirectly.
 const NEVER_BELOW_PURE: &[&str] =
@@ -391,9 +390,6 @@ const FORBIDDEN_WORDS: &[&str] = &[
 
 /// The maximum length of a file, in lines.
 const LONGEST: usize = 800;
-
-/// The generated files, which may be longer.
-const GENERATED: &str = "node/compatibility/src/v";
 
 pub(crate) fn metadata() -> Metadata {
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
@@ -494,11 +490,11 @@ fn deciders_depend_on_no_runtime_network_or_disk() {
 /// The crates with the feature `planted`, which defines planted bugs or turns them on for tests.
 const PLANTED: &[&str] = &["kernel", "simulations", "tombolo-sim"];
 
-/// Does not compile if bugs can be planted, since `planted::is` is not constant then.
+/// Does not compile if bugs can be planted, since `Bug::is_active` is not constant then.
 const NO_BUG: () = {
     let mut at = 0;
     while at < Bug::ALL.len() {
-        assert!(!planted::is(Bug::ALL[at]));
+        assert!(!Bug::ALL[at].is_active());
         at += 1;
     }
 };
@@ -537,7 +533,7 @@ fn code(text: &str) -> impl Iterator<Item = (usize, &str)> {
 #[test]
 fn only_listed_files_name_restricted_libraries() {
     for (path, text) in crate::sources::all(".rs") {
-        if path == "kernel/tests/architecture.rs" || path.starts_with("node/compatibility/") {
+        if path == "kernel/tests/architecture.rs" {
             continue;
         }
         for (at, line) in code(&text) {
@@ -578,6 +574,6 @@ fn every_file_is_short_and_starts_with_its_purpose() {
     for (path, text) in crate::sources::all(".rs") {
         assert!(text.starts_with("//!"), "{path} must start with a `//!` comment");
         let lines = text.lines().count();
-        assert!(lines <= LONGEST || path.starts_with(GENERATED), "{path} has {lines} lines, more than {LONGEST}");
+        assert!(lines <= LONGEST, "{path} has {lines} lines, more than {LONGEST}");
     }
 }

@@ -2,10 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::{
-    ClockCorrection, Rebase as _, Time, TimerKey, Timers, Wake,
-    planted::{self, Bug},
-};
+use kernel::{ClockCorrection, Rebase as _, Time, TimerKey, Timers, Wake, planted::Bug};
 use rear_proto::{Code, Refusal, library::Position};
 
 use crate::{
@@ -103,7 +100,7 @@ impl Subscriptions {
         if failure.is_some() {
             (known.asked, known.failure) = (Some(cx.now), failure);
             cx.emit(row(id, Some(known)));
-            if planted::is(Bug::StopFollowing) {
+            if Bug::StopFollowing.is_active() {
                 return Ok(());
             }
         }

@@ -5,10 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::{
-    ClockCorrection, ContractId, NodeId, Ticket, Time, Wake,
-    planted::{self, Bug},
-};
+use kernel::{ClockCorrection, ContractId, NodeId, Ticket, Time, Wake, planted::Bug};
 use manager_messages::{Partner, ToContract, ToNetwork, ToVfabric};
 use rear_proto::{Action, Code, Refusal, Signer, Trace, fabric::FabricRequestMessage, local::Side, tunnel};
 
@@ -276,7 +273,7 @@ impl Manager {
             ToNetwork::Join { front, buyer, back, seller, trace } => {
                 self.join(cx, RelayRoute { front, buyer, back, seller, streams }, trace);
             }
-            ToNetwork::Closed { .. } if planted::is(Bug::KeepRouter) => {}
+            ToNetwork::Closed { .. } if Bug::KeepRouter.is_active() => {}
             ToNetwork::Closed { contract } => self.remove(cx, contract),
             ToNetwork::Partners(partners) => self.follow_suspensions(cx, &partners),
             ToNetwork::Send { id, contract, message, deadline } => {

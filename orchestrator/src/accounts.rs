@@ -2,10 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{
-    RequestId, Span, Time,
-    planted::{self, Bug},
-};
+use kernel::{RequestId, Span, Time, planted::Bug};
 use rear_proto::{local::Placement, workload::Status};
 
 use crate::{
@@ -58,7 +55,7 @@ impl Accounts {
     /// Notes that a seller has not sent an account.
     pub(crate) fn account_failed(&mut self, now: Time, request: RequestId) {
         if let Some(retry_at) = self.account_requests.get_mut(&request) {
-            let pause = if planted::is(Bug::FetchOnce) { Span::secs(86_400) } else { ACCOUNT_RETRY_PAUSE };
+            let pause = if Bug::FetchOnce.is_active() { Span::secs(86_400) } else { ACCOUNT_RETRY_PAUSE };
             *retry_at = now + pause;
         }
     }

@@ -2,10 +2,7 @@
 //!
 //! The row of an intent has the time of each schedule's latest run, so a restart of the node repeats no run.
 
-use kernel::{
-    IntentId, Key, Span, Time,
-    planted::{self, Bug},
-};
+use kernel::{IntentId, Key, Span, Time, planted::Bug};
 use rear_proto::Refusal;
 
 use crate::{
@@ -205,7 +202,7 @@ fn plan(view: &ScheduleView, now: Time) -> Plan {
                     plan.start = None;
                 }
             }
-            Overlap::Forbid if planted::is(Bug::OverlapRuns) => {}
+            Overlap::Forbid if Bug::OverlapRuns.is_active() => {}
             // The run is only postponed: when the previous run ends, the schedule is checked again.
             Overlap::Forbid => plan.start = None,
             Overlap::Replace => plan.delete.extend(unended.iter().map(|run| run.id)),

@@ -29,7 +29,6 @@ impl FromIterator<bool> for ContainerSet {
 
 /// The CPU that nobody has reserved, in thousandths of a core. Burstable containers must stay within both amounts together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SpareCpu {
     /// An offer, and the amount that all its customers share.
     pub offer: (FlavourId, u64),

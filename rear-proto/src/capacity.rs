@@ -21,7 +21,6 @@ pub use group::Group;
 pub use price_floor::{PriceFloor, ResourcePrice};
 pub use words::Words;
 
-pub use crate::renamed::capacity::*;
 use crate::{
     flavour::{Domain, Epoch},
     selector::{Field, Filter, Selector},

@@ -10,7 +10,6 @@
 use kernel::{ContractId, Digest, DomainKey, FlavourId, Key, NodeId, Resources, Span, Time};
 use serde::{Deserialize, Serialize};
 
-pub use crate::renamed::contract::*;
 use crate::{
     flavour::Epoch,
     membership::{Credentials, CredentialsError, Role},

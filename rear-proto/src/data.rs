@@ -16,7 +16,6 @@ use crate::{
 
 /// The reason for deleting persistent data. Exit codes, quotas, full disks, upgrades and restores are deliberately absent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Deletion {
     /// The owner of the data has asked for it.
     Owner,
@@ -28,7 +27,6 @@ pub enum Deletion {
 
 /// The rules for files that a pod writes outside of the volumes that it declares.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Lifetimes {
     /// Every start of a container begins from its image.
     #[default]
@@ -39,7 +37,6 @@ pub enum Lifetimes {
 
 /// What the owner of a workload asks of its provider. Changing these never replaces a container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-#[non_exhaustive]
 pub struct DataOptions {
     /// The rules for files outside of declared volumes.
     pub lifetimes: Lifetimes,
@@ -70,7 +67,6 @@ pub struct DataOptions {
 
 /// A storage limit that all workloads of a partner on one machine share, together with their images and library files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct StorageBudget {
     /// The same for all workloads that share the limit.
     pub id: Key,
@@ -89,7 +85,6 @@ impl StorageBudget {
 
 /// The position of a workload in the shutdown of its application.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct StopOrder {
     /// The same for all workloads of the application, whichever contracts they have.
     pub application: Key,
@@ -113,7 +108,6 @@ impl StopOrder {
 
 /// What a driver needs to know about a pod, besides its specification.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-#[non_exhaustive]
 pub struct PodOptions {
     /// The owner's options, with the allowance reduced to the room that the provider has for this customer.
     pub data: DataOptions,
@@ -135,7 +129,6 @@ pub struct PodOptions {
 
 /// A driver's report on the data of a pod.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-#[non_exhaustive]
 pub struct DataReport {
     /// The persistent volumes that exist or are missing, by names that only the driver interprets.
     pub volumes: BTreeSet<String>,
@@ -155,7 +148,6 @@ pub struct DataReport {
 
 /// How full a persistent volume is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-#[non_exhaustive]
 pub struct VolumeUsage {
     /// The bytes in it, as last measured.
     pub bytes: u64,
@@ -167,7 +159,6 @@ pub struct VolumeUsage {
 
 /// What a provider tells the owner about the persistent volumes of a workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum VolumeState {
     /// They exist, and the workload may have written to them.
     Present,

@@ -3,7 +3,6 @@
 use kernel::{ContractId, Digest, Resources, Span};
 use serde::{Deserialize, Serialize};
 
-pub use crate::renamed::fabric::*;
 use crate::{
     refusal::Refusal,
     story::Step,

@@ -22,7 +22,6 @@ use crate::{
     wire::extensions::Extensions,
 };
 
-pub use crate::renamed::governance::*;
 pub use tally::{Ballot, tally};
 
 /// The rule that turns votes into a decision.

@@ -27,7 +27,6 @@ const CLOSED_UNTIL: &str = "lending-closed-until";
 
 /// The reason why guests have to leave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum NoticeCause {
     /// A workload of the machine's own domain needs the room.
     Owner,
@@ -78,7 +77,6 @@ impl NoticeCause {
 
 /// A period in which a machine takes no guests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Closed {
     /// The reason.
     pub cause: NoticeCause,
@@ -103,7 +101,6 @@ impl Closed {
 
 /// What the properties of an offer say about its guests. The default describes an offer with firm contracts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-#[non_exhaustive]
 pub struct LendingTerms {
     /// The notice that new guests get; `None` if their contracts are firm.
     pub notice: Option<Span>,

@@ -29,11 +29,6 @@ pub mod capacity;
 mod cause;
 pub mod contract;
 pub mod data;
-/// Former name of [`limits`].
-#[deprecated(note = "renamed to `limits`")]
-pub mod door {
-    pub use crate::limits::*;
-}
 pub mod extensions;
 pub mod fabric;
 pub mod flavour;
@@ -54,7 +49,6 @@ pub mod price;
 pub mod published;
 pub mod record;
 pub mod refusal;
-mod renamed;
 #[cfg(feature = "schema")]
 mod schema;
 pub mod selector;
@@ -75,7 +69,6 @@ pub use message::{Request, RequestMessage, Response, ResponseMessage};
 pub use price::{Currency, Money, Period, Price, Rate};
 pub use record::{Record, RecordError, Row, Table};
 pub use refusal::{Code, Refusal};
-pub use renamed::root::*;
 pub use selector::{Mismatch, Selector};
 pub use signed::{Signable, SignatureError, Signed, Signer};
 pub use story::{Action, Step, StepManager, Trace};

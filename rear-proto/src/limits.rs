@@ -15,7 +15,6 @@ mod signed;
 
 use kernel::{Resources, Span};
 
-pub use crate::renamed::limits::*;
 use crate::{
     flavour::Party,
     refusal::{Code, Refusal},

@@ -18,7 +18,6 @@ use crate::{
     story::Step,
 };
 
-pub use crate::renamed::message::*;
 pub use crate::wire::extensions::Extensions;
 
 /// A request to another node.

@@ -16,7 +16,6 @@ use crate::{
     wire::extensions::Extensions,
 };
 
-pub use crate::renamed::operator::*;
 pub use geo::{Geo, ParseGeoError};
 pub use guarantees::Guarantees;
 

@@ -15,7 +15,6 @@ pub mod stored;
 
 use serde::{Serialize, de::DeserializeOwned};
 
-pub use crate::renamed::record::*;
 use crate::wire::codec;
 
 /// The tables of all managers.

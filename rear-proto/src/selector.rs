@@ -15,7 +15,6 @@ use crate::{
     price::Rate,
 };
 
-pub use crate::renamed::selector::*;
 pub use text::ParseSelectorError;
 
 /// The most filters in one selector.

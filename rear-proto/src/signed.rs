@@ -18,7 +18,6 @@ mod scope;
 mod signer;
 mod verified;
 
-pub use crate::renamed::signed::*;
 pub use signer::Signer;
 pub(crate) use signer::{hmac, x25519};
 pub use verified::VerifiedCache;

@@ -5,7 +5,6 @@
 
 use std::fmt;
 
-pub use crate::renamed::story::*;
 use kernel::{NodeId, Span};
 use serde::{Deserialize, Serialize};
 

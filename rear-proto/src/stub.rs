@@ -15,7 +15,6 @@ const PROPERTY: &str = "data-only";
 
 /// The reason why a stub stands in for an offer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Stub {
     /// The provider has withdrawn the offer, or is being drained.
     Withdrawn,

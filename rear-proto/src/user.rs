@@ -17,7 +17,6 @@ pub struct UserName([u8; MAX_LENGTH]);
 #[error(
     "invalid user name: use up to {MAX_LENGTH} lower-case letters and digits, optionally separated by '-', '_' or '.'"
 )]
-#[non_exhaustive]
 pub struct InvalidUserName;
 
 impl UserName {

@@ -14,10 +14,7 @@ mod recovery;
 
 use std::sync::Arc;
 
-use kernel::{
-    AllocationId, Span, Time,
-    planted::{self, Bug, Mutation},
-};
+use kernel::{AllocationId, Span, Time, planted::Bug};
 use manager_messages::{Keep, LeftData, Share, ToContract, ToVfabric};
 use rear_proto::data::Deletion;
 
@@ -72,7 +69,7 @@ impl Custodian {
             (Some(share), Some(current)) => !current.iter().any(|other| other.is_same(share)),
             _ => false,
         };
-        let is_mistaken = planted::is(Bug::DropAtEnd) || (has_loan_ended && Mutation::DeleteAtLoanEnd.is_active());
+        let is_mistaken = Bug::DropAtEnd.is_active() || (has_loan_ended && Bug::DeleteAtLoanEnd.is_active());
 
         let has_expired_during_visit = allocation.access_left() == Some(Span::ZERO);
         if keeps_data(capacity, &id) && !has_expired_during_visit && !is_mistaken {
@@ -216,7 +213,7 @@ pub(crate) fn end_idle(cx: &mut Context<'_>, capacity: &Capacity, id: Allocation
 /// Does nothing in shipped builds. A full disk is no reason to delete data, and only the planted mistake does so.
 pub(crate) fn disk_changed(cx: &mut Context<'_>, capacity: &mut Capacity, has_room: bool) {
     let Some(first) = capacity.allocations().kept().next().map(|allocation| allocation.id) else { return };
-    if !has_room && Mutation::DeleteOnFullDisk.is_active() {
+    if !has_room && Bug::DeleteOnFullDisk.is_active() {
         delete_data(cx, capacity, first, Deletion::Expired);
     }
 }

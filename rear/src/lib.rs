@@ -58,7 +58,7 @@
 //! | origin of a request | a key that identifies the request's replica, even across restarts |
 //! | origin of an offer | an id that all paths to the same capacity share, whichever node shows the offer |
 //!
-//! Branches under `planted::is` or `Mutation::is_active` are deliberate mistakes that the simulations must detect.
+//! Branches under `Bug::is_active` are deliberate mistakes that the simulations must detect.
 //! Shipped builds never take them.
 //!
 //! # Parts

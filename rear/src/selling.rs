@@ -20,10 +20,7 @@ mod gpu_faults;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::{
-    AllocationId, ContractId, FlavourId, NodeId, Resources, Ticket,
-    planted::{self, Bug},
-};
+use kernel::{AllocationId, ContractId, FlavourId, NodeId, Resources, Ticket, planted::Bug};
 use manager_messages::{Customer, Keep, ToContract, ToVfabric};
 use rear_proto::{Trace, story::Action};
 
@@ -195,7 +192,7 @@ impl Seller {
         match allocation.role {
             Role::VirtualNode { .. } | Role::Local { .. } | Role::Found { .. } => {}
             Role::Node { .. } if matches!(allocation.status, Status::Released | Status::Kept) => {}
-            Role::Node { .. } if needs_clearing && !planted::is(Bug::FreeEarly) => {
+            Role::Node { .. } if needs_clearing && !Bug::FreeEarly.is_active() => {
                 // The data stays, whatever the reason for the end. The buyer may only be a relay, and a customer that
                 // wants its data deleted undeploys the workload through its own channel.
                 custodian.release(cx, capacity, id, Keep::All);

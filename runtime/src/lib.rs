@@ -42,7 +42,3 @@ pub use wasm_driver::{
     Cache, CacheError, CacheLimits, CompilerProcess, Config, Customers, InUse, Kind, NotAComponent, OpenError, Wasm,
     common_hosts, compile_component, inspect,
 };
-
-/// Former name of [`Placeholder`].
-#[deprecated(note = "renamed to `Placeholder`")]
-pub type Room = Placeholder;

@@ -33,7 +33,6 @@ pub mod plan;
 #[cfg(feature = "planted")]
 pub mod planted;
 pub mod regressions;
-mod renamed;
 pub mod replay;
 pub mod report;
 pub mod run;

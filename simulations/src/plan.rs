@@ -24,7 +24,6 @@ use rear_proto::membership::Role;
 
 use crate::scenario::{LinkSpec, Placement, Program, Range, Scenario};
 
-pub use crate::renamed::plan::*;
 pub use arrivals::COMPONENT;
 pub(crate) use arrivals::ends_by_itself;
 pub use nodes::machine;

@@ -5,7 +5,7 @@
 
 use std::ops::{ControlFlow, Range};
 
-use kernel::planted::{Bug, Mutation};
+use kernel::planted::Bug;
 
 use crate::{
     outcome::Violation,
@@ -20,18 +20,6 @@ use crate::{
 pub struct BugSearch {
     /// The bug.
     pub bug: Bug,
-    /// The name of the shipped scenario.
-    pub scenario: &'static str,
-    /// The most seeds to try, from 1.
-    pub seeds: u64,
-}
-
-/// A search for any planted bug, including those that [`Bug`] lacks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct MutationSearch {
-    /// The bug.
-    pub bug: Mutation,
     /// The name of the shipped scenario.
     pub scenario: &'static str,
     /// The most seeds to try, from 1.
@@ -53,21 +41,6 @@ impl BugSearch {
     /// # Errors
     /// Fails if there is no such scenario, or it can't be planned.
     pub fn run(&self) -> Result<Option<FoundBug>, PlanError> {
-        MutationSearch::new(self.bug.into(), self.scenario, self.seeds).run()
-    }
-}
-
-impl MutationSearch {
-    /// Creates a search in a shipped scenario, with at most this many seeds.
-    pub const fn new(bug: Mutation, scenario: &'static str, seeds: u64) -> Self {
-        Self { bug, scenario, seeds }
-    }
-
-    /// Searches for the bug; returns `None` if all seeds pass.
-    ///
-    /// # Errors
-    /// Fails if there is no such scenario, or it can't be planned.
-    pub fn run(&self) -> Result<Option<FoundBug>, PlanError> {
         first(self.scenario, Some(self.bug), 1..self.seeds.saturating_add(1))
     }
 }
@@ -80,12 +53,12 @@ pub fn without(scenario: &str, seed: u64) -> Result<Option<FoundBug>, PlanError>
     first(scenario, None, seed..seed.saturating_add(1))
 }
 
-fn first(name: &str, bug: Option<Mutation>, seeds: Range<u64>) -> Result<Option<FoundBug>, PlanError> {
+fn first(name: &str, bug: Option<Bug>, seeds: Range<u64>) -> Result<Option<FoundBug>, PlanError> {
     let (scenario, options) =
         shipped::with_options(name).ok_or_else(|| PlanError(format!("unknown scenario {name}")))?;
     // A bug is planted on a single thread, but a search runs on others; so each run plants it.
     let run = |seed, watch: &mut crate::search::Watch<'_>| {
-        let _planted = bug.map(Mutation::plant);
+        let _planted = bug.map(Bug::plant);
         run::with_options(&scenario, &options, seed, &Trim::default(), None, watch)
     };
     let found = search_with(&run, seeds, 1, &mut |_| ControlFlow::Continue(()))?;

@@ -7,7 +7,6 @@
 use kernel::Span;
 use serde::{Deserialize, Serialize, de};
 
-pub use crate::renamed::regressions::*;
 use crate::{outcome::Violation, plan::Trim, scenario::yes, search::Indices};
 
 const TEXT: &str = include_str!("../regressions.toml");

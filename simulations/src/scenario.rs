@@ -19,7 +19,6 @@ mod names;
 mod options;
 mod read;
 
-pub use crate::renamed::scenario::*;
 pub use between::{Draw, Range};
 pub use check::{MAX_DOMAINS, MAX_INTENTS, MAX_LENGTH, MAX_NODES, MAX_RATE, MAX_STRUCK};
 pub use faults::{Fault, FaultKind, FaultTarget, Schedule};

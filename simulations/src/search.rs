@@ -27,7 +27,6 @@ pub use shrink::{Budget, Shape, Shrunk, Size, shrink};
 pub use stopwatch::Stopwatch;
 
 use self::{catch_panic::catch_panic, first_failure::first_failure};
-pub use crate::renamed::search::*;
 use crate::{
     outcome::{Outcome, Violation},
     plan::{Plan, PlanError, Trim},

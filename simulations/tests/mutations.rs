@@ -9,13 +9,6 @@
 //! `TOMBOLO_BUGS=drop-tasks,jump-line` searches only for these.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[path = "../../node/compatibility/src/v0_3/planted.rs"]
-#[rustfmt::skip]
-mod v0_3;
-#[path = "../../node/compatibility/src/v0_4/planted.rs"]
-#[rustfmt::skip]
-mod v0_4;
-
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
@@ -25,14 +18,14 @@ use std::{
     thread,
 };
 
-use kernel::planted::{Bug, Mutation};
+use kernel::planted::Bug;
 use simulations::{
-    planted::{FoundBug, MutationSearch, without},
+    planted::{BugSearch, FoundBug, without},
     search::processors,
 };
 
 /// Each bug with the scenario that must find it, and the most seeds for that.
-const HUNTS: &[MutationSearch] = &[
+const HUNTS: &[BugSearch] = &[
     hunt(Bug::SkipHoldCheck, "bad-day", 4),
     hunt(Bug::StaleEpoch, "resellers", 4),
     hunt(Bug::IgnoreCeiling, "price-war", 4),
@@ -81,33 +74,33 @@ const HUNTS: &[MutationSearch] = &[
     hunt(Bug::DropTasks, "batches", 4),
     hunt(Bug::ForgetTasks, "batches", 4),
     hunt(Bug::JumpLine, "batches", 4),
-    MutationSearch::new(Mutation::DeleteOnFullDisk, "lenders", 4),
-    MutationSearch::new(Mutation::DeleteOnSuccess, "lenders", 4),
-    MutationSearch::new(Mutation::DeleteAtLoanEnd, "lenders", 4),
-    MutationSearch::new(Mutation::DeleteUnknown, "lenders", 4),
-    MutationSearch::new(Mutation::SellKeptRoom, "owners", 4),
-    MutationSearch::new(Mutation::NoticePerRepeat, "owners", 4),
+    hunt(Bug::DeleteOnFullDisk, "lenders", 4),
+    hunt(Bug::DeleteOnSuccess, "lenders", 4),
+    hunt(Bug::DeleteAtLoanEnd, "lenders", 4),
+    hunt(Bug::DeleteUnknown, "lenders", 4),
+    hunt(Bug::SellKeptRoom, "owners", 4),
+    hunt(Bug::NoticePerRepeat, "owners", 4),
     // Most guests leave early in their notice, so few crashes happen during one.
-    MutationSearch::new(Mutation::ForgetDeadline, "owners", 12),
-    MutationSearch::new(Mutation::ShortNotice, "owners", 4),
-    MutationSearch::new(Mutation::SellPaused, "turns", 4),
-    MutationSearch::new(Mutation::GrantWhileLeaving, "owners", 4),
-    MutationSearch::new(Mutation::DropAtNotice, "owners", 4),
-    MutationSearch::new(Mutation::KeepStandby, "owners", 4),
-    MutationSearch::new(Mutation::CountInterruption, "turns", 4),
-    MutationSearch::new(Mutation::SignalledSucceeds, "turns", 4),
-    MutationSearch::new(Mutation::NewestStandbyWins, "turns", 4),
-    MutationSearch::new(Mutation::CountTwice, "midnight", 4),
-    MutationSearch::new(Mutation::ApproveFormer, "small-pool", 4),
+    hunt(Bug::ForgetDeadline, "owners", 12),
+    hunt(Bug::ShortNotice, "owners", 4),
+    hunt(Bug::SellPaused, "turns", 4),
+    hunt(Bug::GrantWhileLeaving, "owners", 4),
+    hunt(Bug::DropAtNotice, "owners", 4),
+    hunt(Bug::KeepStandby, "owners", 4),
+    hunt(Bug::CountInterruption, "turns", 4),
+    hunt(Bug::SignalledSucceeds, "turns", 4),
+    hunt(Bug::NewestStandbyWins, "turns", 4),
+    hunt(Bug::CountTwice, "midnight", 4),
+    hunt(Bug::ApproveFormer, "small-pool", 4),
 ];
 
-const fn hunt(bug: Bug, scenario: &'static str, seeds: u64) -> MutationSearch {
-    MutationSearch::new(Mutation::Released(bug), scenario, seeds)
+const fn hunt(bug: Bug, scenario: &'static str, seeds: u64) -> BugSearch {
+    BugSearch { bug, scenario, seeds }
 }
 
 /// Bugs that no shipped scenario can find, with the reason.
-const OUT_OF_REACH: &[(Mutation, &str)] =
-    &[(Mutation::LinkAnyPeer, "scenarios carry no streams, so the test `agents::networks::links` finds it")];
+const OUT_OF_REACH: &[(Bug, &str)] =
+    &[(Bug::LinkAnyPeer, "scenarios carry no streams, so the test `agents::networks::links` finds it")];
 
 /// Calls `make` for each item on all processors; the results are in the order of the items.
 fn each<A: Sync, B: Send>(of: &[A], make: impl Fn(&A) -> B + Sync) -> Vec<B> {
@@ -131,23 +124,22 @@ fn each<A: Sync, B: Send>(of: &[A], make: impl Fn(&A) -> B + Sync) -> Vec<B> {
 #[test]
 fn all_bugs_are_listed() {
     let hunted = HUNTS.iter().map(|hunt| hunt.bug);
-    let mut named: Vec<Mutation> = hunted.chain(OUT_OF_REACH.iter().map(|(bug, _)| *bug)).collect();
+    let mut named: Vec<Bug> = hunted.chain(OUT_OF_REACH.iter().map(|(bug, _)| *bug)).collect();
     named.sort_unstable();
-    assert_eq!(named, Mutation::all().collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>());
+    assert_eq!(named, Bug::ALL);
 }
 
 #[test]
 fn scenarios_find_all_planted_bugs() {
     let chosen = std::env::var("TOMBOLO_BUGS").ok();
-    let is_chosen = |hunt: &MutationSearch| {
-        chosen.as_ref().is_none_or(|names| names.split(',').any(|name| name == hunt.bug.name()))
-    };
+    let is_chosen =
+        |hunt: &BugSearch| chosen.as_ref().is_none_or(|names| names.split(',').any(|name| name == hunt.bug.name()));
     let hunts: Vec<_> = HUNTS.iter().copied().filter(is_chosen).collect();
     assert!(!hunts.is_empty(), "TOMBOLO_BUGS must name a bug");
     let caught: Vec<Option<FoundBug>> = each(&hunts, |hunt| hunt.run().unwrap());
     println!("| bug | effect | scenario | seeds needed | of at most | violation |");
     println!("|---|---|---|---|---|---|");
-    for (MutationSearch { bug, scenario, seeds, .. }, caught) in hunts.iter().zip(&caught) {
+    for (BugSearch { bug, scenario, seeds }, caught) in hunts.iter().zip(&caught) {
         let (needed, held) = match caught {
             Some(FoundBug { seed, violation }) => (seed.to_string(), violation.what.as_str()),
             None => ("not found".to_owned(), ""),

@@ -171,19 +171,6 @@ impl Handle {
         })
     }
 
-    /// Former name of [`request`](Self::request).
-    #[deprecated(note = "renamed to `request`")]
-    #[allow(clippy::missing_errors_doc)]
-    pub fn ask(
-        &self,
-        to: NodeId,
-        protocol: Protocol,
-        body: Vec<u8>,
-        deadline: Span,
-    ) -> BoxFuture<'_, Result<Vec<u8>, RequestError>> {
-        self.request(to, protocol, body, deadline)
-    }
-
     /// Opens a tunnel to a peer. Dials the peer first if needed.
     ///
     /// # Errors

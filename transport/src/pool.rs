@@ -20,7 +20,6 @@ const MAX_RELAYED_PER_PEER: usize = 128;
 
 /// How much this node relays for the other members of its pools.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RelayUse {
     /// Connections that pass this node now.
     pub connections: usize,

@@ -2,10 +2,7 @@
 
 mod renewals;
 
-use kernel::{
-    AllocationId, ContractId, Digest, DomainKey, NodeId, Span, Time,
-    planted::{self, Bug},
-};
+use kernel::{AllocationId, ContractId, Digest, DomainKey, NodeId, Span, Time, planted::Bug};
 use manager_messages::{BoughtContract, FoundContract, PeerOutcome, ToNetwork};
 use rear_proto::{
     Endorsement, Order, Renewal, Row, Signed, Table, Trace, local::Side, message::EndReason, price::Rate,
@@ -113,7 +110,7 @@ impl ContractEntry {
 
     /// Returns how long the contract lasts without contact: its away time, but at least this node's `lease`.
     pub(crate) fn lease(&self, lease: Span) -> Span {
-        let factor = if planted::is(Bug::EndlessAway) { 1000 } else { 1 };
+        let factor = if Bug::EndlessAway.is_active() { 1000 } else { 1 };
         self.away.unwrap_or_default().times(factor).max(lease)
     }
 

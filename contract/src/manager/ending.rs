@@ -3,10 +3,7 @@
 //! A relay's two contracts, the one that it sold and the one that it bought as backing, are *joined*: when either ends,
 //! so does the other.
 
-use kernel::{
-    AllocationId, ContractId, Ticket,
-    planted::{self, Bug},
-};
+use kernel::{AllocationId, ContractId, Ticket, planted::Bug};
 use manager_messages::ToRear;
 use rear_proto::{
     Code, Refusal, Response,
@@ -35,7 +32,7 @@ impl Manager {
     /// contract has already ended.
     pub(super) fn close_contract(&mut self, cx: &mut Context<'_>, id: ContractId, reason: EndReason, notify: Notify) {
         let Some(entry) = self.contracts.live(&id) else { return };
-        if entry.renewing.is_some() && planted::is(Bug::RenewBeatsRelease) {
+        if entry.renewing.is_some() && Bug::RenewBeatsRelease.is_active() {
             return;
         }
         self.close_one(cx, id, notify.end(reason, cx.now), true);
@@ -47,7 +44,7 @@ impl Manager {
         let Some(entry) = self.contracts.get(&id) else { return };
         let Some(link) = entry.record.link else { return };
         let side = entry.record.side;
-        if side != Side::Consumer && planted::is(Bug::KeepBack) {
+        if side != Side::Consumer && Bug::KeepBack.is_active() {
             return;
         }
 

@@ -3,10 +3,7 @@
 //! The relay's seller receives a *front* order from the *requester*, and its buyer places a *back* order with the *next
 //! hop*. The next hop's hold or contract returns the same way. `relay.rs` has the rules for both directions.
 
-use kernel::{
-    AllocationId, Key, Span,
-    planted::{self, Bug},
-};
+use kernel::{AllocationId, Key, Span, planted::Bug};
 use manager_messages::{NextHop, OrderRoute, PeerOutcome, Share};
 use rear_proto::{
     Code, Refusal, Request, Response, Trace,
@@ -129,7 +126,7 @@ impl Manager {
         self.buyer.advance(&mut self.agenda, back.order.key, Stage::Live(back.id));
 
         // The two contracts are stored in one atomic write, so a crash can't leave the front one without backing.
-        if !planted::is(Bug::KeepFrontOnly) {
+        if !Bug::KeepFrontOnly.is_active() {
             cx.emit(Effect::Keep(back.row()));
         }
         self.holds.finish(cx, &self.me, &mut self.agenda, back.name(), None);

@@ -3,10 +3,7 @@
 //! Pending requests are not stored. If a seller has granted such a request, its hold or contract either expires there,
 //! or ends when this node lists the contract as dead in response to the seller's first KEEPALIVE.
 
-use kernel::{
-    AllocationId, ContractId, Manager as _, Time,
-    planted::{self, Bug},
-};
+use kernel::{AllocationId, ContractId, Manager as _, Time, planted::Bug};
 use manager_messages::{ToRear, ToVfabric};
 use rear_proto::{Mode, RecordError, Table, Trace, local::Side, message::EndReason, record::decode};
 
@@ -206,7 +203,7 @@ impl Manager {
     /// Restarts a hold that can still be purchased, or resumes the RELEASE of an ended hold.
     fn restore_hold(&mut self, cx: &mut Context<'_>, name: OrderName) {
         let Some(hold) = self.holds.get(&name) else { return };
-        if planted::is(Bug::ForgetHolds) {
+        if Bug::ForgetHolds.is_active() {
             return;
         }
 

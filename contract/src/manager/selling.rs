@@ -2,10 +2,7 @@
 //!
 //! Each handler returns the response, or `None` if the response is sent later with the request's ticket.
 
-use kernel::{
-    ContractId, FlavourId, NodeId, Span,
-    planted::{self, Bug},
-};
+use kernel::{ContractId, FlavourId, NodeId, Span, planted::Bug};
 use manager_messages::{Share, ToVfabric};
 use rear_proto::{
     Code, Extensions, Refusal, Renewal, Response, Signed, Trace,
@@ -38,7 +35,7 @@ impl Manager {
     ) -> Result<Option<Response>, Refusal> {
         let (order, abroad) = self.seller.admit(cx.now, &self.me, &incoming, reserve)?;
         let name = OrderName { buyer: incoming.from, key: order.key };
-        if self.seller.sales().get(&name).is_some() && !planted::is(Bug::ForgetRepeats) {
+        if self.seller.sales().get(&name).is_some() && !Bug::ForgetRepeats.is_active() {
             return self.seller.repeat_reserve(cx.now, &self.holds, &self.contracts, incoming.ticket, &name, reserve);
         }
 

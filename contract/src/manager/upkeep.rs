@@ -3,10 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use kernel::{
-    ContractId, OutgoingRequestId, Time,
-    planted::{self, Bug},
-};
+use kernel::{ContractId, OutgoingRequestId, Time, planted::Bug};
 use manager_messages::{Share, ToRear};
 use rear_proto::{
     Code, Refusal, Response, Row,
@@ -107,7 +104,7 @@ impl Manager {
         let Ok(Response::Dead(dead)) = answer else { return };
         let dead: BTreeSet<ContractId> = dead.into_iter().collect();
         for id in contracts {
-            if dead.contains(id) && !planted::is(Bug::IgnoreDead) {
+            if dead.contains(id) && !Bug::IgnoreDead.is_active() {
                 self.close_contract(cx, *id, EndReason::Forgotten, Notify::No);
             } else {
                 // The response only proves that the other party was alive at some time after the request was sent.

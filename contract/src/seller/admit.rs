@@ -1,9 +1,6 @@
 //! The checks of a RESERVE before anything is done for it: signature, endorsement, clocks, disk, key and limits.
 
-use kernel::{
-    Resource, Resources, Span, Time,
-    planted::{self, Bug},
-};
+use kernel::{Resource, Resources, Span, Time, planted::Bug};
 use rear_proto::{
     Code, Order, Refusal,
     extensions::{Extended as _, order::USER},
@@ -63,7 +60,7 @@ impl Seller {
         // A repeat of an order that still has a sale is left to `repeat_reserve`.
         let name = OrderName { buyer: *from, key: order.key };
         if self.sales.get(&name).is_none()
-            && !planted::is(Bug::ForgetRepeats)
+            && !Bug::ForgetRepeats.is_active()
             && let Some(refusal) = self.keys.refusal(now, &name, &reserve.order.digest())
         {
             return Err(refusal);

@@ -3,10 +3,7 @@
 //! The relay must not promise more time than it has got, so each front time limit is *nested* inside the back one (see
 //! `NestedTime`). The two promises are stored in one batch.
 
-use kernel::{
-    Span, Time,
-    planted::{self, Bug},
-};
+use kernel::{Span, Time, planted::Bug};
 use manager_messages::ToRear;
 use rear_proto::{
     Code, Contract, Extensions, Order, Refusal, Reserved, Response, Signed, away,
@@ -90,7 +87,7 @@ impl Seller {
         let back_firm_for = back.record.contract.claimed().and_then(Contract::firm_for);
         let firm_for = me.config.firm_time(activate_within, back_firm_for.map(|firm| firm.minus(spent)));
         let term = nest.within(back.term)?.min(longest_term);
-        let away = if planted::is(Bug::OutlastAway) {
+        let away = if Bug::OutlastAway.is_active() {
             order.away().unwrap_or_default().times(2)
         } else {
             // Grant less away time than the next hop, so that the back contract doesn't end before the front one.

@@ -8,7 +8,7 @@
 
 use std::{collections::BTreeMap, ops::Range};
 
-use kernel::{ClockCorrection, ContractId, Span, Time, planted::Mutation};
+use kernel::{ClockCorrection, ContractId, Span, Time, planted::Bug};
 use rear_proto::{Record, RecordError, Row, Table, record::decode, user::UserName};
 use serde::{Deserialize, Serialize};
 
@@ -183,7 +183,7 @@ impl Meters {
         let is_new_day = Day::of(self.clock.heartbeat) < Day::of(now);
         if is_new_day {
             self.restart_all(now, |_| now);
-            if Mutation::CountTwice.is_active() {
+            if Bug::CountTwice.is_active() {
                 self.rows.clear();
             }
         }

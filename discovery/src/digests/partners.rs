@@ -2,10 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kernel::{
-    DomainKey, NodeId, Span, Time,
-    planted::{self, Bug},
-};
+use kernel::{DomainKey, NodeId, Span, Time, planted::Bug};
 use rear_proto::{
     Request, Response, Trace,
     capacity::{DigestBuilder, Group},
@@ -154,7 +151,7 @@ fn outline(now: Time, offers: &Offers, viewer: DomainKey) -> OutlineContent {
 
     let mut summary = DigestBuilder::default();
     for scope in scopes {
-        let most = if planted::is(Bug::HideOffers) { 1 } else { usize::MAX };
+        let most = if Bug::HideOffers.is_active() { 1 } else { usize::MAX };
         for offer in offers.index().all(scope).take(most) {
             if let Some(seen) = filter.visible_flavour(scope, offer) {
                 summary.add(Group::of(&seen));

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{DomainKey, FederationId, Reach, planted::Mutation};
+use kernel::{DomainKey, FederationId, Reach, planted::Bug};
 use rear_proto::{
     Extensions,
     extensions::{Extended as _, statement::POOL_MEMBERS},
@@ -102,7 +102,7 @@ impl Federations {
         key: &DomainKey,
     ) -> Option<(FederationId, &Membership, &str)> {
         for (id, pool) in self.own_pools() {
-            let admits_former_member = Mutation::ApproveFormer.is_active() && pool.former_members.contains_key(key);
+            let admits_former_member = Bug::ApproveFormer.is_active() && pool.former_members.contains_key(key);
             let name = match pool.members.get(key) {
                 Some(member) => member.domain.name.as_str(),
                 None if admits_former_member => "former",

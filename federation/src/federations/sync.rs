@@ -11,10 +11,7 @@
 
 use std::collections::BTreeSet;
 
-use kernel::{
-    Digest, DomainKey, FederationId, NodeId, Time,
-    planted::{self, Bug},
-};
+use kernel::{Digest, DomainKey, FederationId, NodeId, Time, planted::Bug};
 use rear_proto::{
     Extensions, Refusal, Request, Response,
     extensions::{
@@ -188,7 +185,7 @@ impl Federations {
         node: NodeId,
     ) {
         let Some(domain) = self.sync_domain(own_domain, partners, cx.now, &node) else { return };
-        if planted::is(Bug::MissMinutes) {
+        if Bug::MissMinutes.is_active() {
             return;
         }
         let Some(governance) = &self.governance else { return };
@@ -248,7 +245,7 @@ impl Federations {
     ) {
         let SyncExchange { theirs, is_outdated } = exchange;
         let federation = answer.federation;
-        if planted::is(Bug::MissMinutes) {
+        if Bug::MissMinutes.is_active() {
             return;
         }
         let Some(governance) = &self.governance else { return };
@@ -286,7 +283,7 @@ impl Federations {
         let is_in_sync = summary(&shared) == theirs;
 
         // If the request lists no ids, it isn't known yet what the peer lacks.
-        let missing = if is_in_sync || have.is_empty() || planted::is(Bug::MissMinutes) {
+        let missing = if is_in_sync || have.is_empty() || Bug::MissMinutes.is_active() {
             Vec::new()
         } else {
             let skipped = have.into_iter().chain(withheld).collect();

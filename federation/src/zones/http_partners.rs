@@ -4,10 +4,7 @@
 //! follow from the latest statements of both sides, so no queue is stored. Each partner has at most one notification
 //! under way.
 
-use kernel::{
-    Backoff, DomainKey, Span, Time,
-    planted::{self, Bug},
-};
+use kernel::{Backoff, DomainKey, Span, Time, planted::Bug};
 use rear_proto::{Code, Epoch, Refusal};
 
 use super::Zones;
@@ -64,7 +61,7 @@ impl Zones {
             // `notified` plans the next notification when the running one has ended.
             Some(last) if last.is_running => return,
             Some(last) if last.number == news.ours.number && last.web == news.web && delivery.failures > 0 => {
-                if planted::is(Bug::NotifyOnce) {
+                if Bug::NotifyOnce.is_active() {
                     return;
                 }
                 BACKOFF.wait(delivery.failures - 1)

@@ -2,10 +2,7 @@
 //!
 //! A statement is repeated until the partner has acknowledged it, either in the response or in a later HELLO.
 
-use kernel::{
-    AllocationId, Digest, DomainKey, NodeId, OutgoingRequestId, Time,
-    planted::{self, Bug},
-};
+use kernel::{AllocationId, Digest, DomainKey, NodeId, OutgoingRequestId, Time, planted::Bug};
 use rear_proto::{
     Code, Epoch, Refusal, Request, Response, Table,
     operator::{Quota, Statement, ZoneGrant, ZoneId, ZoneRequestNumber},
@@ -227,7 +224,7 @@ impl Zones {
         let Some(delivery) = self.deliveries.get_mut(&partner) else { return };
         delivery.pending = None;
 
-        if matches!(answer, Ok(Response::Noted)) || planted::is(Bug::BelieveHeard) {
+        if matches!(answer, Ok(Response::Noted)) || Bug::BelieveHeard.is_active() {
             self.reset_failures(&partner);
             if let Ok(link) = self.interconnect.link_mut(&partner) {
                 link.acknowledged(number);
@@ -253,7 +250,7 @@ impl Zones {
         partner: DomainKey,
         number: Option<Epoch>,
     ) {
-        if planted::is(Bug::BelieveHeard) {
+        if Bug::BelieveHeard.is_active() {
             return;
         }
         let Ok(link) = self.interconnect.link_mut(&partner) else { return };

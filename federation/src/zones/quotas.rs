@@ -8,10 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use kernel::{
-    AllocationId, ContractId, DomainKey,
-    planted::{self, Bug},
-};
+use kernel::{AllocationId, ContractId, DomainKey, planted::Bug};
 use manager_messages::{OpenZone, OrderRoute, QuotaOrder, ToContract, ToDiscovery, ZoneTerms};
 use rear_proto::{
     Code, Refusal,
@@ -170,7 +167,7 @@ impl Zones {
         view: DomainView<'_>,
         order: AllocationId,
     ) {
-        if planted::is(Bug::KeepStake) {
+        if Bug::KeepStake.is_active() {
             return;
         }
         let Some(quota_use) = self.quota_uses.remove(&order) else { return };
@@ -216,7 +213,7 @@ impl Zones {
         let mut viewers = BTreeMap::new();
         let mut is_guarded = false;
         for (partner, link) in self.interconnect.links() {
-            let is_shown = link.is_visible(id) || (planted::is(Bug::ShowUnregistered) && link.is_shared(id));
+            let is_shown = link.is_visible(id) || (Bug::ShowUnregistered.is_active() && link.is_shared(id));
             if !is_shown {
                 continue;
             }

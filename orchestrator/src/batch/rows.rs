@@ -1,9 +1,6 @@
 //! The rows of a job: one for each block of tasks in which a task has ended, and one for the job itself.
 
-use kernel::{
-    IntentId, Time,
-    planted::{self, Bug},
-};
+use kernel::{IntentId, Time, planted::Bug};
 use rear_proto::{
     Record, RecordError, Row, Table,
     record::{self, stored},
@@ -51,7 +48,7 @@ impl Batch {
     /// Writes the rows that have changed.
     pub(crate) fn save_job(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
         for (number, block) in self.table.take_unsaved() {
-            if !planted::is(Bug::ForgetTasks) {
+            if !Bug::ForgetTasks.is_active() {
                 cx.emit(Effect::Keep(Row::put(Table::Tasks, key(cx.intent, number), block)));
             }
         }

@@ -4,10 +4,7 @@
 //! searches find places. The number of its slots doubles with each round of searches. After a refusal, one slot waits
 //! in the queue on behalf of the others.
 
-use kernel::{
-    Span,
-    planted::{self, Bug},
-};
+use kernel::{Span, planted::Bug};
 use rear_proto::{
     tasks::TaskEnd,
     workload::{Cause, LogLine, Reason, Status},
@@ -190,7 +187,7 @@ impl Batch {
 
         slot.remove(task, true);
         cx.changed = true;
-        if planted::is(Bug::DropTasks) {
+        if Bug::DropTasks.is_active() {
             return;
         }
         let is_lost_too_often = self.table.lose(task);

@@ -5,7 +5,7 @@
 //! ```
 //! An interruption is not the end of an attempt: its output is stored, and the task is open again.
 
-use kernel::{Span, planted::Mutation};
+use kernel::{Span, planted::Bug};
 use manager_messages::ToVfabric;
 use rear_proto::{
     tasks::{Attempt, TaskEnd},
@@ -174,11 +174,11 @@ impl Batch {
         slot.needs_plan = true;
         self.count_interruption();
 
-        if Mutation::SignalledSucceeds.is_active() {
+        if Bug::SignalledSucceeds.is_active() {
             return self.count_end(cx, set, TaskEnd { attempt, failure: None, duration: Span::ZERO }, None);
         }
         // A task that must not run twice fails if its provider interrupts it.
-        if (self.runs_once || Mutation::CountInterruption.is_active()) && self.stopping.is_none() {
+        if (self.runs_once || Bug::CountInterruption.is_active()) && self.stopping.is_none() {
             let end = TaskEnd { attempt, failure: Some(Cause::Lost), duration: Span::ZERO };
             return self.count_end(cx, set, end, None);
         }

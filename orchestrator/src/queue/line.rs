@@ -11,10 +11,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use kernel::{
-    ClockCorrection, IntentId, Key, Rebase, RequestId, Span, Time,
-    planted::{self, Bug},
-};
+use kernel::{ClockCorrection, IntentId, Key, Rebase, RequestId, Span, Time, planted::Bug};
 use manager_messages::Site;
 use rear_proto::{Refusal, user::UserName};
 
@@ -123,7 +120,7 @@ impl Line {
     pub(crate) fn holds(&self, rank: Rank, need: Key) -> Option<Option<&Refusal>> {
         let queue = self.queues.get(&need);
         let first_other = queue.and_then(|queue| queue.ranks.iter().find(|other| other.intent != rank.intent));
-        let is_behind = first_other.is_some_and(|other| *other < rank) && !planted::is(Bug::JumpLine);
+        let is_behind = first_other.is_some_and(|other| *other < rank) && !Bug::JumpLine.is_active();
         // During a turn that reserves no particular machine, the donors must not open slots anywhere.
         let gives_way = self.turn.as_ref().is_some_and(|turn| {
             turn.site.is_none() && turn.rank.intent != rank.intent && turn.donors.contains(&rank.intent)

@@ -34,17 +34,14 @@ use crate::{
 
 /// Stands for the first message of a stream in a tunnel, which the daemon defines.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct TunnelOpening;
 
 /// Stands for the response to a [`TunnelOpening`].
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct TunnelAnswer;
 
 /// Stands for the list of services that a provider gets through a tunnel.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct TunnelServices;
 
 extended!(Hello, Joined, Accept, Statement, ManagedState, GovernanceSync, List, Release, Keepalive);

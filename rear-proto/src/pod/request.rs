@@ -9,7 +9,6 @@ use super::{PodAction, PodCall, Streams, Upgrade};
 /// Any call to a pod.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum PodRequest {
     /// Runs a command with options.
     Command(PodCommand),
@@ -23,7 +22,6 @@ pub enum PodRequest {
 /// A command for a container.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[non_exhaustive]
 pub struct PodCommand {
     /// The container.
     pub container: String,

@@ -111,12 +111,6 @@ pub fn slice<T: Ord + Clone + 'static>(items: Vec<T>) -> Arc<[T]> {
     })
 }
 
-/// Creates the partners of a domain as a [`slice()`].
-#[deprecated(note = "use `slice`")]
-pub fn partners<T: Ord + Clone + 'static>(partners: Vec<T>) -> Arc<[T]> {
-    slice(partners)
-}
-
 /// Forgets all copies.
 pub(super) fn clear() {
     SIGNED.with_borrow_mut(|copies| (copies.by_name, copies.sweep) = (BTreeMap::new(), SLACK));

@@ -19,7 +19,6 @@ use super::{
     scope::{self, MARK, is_active},
     signer::{Scheme, Signer},
 };
-pub use crate::renamed::signed_cheap::*;
 
 thread_local! {
     /// Ids that are known not to be points of the curve. That check costs more than everything else here.

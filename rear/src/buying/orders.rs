@@ -2,10 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{
-    AllocationId, Key, NodeId, RequestId, Ticket,
-    planted::{self, Bug},
-};
+use kernel::{AllocationId, Key, NodeId, RequestId, Ticket, planted::Bug};
 
 use crate::messages::{CommandResponse, Context, Effect};
 
@@ -37,7 +34,7 @@ impl Orders {
     /// Returns a key that no earlier order of this node has had, even before a restart.
     pub(super) fn new_key(&mut self, origin: Key) -> Key {
         self.count += 1;
-        let starts = if planted::is(Bug::RepeatKeys) { 0 } else { self.starts };
+        let starts = if Bug::RepeatKeys.is_active() { 0 } else { self.starts };
         Key::derive("order", &[self.me.as_bytes(), &starts.to_le_bytes(), origin.as_bytes(), &self.count.to_le_bytes()])
     }
 

@@ -3,10 +3,7 @@
 //! A *virtual node* is the buyer's allocation for capacity that it has bought. The *peering* is the channel to the
 //! provider, which the Virtual Fabric opens. The orchestrator is only told of a placement once the peering is open.
 
-use kernel::{
-    AllocationId, ContractId, Key, RequestId, Span,
-    planted::{self, Bug},
-};
+use kernel::{AllocationId, ContractId, Key, RequestId, Span, planted::Bug};
 use manager_messages::{BoughtContract, DataPlace, DataTerms, RemoteData, ToContract, ToOrchestrator, ToVfabric};
 use rear_proto::{Code, Refusal, Trace, message::EndReason, story::Action};
 
@@ -256,7 +253,7 @@ impl Buyer {
     /// Handles the end of an order, a hold or a contract.
     pub(crate) fn ended(&mut self, cx: &mut Context<'_>, capacity: &mut Capacity, key: Key, reason: EndReason) {
         if let Some(allocation) = self.virtual_nodes.of_order(&key)
-            && !planted::is(Bug::KeepVirtualNode)
+            && !Bug::KeepVirtualNode.is_active()
         {
             self.drop_virtual_node(cx, capacity, allocation, reason, &Refusal::new(Code::Closed, ending(reason)));
         }

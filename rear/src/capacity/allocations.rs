@@ -6,10 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use kernel::{
-    AllocationId, ClockCorrection, DomainKey, FlavourId, Quantity, Resources,
-    planted::{self, Bug},
-};
+use kernel::{AllocationId, ClockCorrection, DomainKey, FlavourId, Quantity, Resources, planted::Bug};
 use rear_proto::{Flavour, Row, Table, operator::ZoneId, unused::UnusedSales};
 
 use crate::{
@@ -94,7 +91,7 @@ impl Allocations {
 
     /// Returns the capacity of a flavour that is allocated and not freed.
     pub(super) fn taken(&self, id: &FlavourId) -> Resources {
-        let parts = self.parts_of(id).filter(|part| part.status != Status::Kept || !planted::is(Bug::SellKept));
+        let parts = self.parts_of(id).filter(|part| part.status != Status::Kept || !Bug::SellKept.is_active());
         sum(parts.map(|part| part.resources))
     }
 

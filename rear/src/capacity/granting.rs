@@ -4,10 +4,7 @@
 //! or delete the data. A *collector* fetches the results that a slot has left. If nothing is free, a few *extra*
 //! collectors may run on top of an offer. They only buy the storage that their results are assured of.
 
-use kernel::{
-    AllocationId, FlavourId, Quantity, Resources, Span,
-    planted::{self, Bug},
-};
+use kernel::{AllocationId, FlavourId, Quantity, Resources, Span, planted::Bug};
 use manager_messages::{COLLECTOR_CPU, COLLECTOR_MEMORY, Customer, ToContract, is_storage_only};
 use rear_proto::{
     Code, Epoch, Flavour, Refusal, Row, Table, Trace, partition,
@@ -189,7 +186,7 @@ impl Capacity {
             self.storage.storage_for(&self.offers, &self.allocations, &offered, part.storage, consumer, kept)?;
         let available = Resources { storage, ..offered.available };
         if let Err(shortage) = available.holds(part)
-            && !planted::is(Bug::SkipHoldCheck)
+            && !Bug::SkipHoldCheck.is_active()
         {
             let mut refusal = Refusal::new(Code::Unavailable, format!("offer {flavour}: {shortage}"));
             if available.holds(&wanted).is_err() {
@@ -385,7 +382,7 @@ fn price_for(flavour: &Flavour, part: &Resources, consumer: Consumer<'_>) -> Res
     let Consumer::Remote { ceiling, .. } = consumer else { return Ok(price) };
     match price.within(&ceiling) {
         Some(true) => Ok(price),
-        Some(false) if planted::is(Bug::IgnoreCeiling) => Ok(price),
+        Some(false) if Bug::IgnoreCeiling.is_active() => Ok(price),
         Some(false) => Err(Refusal::new(
             Code::PriceTooLow,
             format!("offer {}: {price} for {part} exceeds the maximum price of {ceiling}", flavour.id),

@@ -8,10 +8,7 @@ mod own_flavour;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::{
-    DomainKey, FlavourId, NodeId, Quantity, Resources, Span,
-    planted::{self, Bug},
-};
+use kernel::{DomainKey, FlavourId, NodeId, Quantity, Resources, Span, planted::Bug};
 use rear_proto::{
     Code, Epoch, Flavour, Refusal, Row, Table,
     flavour::{Domain, Party},
@@ -328,7 +325,7 @@ impl Offers {
     }
 
     pub(super) fn next_epoch(&mut self) -> Epoch {
-        if !planted::is(Bug::StaleEpoch) {
+        if !Bug::StaleEpoch.is_active() {
             self.epoch.changes += 1;
         }
         self.epoch

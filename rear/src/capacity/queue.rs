@@ -17,7 +17,7 @@ mod turns;
 
 use std::collections::BTreeMap;
 
-use kernel::{AllocationId, DomainKey, FlavourId, Key, Resources, Span, Time, planted::Mutation};
+use kernel::{AllocationId, DomainKey, FlavourId, Key, Resources, Span, Time, planted::Bug};
 use rear_proto::{
     Flavour,
     lending::{LendingTerms, STANDBY_TIMEOUT},
@@ -102,7 +102,7 @@ impl StandbyOrder {
 
     /// Returns when the order lapses, unless its buyer repeats it. Only a planted mistake makes this `None`.
     fn lapses(&self) -> Option<Time> {
-        if Mutation::KeepStandby.is_active() {
+        if Bug::KeepStandby.is_active() {
             return None;
         }
         let latest = if self.borrower.is_some() { self.since + LONGEST_WAIT } else { Time::MAX };
@@ -184,7 +184,7 @@ impl Queue {
 
         let mut kept = Resources::default();
         for order in of_owners.chain(of_borrowers) {
-            if !Mutation::SellKeptRoom.is_active() {
+            if !Bug::SellKeptRoom.is_active() {
                 kept = kept.saturating_add(&order.part);
             }
         }
@@ -222,7 +222,7 @@ impl Queue {
             Some(_) => room
                 .saturating_sub(&terms.withheld(offers, allocations, offered))
                 .saturating_sub(&self.given_back(allocations, offered.id)),
-            None if standby.is_some() && Mutation::GrantWhileLeaving.is_active() => {
+            None if standby.is_some() && Bug::GrantWhileLeaving.is_active() => {
                 let leaving = allocations.parts_of(&offered.id).filter(|part| part.notice().is_some());
                 room.saturating_add(&sum(leaving.map(|part| part.resources)))
             }
@@ -298,7 +298,7 @@ impl Queue {
             if terms.closed().is_some() || self.is_barred(party, now) {
                 return false;
             }
-            if is_behind && !Mutation::NewestStandbyWins.is_active() {
+            if is_behind && !Bug::NewestStandbyWins.is_active() {
                 return false;
             }
         }

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use kernel::{AllocationId, DomainKey, FlavourId, Key, Resources, Span, Time, planted::Mutation};
+use kernel::{AllocationId, DomainKey, FlavourId, Key, Resources, Span, Time, planted::Bug};
 use manager_messages::{Holder, Notice, OutsideUse, SearchOptions};
 use rear_proto::{Refusal, lending::NoticeCause};
 
@@ -128,7 +128,7 @@ impl Capacity {
 
     pub(crate) fn withdraw_standby(&mut self, cx: &mut Context<'_>, id: Key) {
         self.remove_turns(cx, |order| order.id == id);
-        self.remove_standbys(cx, |order| order.id == id && !Mutation::KeepStandby.is_active());
+        self.remove_standbys(cx, |order| order.id == id && !Bug::KeepStandby.is_active());
     }
 
     /// Notes that a buyer has got an allocation, which ends its standby order.
@@ -294,7 +294,7 @@ impl Capacity {
         let given = cx.now;
         self.update(cx, &id, |allocation| {
             if let Some(guest) = &mut allocation.guest {
-                let length = if Mutation::ShortNotice.is_active() { guest.notice.divided(2) } else { guest.notice };
+                let length = if Bug::ShortNotice.is_active() { guest.notice.divided(2) } else { guest.notice };
                 let least = if cause == NoticeCause::Turn { TURN_GRACE } else { Span::ZERO };
                 guest.leaving = Some(Notice { given, deadline: given + length.max(least), cause });
             } else if !allocation.is_local()

@@ -5,7 +5,7 @@
 
 mod outside;
 
-use kernel::{ClockCorrection, FlavourId, Quantity, Rebase as _, Resources, Span, Time, planted::Mutation};
+use kernel::{ClockCorrection, FlavourId, Quantity, Rebase as _, Resources, Span, Time, planted::Bug};
 use manager_messages::{OutsideUse, is_storage_only};
 use rear_proto::{Code, Flavour, Kind, Refusal, Row, Table, lending::Closed};
 
@@ -154,7 +154,7 @@ impl Terms {
     /// Returns why an offer is closed to guests; `None` if it is open.
     pub(super) fn closure_of(&self, offered: &Flavour) -> Option<Closed> {
         let closed = self.closed?;
-        if runs_workloads(offered) && !Mutation::SellPaused.is_active() { Some(closed) } else { None }
+        if runs_workloads(offered) && !Bug::SellPaused.is_active() { Some(closed) } else { None }
     }
 
     /// Checks that another collector can run on top of an offer. That is never possible in a cluster, because a full

@@ -1,7 +1,7 @@
 //! Takes data into custody again after a start, even if the ledger knows too little about the data: after an upgrade,
 //! or after a restore from a backup. When in doubt, the data stays longer.
 
-use kernel::{AllocationId, ContractId, NodeId, Resources, Span, planted::Mutation};
+use kernel::{AllocationId, ContractId, NodeId, Resources, Span, planted::Bug};
 use manager_messages::{Customer, Keep, ToContract};
 use rear_proto::data::Deletion;
 
@@ -89,7 +89,7 @@ impl Custodian {
 
         let kept = Some(KeptData { since: cx.now, left: Span::ZERO, bytes: 0, expiry: Expiry::Never });
         match allocation.status {
-            Status::Released | Status::Kept if Mutation::DeleteUnknown.is_active() => {
+            Status::Released | Status::Kept if Bug::DeleteUnknown.is_active() => {
                 delete_data(cx, capacity, id, Deletion::Expired);
             }
             Status::Released | Status::Kept => {

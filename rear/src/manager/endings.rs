@@ -7,7 +7,7 @@
 //! review ── Vacate ──► V. Fabric ── Vacated, or the deadline ──► Evict ──► Contract ── Close ──► as at any other end
 //! ```
 
-use kernel::{AllocationId, Time, planted::Mutation};
+use kernel::{AllocationId, Time, planted::Bug};
 use manager_messages::{Keep, LeftData, ToContract, ToOrchestrator, ToVfabric};
 use rear_proto::{gpu::Device, lending::NoticeCause, message::EndReason};
 
@@ -47,7 +47,7 @@ impl Manager {
     pub(super) fn resume_notices(&mut self, cx: &mut Context<'_>) {
         let present: Vec<_> = self.capacity.allocations().present().map(|allocation| allocation.id).collect();
         for id in present {
-            if Mutation::ForgetDeadline.is_active() {
+            if Bug::ForgetDeadline.is_active() {
                 self.capacity.update(cx, &id, |allocation| {
                     if let Some(guest) = &mut allocation.guest {
                         guest.leaving = None;

@@ -1,9 +1,6 @@
 //! Restores the parts from their rows, and gives back the allocations that nobody claims after a start.
 
-use kernel::{
-    AllocationId, ContractId, FlavourId, NodeId, Time,
-    planted::{self, Bug},
-};
+use kernel::{AllocationId, ContractId, FlavourId, NodeId, Time, planted::Bug};
 use manager_messages::{Customer, Keep, RemoteData};
 use rear_proto::{Code, RecordError, Refusal, Table, message::EndReason, record};
 
@@ -75,7 +72,7 @@ impl Manager {
         let stored: Vec<Allocation> = self.capacity.allocations().living().cloned().collect();
         for allocation in stored {
             match (&allocation.role, allocation.status) {
-                (Role::Node { .. } | Role::Local { .. }, Status::Kept) if planted::is(Bug::ForgetKept) => {
+                (Role::Node { .. } | Role::Local { .. }, Status::Kept) if Bug::ForgetKept.is_active() => {
                     self.seller.free(cx, &mut self.capacity, allocation.id);
                 }
                 (Role::VirtualNode { .. }, _) => {

@@ -6,7 +6,6 @@ use crate::logs::LogLine;
 
 /// What happens to the stopped containers of a pod with [`Lifetimes::Docker`]. Those of other pods are always removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ContainerFiles {
     /// They stay for the next start, as after `docker stop`.
     Keep,
@@ -16,7 +15,6 @@ pub enum ContainerFiles {
 
 /// What a stream from [`Driver::volumes`](crate::Driver::volumes) may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum VolumeAccess {
     /// Everything that needs no disk space: listing, reading, pausing the workload, and deleting volumes that are not in use.
     Read,
@@ -29,7 +27,6 @@ pub enum VolumeAccess {
 
 /// The result of [`Driver::halt`](crate::Driver::halt).
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct Halted {
     /// The persistent volumes and stopped containers that stay; `None` if there are none.
     pub data: Option<DataReport>,

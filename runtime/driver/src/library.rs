@@ -28,7 +28,6 @@ pub struct StoredImage {
 }
 
 /// An image whose files can be read while they are being copied to this machine.
-#[non_exhaustive]
 pub struct ArrivingImage {
     /// The name of the configuration's file.
     pub config: String,
@@ -69,7 +68,6 @@ impl ArrivingImage {
 
 /// How a workload pulls its images from registries.
 #[derive(Clone, Default)]
-#[non_exhaustive]
 pub struct RegistryAccess {
     /// The customer's node; `None` for this node's own workloads.
     pub customer: Option<kernel::NodeId>,

@@ -42,7 +42,6 @@ pub struct MorePorts {
 
 /// The replicas behind a name that has all TCP ports.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-#[non_exhaustive]
 pub struct Replicas {
     /// The ids of those that are workloads of this node.
     pub here: Vec<String>,
@@ -51,7 +50,6 @@ pub struct Replicas {
 }
 
 /// The way that a new connection takes to a replica.
-#[non_exhaustive]
 pub enum Route {
     /// Through this node.
     Stream(Box<dyn Stream>),

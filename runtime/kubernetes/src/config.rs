@@ -54,7 +54,6 @@ pub struct ClusterError(pub(super) String);
 
 /// The names of the PriorityClasses for sold capacity. Without one, a pod has the cluster's default priority.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct PriorityClasses {
     /// For contracts with a notice: below the cluster's own pods, and never preempting.
     pub guest: Option<String>,

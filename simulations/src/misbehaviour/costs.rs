@@ -13,7 +13,6 @@ const NOTICEABLE: Span = Span::secs(1);
 /// The costs of all misbehaviour in a run.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Costs {
     /// The nodes that misbehaved.
     pub nodes: Vec<NodeCosts>,
@@ -32,7 +31,6 @@ pub struct Costs {
 /// The things that honest nodes kept for one misbehaving node, and their opinion of it. Counts are the highest at any one of them.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct NodeCosts {
     /// Its name.
     pub node: String,

@@ -13,7 +13,6 @@ use crate::{
 
 /// The results of both runs of a replay.
 #[derive(Debug, Clone, Serialize)]
-#[non_exhaustive]
 pub struct Replay {
     /// The run with the scenario's partners.
     pub shared: RunFigures,
@@ -24,7 +23,6 @@ pub struct Replay {
 /// The results of one run.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct RunFigures {
     /// The number of events.
     pub events: u64,
@@ -49,7 +47,6 @@ pub struct RunFigures {
 /// The results of a group's jobs after the warm-up.
 #[derive(Debug, Clone, Copy, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct GroupFigures {
     /// The number of jobs.
     pub jobs: usize,
@@ -62,7 +59,6 @@ pub struct GroupFigures {
 /// The results of a job. If it is unfinished, its times count up to the end of the run.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct JobFigures {
     /// Its line in the file.
     pub line: usize,

@@ -8,7 +8,6 @@ use super::{FaultTarget, Range};
 /// The misbehaviour of some nodes. It lasts for the whole length of the scenario.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-#[non_exhaustive]
 pub struct Misbehaviour {
     /// The nodes.
     #[serde(deserialize_with = "target")]
@@ -28,7 +27,6 @@ pub struct Misbehaviour {
 /// A kind of misbehaviour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum MisbehaviourKind {
     /// Offers capacity, and refuses each order for it.
     Oversell,

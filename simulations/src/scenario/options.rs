@@ -10,7 +10,6 @@ use super::{FaultTarget, Range, misbehaviour::target, yes};
 /// The rest of a scenario. Only the deterministic simulator supports these tables.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ScenarioOptions {
     /// How owners lend their machines. A machine follows the first entry that names it.
     pub lending: Vec<LendingSpec>,
@@ -32,7 +31,6 @@ impl ScenarioOptions {
 /// The terms on which some machines are lent, and the habits of their owners.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-#[non_exhaustive]
 pub struct LendingSpec {
     /// The machines.
     #[serde(deserialize_with = "target")]
@@ -52,7 +50,6 @@ pub struct LendingSpec {
 /// Recurring periods of time.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Periods {
     /// The time from the end of one period to the start of the next.
     pub after: Range<Span>,
@@ -63,7 +60,6 @@ pub struct Periods {
 /// A pool, which the first domain founds and the others join in random order.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
-#[non_exhaustive]
 pub struct PoolSpec {
     /// The time between two groups of newcomers.
     pub join_every: Range<Span>,
@@ -98,7 +94,6 @@ impl Default for PoolSpec {
 /// How to replay a job trace.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-#[non_exhaustive]
 pub struct ReplaySpec {
     /// The CSV file, relative to the scenario's folder.
     pub file: PathBuf,

@@ -5,7 +5,6 @@ use kernel::{IntentId, Ticket};
 use rear_proto::Request;
 
 use super::World;
-pub use crate::renamed::observe::*;
 use crate::{
     outcome::Violation,
     plan::{FaultAct, NodeNo},

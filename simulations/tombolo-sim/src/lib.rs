@@ -56,9 +56,9 @@ const BUDGET: (u32, Duration) = (600, Duration::from_secs(120));
 
 /// Parses the name of a planted bug.
 #[cfg(feature = "planted")]
-fn parse_bug(name: &str) -> Result<kernel::planted::Mutation, String> {
-    let names = || kernel::planted::Mutation::all().map(|bug| bug.name()).collect::<Vec<_>>().join(", ");
-    let bug = kernel::planted::Mutation::all().find(|bug| bug.name() == name);
+fn parse_bug(name: &str) -> Result<kernel::planted::Bug, String> {
+    let names = || kernel::planted::Bug::ALL.iter().map(|bug| bug.name()).collect::<Vec<_>>().join(", ");
+    let bug = kernel::planted::Bug::ALL.iter().copied().find(|bug| bug.name() == name);
     bug.ok_or_else(|| format!("unknown bug; expected one of {}", names()))
 }
 
@@ -73,7 +73,7 @@ struct Cli {
     /// Run with a deliberate bug in the code, to test that the auditor finds it
     #[cfg(feature = "planted")]
     #[arg(long, hide = true, value_name = "BUG", value_parser = parse_bug)]
-    plant: Option<kernel::planted::Mutation>,
+    plant: Option<kernel::planted::Bug>,
 }
 
 /// Runs the program.
@@ -136,7 +136,7 @@ struct Sim {
     json: bool,
     interrupted: Arc<AtomicBool>,
     #[cfg(feature = "planted")]
-    plant: Option<kernel::planted::Mutation>,
+    plant: Option<kernel::planted::Bug>,
 }
 
 /// A failure after shrinking.
@@ -201,7 +201,7 @@ impl Sim {
         watch: &mut Watch<'_>,
     ) -> Result<Outcome, PlanError> {
         #[cfg(feature = "planted")]
-        let _planted = self.plant.map(kernel::planted::Mutation::plant);
+        let _planted = self.plant.map(kernel::planted::Bug::plant);
         run::with_options(&self.scenario, &self.options, seed, trim, trace.map(Trace::reader), watch)
     }
 

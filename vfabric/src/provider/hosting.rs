@@ -1,9 +1,6 @@
 //! Runs instances on this node: starts and stops them, and handles the runtime's reports.
 
-use kernel::{
-    AllocationId, ContractId, Digest, RequestId, Span,
-    planted::{self, Bug},
-};
+use kernel::{AllocationId, ContractId, Digest, RequestId, Span, planted::Bug};
 use manager_messages::{Deployment, Keep, ToRear};
 use rear_proto::{
     Code, Refusal, Row, Table,
@@ -355,7 +352,7 @@ impl Provider {
         let Some(hosted_allocation) = self.hosted_allocations.get(&allocation) else { return };
         let is_own = matches!(hosted_allocation.user, AllocationUser::Own);
         let is_clearing = hosted_allocation.clearing.is_some();
-        let is_empty = hosted_allocation.workloads.is_empty() || (is_clearing && planted::is(Bug::SayGoneEarly));
+        let is_empty = hosted_allocation.workloads.is_empty() || (is_clearing && Bug::SayGoneEarly.is_active());
         // A customer's allocation is needed even while it is empty, because it represents the peering.
         let is_removable = is_own || is_clearing;
         if !is_empty || !is_removable {

@@ -18,7 +18,7 @@
 
 use std::collections::BTreeSet;
 
-use kernel::{AllocationId, Span, Time, planted::Mutation};
+use kernel::{AllocationId, Span, Time, planted::Bug};
 use manager_messages::{Keep, Notice};
 use rear_proto::{
     data::Deletion,
@@ -200,7 +200,7 @@ impl Provider {
                 // the contract comes first.
                 let status = Status::Failed { reason: Reason::new(Cause::Lost, PREEMPTED) };
                 self.instance_status(cx, replicas, &instance, status);
-            } else if Mutation::DropAtNotice.is_active() {
+            } else if Bug::DropAtNotice.is_active() {
                 self.stop_here(cx, &instance, Keep::Nothing(Deletion::Owner));
             } else {
                 self.stop_here(cx, &instance, Keep::All);

@@ -1,9 +1,6 @@
 //! Renewals of a contract: the buyer's request, the seller's checks, and the signed results.
 
-use kernel::{
-    OutgoingRequestId, Span, Ticket, Time,
-    planted::{self, Bug},
-};
+use kernel::{OutgoingRequestId, Span, Ticket, Time, planted::Bug};
 use rear_proto::{Code, Extensions, Refusal, Renewal, RenewalRequest, Row, Signed, Signer, Table, local::Side};
 
 use super::ContractEntry;
@@ -53,7 +50,7 @@ impl ContractEntry {
     /// Adds a renewal that is already stored.
     pub(crate) fn add_renewal(&mut self, renewal: Signed<Renewal>, term: Span) {
         self.renewals.push(renewal);
-        self.renewed = self.renewed.plus(if planted::is(Bug::RenewTwice) { term.times(2) } else { term });
+        self.renewed = self.renewed.plus(if Bug::RenewTwice.is_active() { term.times(2) } else { term });
         self.latest_term = term;
     }
 

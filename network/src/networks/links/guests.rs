@@ -1,6 +1,6 @@
 //! Links at a provider: holds the permits of customers' workloads, and accepts the links that they allow.
 
-use kernel::{NodeId, Ticket, planted::Mutation};
+use kernel::{NodeId, Ticket, planted::Bug};
 use rear_proto::{Code, Refusal};
 
 use super::{MAX_PEERS, Part, Permit};
@@ -80,7 +80,7 @@ impl Networks {
     /// Returns the guest that a link leads to, if its permit allows the caller and the port.
     pub(super) fn server_of(&self, tables: &dyn Tables, link: &Link) -> Result<&Guest, Refusal> {
         let holder = self.holder_of(tables, &link.to)?;
-        let allows_caller = holder.has_peer(&link.from) || Mutation::LinkAnyPeer.is_active();
+        let allows_caller = holder.has_peer(&link.from) || Bug::LinkAnyPeer.is_active();
         let allows_port = link.port.is_none_or(|port| holder.permit.ports.contains(port));
         if allows_caller && allows_port { Ok(&holder.guest) } else { Err(Code::NotFound.into()) }
     }

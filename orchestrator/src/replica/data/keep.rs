@@ -1,6 +1,6 @@
 //! Decides what stays of a replica when it stops. No other code on the owner's node asks for the deletion of data.
 
-use kernel::planted::Mutation;
+use kernel::planted::Bug;
 use manager_messages::Keep;
 use rear_proto::data::Deletion;
 
@@ -50,7 +50,7 @@ impl ReplicaSet {
         }
 
         let has_succeeded = replica.has_succeeded();
-        if has_succeeded && Mutation::DeleteOnSuccess.is_active() {
+        if has_succeeded && Bug::DeleteOnSuccess.is_active() {
             return NOTHING;
         }
 

@@ -12,10 +12,7 @@
 //! However, it [moves](super::left_behind) rather than wait for these, except after a
 //! [preemption](crate::replica::losses::preemption).
 
-use kernel::{
-    NodeId, Span, Time,
-    planted::{self, Bug},
-};
+use kernel::{NodeId, Span, Time, planted::Bug};
 use manager_messages::{DataPlace, DataTerms, Outlook};
 use rear_proto::{
     Code, Refusal,
@@ -54,7 +51,7 @@ impl Replica {
 
     /// Returns the data that the replica looks for before it runs again.
     pub(crate) fn needed_data(&self) -> Option<&ReplicaData> {
-        self.data.as_ref().filter(|data| data.is_written && !planted::is(Bug::MoveData))
+        self.data.as_ref().filter(|data| data.is_written && !Bug::MoveData.is_active())
     }
 
     /// Returns the needed data if it includes volumes, or an account that belongs to this replica alone.

@@ -8,10 +8,7 @@
 //! The [policy](crate::intent::Policy) says how long each replica waits. Only the time in which this node was awake
 //! counts.
 
-use kernel::{
-    RequestId, Span, Time,
-    planted::{self, Bug},
-};
+use kernel::{RequestId, Span, Time, planted::Bug};
 use manager_messages::{ToRear, ToVfabric};
 
 use crate::{
@@ -73,7 +70,7 @@ impl ReplicaSet {
         // The policy weighs the work that a move would lose. `None` means that no work is under way.
         let work_began = match (&replica.slot, &replica.state) {
             (Some(slot), _) => slot.working_since(since),
-            _ if replica.policy.runs_once() && planted::is(Bug::RunAgain) => None,
+            _ if replica.policy.runs_once() && Bug::RunAgain.is_active() => None,
             (None, State::Deployed { run, .. }) => Some(run.since.unwrap_or(since)),
             (None, _) => Some(since),
         };

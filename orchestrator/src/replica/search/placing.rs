@@ -6,10 +6,7 @@
 
 use std::fmt::Display;
 
-use kernel::{
-    RequestId, Span, Time,
-    planted::{self, Bug},
-};
+use kernel::{RequestId, Span, Time, planted::Bug};
 use manager_messages::{DataPlace, Keep, Preferences, SearchOptions, Site, ToRear, ToVfabric};
 use rear_proto::{Action, Code, Mode, Refusal, local::Placement, price::Rate, workload::Status};
 
@@ -608,7 +605,7 @@ impl Placer {
         // If the user had named a contract, it has ended, and nobody makes another one by hand.
         set.contract = None;
 
-        if planted::is(Bug::LeaveLost) {
+        if Bug::LeaveLost.is_active() {
             set[index].losses = 0;
         } else if set[index].needed_data().is_some_and(|data| data.kept_for == Span::ZERO) {
             // This provider keeps no data after a contract has ended.

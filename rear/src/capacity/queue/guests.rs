@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use kernel::{AllocationId, FlavourId, Span, Time, planted::Mutation};
+use kernel::{AllocationId, FlavourId, Span, Time, planted::Bug};
 use manager_messages::{ToVfabric, is_storage_only};
 use rear_proto::lending::NoticeCause;
 
@@ -55,7 +55,7 @@ impl Queue {
             scene.withheld = terms.withheld(offers, allocations, &offered);
             scene.reclaimed = terms.reclaimed(offers, &flavour);
         }
-        if Mutation::NoticePerRepeat.is_active() {
+        if Bug::NoticePerRepeat.is_active() {
             for leaving in allocations.parts_of(&flavour).filter(|part| part.notice().is_some()) {
                 scene.room = scene.room.saturating_sub(&leaving.resources);
             }

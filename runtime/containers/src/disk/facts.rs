@@ -22,7 +22,6 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The folders and the rights of a container engine.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct EngineFacts {
     /// Its folder, with the volumes and usually the layers.
     pub folder: PathBuf,

@@ -20,7 +20,6 @@ const STOP_GRACE: Duration = Duration::from_secs(10);
 
 /// What a node has in the engine.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct Footprint {
     /// The engine's socket.
     pub socket: PathBuf,

@@ -16,7 +16,6 @@ const GVISOR_ARGS: &str = r#"gVisor needs version 20240729 or later, with "runti
 
 /// What separates a container from the machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Isolation {
     /// It shares the kernel and the user ids of the machine.
     Standard,
@@ -31,7 +30,6 @@ pub enum Isolation {
 /// Why an engine has failed its trial.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{problem}")]
-#[non_exhaustive]
 pub struct TrialFailure {
     /// The step that has failed.
     pub step: TrialStep,
@@ -41,7 +39,6 @@ pub struct TrialFailure {
 
 /// A step of a trial.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum TrialStep {
     /// An engine has a socket on this machine.
     Search,

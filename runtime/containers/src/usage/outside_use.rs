@@ -40,7 +40,6 @@ pub struct OutsideMeter {
 
 /// A result of [`OutsideMeter::read`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct OutsideReading {
     /// The cores and the memory of the machine.
     pub machine: Resources,

@@ -12,7 +12,6 @@ const ROOM_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The state of sold capacity that has no room.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Displacement {
     /// It may still find some.
     Waiting,

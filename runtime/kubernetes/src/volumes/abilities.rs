@@ -21,7 +21,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What a cluster is known not to do for the volumes of workloads.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct VolumeLimits {
     /// Whether no claim can get a volume: there is neither a default storage class nor a volume that needs none.
     pub lacks_storage: bool,

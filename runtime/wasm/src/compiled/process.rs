@@ -26,7 +26,6 @@ const TERMINATED_RETRY_PAUSE: Duration = Duration::from_secs(10);
 ///
 /// The program must call [`compile_component`](crate::compile_component), and be built with the same version of this crate.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct CompilerProcess {
     /// The program. By default, the running one, even if its file has been replaced.
     pub program: PathBuf,

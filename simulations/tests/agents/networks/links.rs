@@ -269,6 +269,6 @@ fn no_link_is_open_without_a_permit() {
 #[cfg(feature = "planted")]
 #[test]
 fn the_check_finds_a_provider_that_accepts_any_peer() {
-    let _bug = kernel::planted::Mutation::LinkAnyPeer.plant();
+    let _bug = kernel::planted::Bug::LinkAnyPeer.plant();
     assert!(find_link_without_permit(0).is_some());
 }
