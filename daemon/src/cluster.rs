@@ -25,9 +25,10 @@ use daemon_host::{
     host::AgentHandle,
     stored::{Prefix, StoredMaps},
 };
+use driver::network::Isolated;
 use kernel::NodeId;
+use kubernetes::{ClusterError, Kubernetes};
 use rear::offer::Offer;
-use runtime::{ClusterError, Isolated, Kubernetes};
 use tokio::sync::{mpsc, watch};
 
 use self::{liqo::StoredBindings, sources::Sources};
@@ -108,7 +109,7 @@ pub(crate) struct Provider {
     /// A file with the id of the cluster that has passed the test. With it, partners' pods continue at once after a restart.
     tested: PathBuf,
     /// Liqo in the cluster, if this node sells through it.
-    pub(crate) liqo: Option<Arc<runtime::liqo::Provider>>,
+    pub(crate) liqo: Option<Arc<kubernetes::liqo::Provider>>,
 }
 
 impl Provider {
@@ -124,7 +125,7 @@ impl Provider {
         }
         let was_isolated = std::fs::read_to_string(&tested).is_ok_and(|known| known == cluster.cluster());
         let bindings = Box::new(StoredBindings(maps.open(Prefix::LIQO)?));
-        let liqo = || runtime::liqo::Provider::with_bindings(&cluster, settings.liqo_namespace.clone(), bindings);
+        let liqo = || kubernetes::liqo::Provider::with_bindings(&cluster, settings.liqo_namespace.clone(), bindings);
         Ok(Self {
             liqo: settings.liqo.then(liqo).map(Arc::new),
             cluster,

@@ -3,18 +3,16 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::Context as _;
+use containers::{Containers, ContainersConfig, DiskFloor, Isolation, OutsideMeter, TrialFailure, Verdict};
 use daemon_files::{
     config::{self, Config, ContainerEngine, add_data_set, add_hosts, add_runtimes},
     data_dir::DataDir,
 };
 use daemon_host::{clock::Clock, host::AgentHandle};
-use driver::backend::Backend;
+use driver::{Event, backend::Backend, library::Library, network::Network};
+use kubernetes::{ClusterError, Kubernetes, KubernetesConfig, RelayConfig};
 use orchestrator::intent::Ability;
 use rear_proto::{Signer, gpu::Device};
-use runtime::{
-    ClusterError, Containers, ContainersConfig, DiskFloor, Event, Isolation, Kubernetes, KubernetesConfig, Library,
-    Network, OutsideMeter, RelayConfig, TrialFailure, Verdict,
-};
 use tokio::sync::{mpsc, watch};
 use vfabric::messages::{EngineState, RuntimeEvent};
 
@@ -145,7 +143,7 @@ impl EngineReports {
 /// # Errors
 /// If the engine is missing, or fails the trial.
 pub async fn try_engine(config: &Config) -> Result<Isolation, TrialFailure> {
-    runtime::try_engine(vec![SERVE_SOCKETS.to_owned()], oci_runtime(config)).await
+    containers::try_engine(vec![SERVE_SOCKETS.to_owned()], oci_runtime(config)).await
 }
 
 fn oci_runtime(config: &Config) -> Option<String> {
@@ -187,7 +185,7 @@ pub(crate) async fn open(
     }
     let owner = signer.id().to_string();
     let clock = Arc::clone(clock);
-    let clock: runtime::Clock = Arc::new(move || clock.read().0);
+    let clock: driver::logs::Clock = Arc::new(move || clock.read().0);
     let unusable = "this node is configured to run containers; to run without them, remove \"oci\" from vfabric.runtimes and from the offers";
     if !::system::IS_LINUX {
         return Err(anyhow::anyhow!(::system::NEEDS_LINUX).context(unusable));
@@ -237,7 +235,7 @@ pub(crate) async fn open(
 pub(crate) async fn connect_cluster(
     config: &config::Runtime,
     owner: String,
-    clock: Option<runtime::Clock>,
+    clock: Option<driver::logs::Clock>,
     network: Arc<dyn Network>,
     events: mpsc::Sender<Event>,
 ) -> Result<Kubernetes, ClusterError> {
@@ -256,7 +254,7 @@ pub(crate) async fn connect_cluster(
         clock,
         network,
     };
-    let mut classes = runtime::PriorityClasses::default();
+    let mut classes = kubernetes::PriorityClasses::default();
     classes.guest = some(&config.kube_guest_class);
     classes.firm = some(&config.kube_firm_class);
     classes.reclaim = some(&config.kube_reclaim_class);

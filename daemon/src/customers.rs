@@ -19,7 +19,7 @@ impl Buyers {
 }
 
 #[async_trait::async_trait]
-impl runtime::Customers for Buyers {
+impl wasm_driver::Customers for Buyers {
     async fn of(&self, id: &str) -> Option<String> {
         let allocation = Instance::parse(id)?.allocation;
         let agent = self.0.wait().await;

@@ -67,7 +67,7 @@ impl Programs {
         if self.containers != ContainerEngine::Docker || !self.runtimes.iter().any(|runtime| runtime == RUNTIME) {
             return None;
         }
-        Some(runtime::describe_engine().await?.space()?.free)
+        Some(containers::describe_engine().await?.space()?.free)
     }
 }
 

@@ -25,8 +25,8 @@ use ledger::{
     commit::{Committer, Settings},
     store::SharedStore,
 };
-use runtime::{Cache, CacheLimits, CompilerProcess, Wasm};
 use tokio::sync::mpsc;
+use wasm_driver::{Cache, CacheLimits, CompilerProcess, Wasm};
 
 use crate::{
     MIB,
@@ -38,7 +38,7 @@ use crate::{
     storage,
 };
 
-/// The argument with which the daemon starts its own program, which must then call [`runtime::compile_component`].
+/// The argument with which the daemon starts its own program, which must then call [`wasm_driver::compile_component`].
 pub const COMPILE_COMMAND: &str = "compile-component";
 /// Reports from the driver that may wait for the agent.
 const DRIVER_QUEUE: usize = 1024;
@@ -150,7 +150,7 @@ fn open_components(
     data: &DataDir,
     config: &Config,
     clock: &Arc<Clock>,
-    events: mpsc::Sender<runtime::Event>,
+    events: mpsc::Sender<driver::Event>,
 ) -> anyhow::Result<(Arc<Cache>, Wasm)> {
     let limits = CacheLimits {
         module_bytes: config.runtime.max_module_mib.saturating_mul(MIB),
@@ -158,10 +158,10 @@ fn open_components(
     };
     let cache = Arc::new(Cache::open(data.modules(), limits)?);
     let clock = Arc::clone(clock);
-    let settings = runtime::Config {
+    let settings = wasm_driver::Config {
         scratch: config.runtime.scratch.then(|| data.scratch()),
         clock: Some(Arc::new(move || clock.read().0)),
-        ..runtime::Config::default()
+        ..wasm_driver::Config::default()
     };
     let mut compiler = CompilerProcess::new([COMPILE_COMMAND], data.compiled());
     compiler.directory_bytes = config.runtime.compiled_mib.saturating_mul(MIB);

@@ -68,7 +68,7 @@ pub struct Platform {
     /// The cluster in which `pods` runs them, if there is one.
     pub cluster: Option<Connected>,
     /// Status reports of the drivers.
-    pub reports: mpsc::Receiver<runtime::Event>,
+    pub reports: mpsc::Receiver<driver::Event>,
     /// Stores Wasm components.
     pub modules: Arc<dyn Modules>,
     /// Stores the contents of ConfigMaps and Secrets.

@@ -16,9 +16,9 @@ use daemon_fluidos::Book;
 use daemon_host::{host::AgentHandle, stored::Prefix};
 use durable::{SmallFile, atomic};
 use kernel::{AllocationId, ContractId, Digest, FlavourId};
+use kubernetes::liqo::ClusterId;
 use ledger::row::Tables;
 use rear_proto::{Row, Signer};
-use runtime::liqo::ClusterId;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, from_slice};
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use containers::{OutsideMeter, OutsideReading};
 use daemon_host::host::AgentHandle;
 use kernel::{Quantity, Resources};
-use runtime::{OutsideMeter, OutsideReading};
 use vfabric::messages::{OutsideUse, RuntimeEvent};
 
 /// Long enough for the kernel's sampled counters to be accurate, and short enough to notice a lack of memory in time.

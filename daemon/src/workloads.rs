@@ -13,7 +13,12 @@ use std::{
 use agent::{Event, Managers};
 use daemon_channels::{backends::Backends, bundles::Bundles};
 use daemon_host::host::AgentHandle;
-use driver::backend::Start;
+use driver::{
+    StartError,
+    backend::Start,
+    data::{DataOptions, PodOptions},
+    pod::{Place, PodSpec},
+};
 use futures::{
     FutureExt as _,
     future::{BoxFuture, Shared, join_all},
@@ -23,7 +28,6 @@ use rear_proto::{
     pod::Bundle,
     workload::{Cause, LogLine, Reason, Status},
 };
-use runtime::{DataOptions, Place, PodOptions, PodSpec, StartError};
 use tokio::sync::mpsc;
 use tokio_util::{
     sync::{CancellationToken, DropGuard},
@@ -109,7 +113,7 @@ impl WorkloadExecutor {
     pub async fn listen(
         agent: AgentHandle,
         backends: Weak<Backends>,
-        mut events: mpsc::Receiver<runtime::Event>,
+        mut events: mpsc::Receiver<driver::Event>,
         stop: CancellationToken,
     ) {
         let mut reports = data::Reports::new(backends, agent.clone());
@@ -123,7 +127,7 @@ impl WorkloadExecutor {
                     continue;
                 }
             };
-            let Some(runtime::Event { id, status }) = event else { return };
+            let Some(driver::Event { id, status }) = event else { return };
             let Some(instance) = Instance::parse(&id) else { continue };
             reports.send(&instance).await;
             if agent.send_event(Event::Runtime(RuntimeEvent::Status { instance, status })).await.is_err() {
@@ -361,11 +365,11 @@ impl WorkloadExecutor {
         within: Resources,
         digest: kernel::Digest,
         abroad: bool,
-    ) -> runtime::Spec {
+    ) -> driver::spec::Spec {
         let limits = limits(&workload, within);
         let Deployment { resources, ports, args, env, restart, reach, .. } = workload;
         let network = self.policy.hosts(&reach, abroad);
-        runtime::Spec {
+        driver::spec::Spec {
             id: instance.to_string(),
             component: digest,
             args,
@@ -373,7 +377,7 @@ impl WorkloadExecutor {
             ports: ports.into_iter().map(|port| port.port).collect(),
             limits,
             restart,
-            allow: runtime::Allow { network, scratch: self.policy.scratch && !resources.storage.is_zero() },
+            allow: driver::spec::Allow { network, scratch: self.policy.scratch && !resources.storage.is_zero() },
         }
     }
 }
@@ -419,10 +423,10 @@ async fn start_pod(
     backends.start(Start::Pod { spec: pod, options }).await
 }
 
-fn line_of(line: runtime::LogLine) -> LogLine {
+fn line_of(line: driver::logs::LogLine) -> LogLine {
     let stderr = match line.stream {
-        runtime::LogStream::Stdout => false,
-        runtime::LogStream::Stderr | runtime::LogStream::Driver => true,
+        driver::logs::LogStream::Stdout => false,
+        driver::logs::LogStream::Stderr | driver::logs::LogStream::Driver => true,
     };
     LogLine { seq: line.seq, stderr, text: line.text }
 }

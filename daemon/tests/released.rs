@@ -27,7 +27,6 @@ use ledger::{
     commit::{Committer, Settings},
 };
 use rear_proto::{Row, Signer, Table};
-use runtime::{Cache, CacheLimits, Wasm};
 use serde_json::{Map, Value, json};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -35,6 +34,7 @@ use tokio::{
     sync::{mpsc, watch},
 };
 use transport::{ByteStream, Carrier, Incoming};
+use wasm_driver::{Cache, CacheLimits, Wasm};
 
 const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
 /// When the daemons that wrote the directories were stopped, in milliseconds since 1970.
@@ -277,7 +277,7 @@ async fn start(data: &DataDir, stopped: u64) -> (RunningNode, SocketAddr) {
         durable,
         external: watch::channel(Vec::new()).1,
         transport: transport::start_over(transport, NoNetwork).await.unwrap(),
-        components: Arc::new(Wasm::new(runtime::Config::default(), Arc::clone(&cache), events).unwrap()),
+        components: Arc::new(Wasm::new(wasm_driver::Config::default(), Arc::clone(&cache), events).unwrap()),
         pods: None,
         cluster: None,
         reports,

@@ -427,7 +427,7 @@ pub fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().collect();
     // Each new component waits for this, so it skips the parser.
     if arguments.get(1).is_some_and(|command| command == daemon::COMPILE_COMMAND) {
-        return runtime::compile_component().into();
+        return wasm_driver::compile_component().into();
     }
     // So does each new pod.
     if let [_, command, folder] = &arguments[..]
@@ -437,12 +437,12 @@ pub fn main() -> ExitCode {
         return serve_sockets(folder.as_ref());
     }
     if let [_, command, rest @ ..] = &arguments[..]
-        && command == runtime::POD_FILES
+        && command == kubernetes::POD_FILES
     {
-        return Exit::from_result(runtime::serve_pod_files(rest).map_err(Into::into)).report();
+        return Exit::from_result(kubernetes::serve_pod_files(rest).map_err(Into::into)).report();
     }
-    if arguments.iter().skip(1).eq(runtime::TRIAL_ARGS) {
-        return Exit::from_result(runtime::serve_trial().context("the trial pod has failed")).report();
+    if arguments.iter().skip(1).eq(containers::TRIAL_ARGS) {
+        return Exit::from_result(containers::serve_trial().context("the trial pod has failed")).report();
     }
     let cli = match parse(&arguments) {
         Ok(cli) => cli,
@@ -478,7 +478,7 @@ pub fn main() -> ExitCode {
 
 /// Runs the command of that name, which needs no log and no threads.
 fn serve_sockets(folder: &std::path::Path) -> ExitCode {
-    let served = runtime::serve_sockets(folder);
+    let served = containers::serve_sockets(folder);
     Exit::from_result(served.with_context(|| format!("cannot serve sockets in {}", folder.display()))).report()
 }
 

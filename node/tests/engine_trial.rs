@@ -28,7 +28,7 @@ fn relay(socket: &Path, ignored: Option<&'static str>) -> JoinSet<()> {
 }
 
 async fn forward(mut client: UnixStream, ignored: Option<&str>) -> io::Result<()> {
-    let mut engine = UnixStream::connect(runtime::find_engine().unwrap()).await?;
+    let mut engine = UnixStream::connect(containers::find_engine().unwrap()).await?;
     let (mut requests, mut to_client) = client.split();
     let (mut responses, mut to_engine) = engine.split();
     let asking = async {

@@ -50,7 +50,7 @@ pub(crate) fn pending_reason(operated: &CommandResult) -> Option<&str> {
 
 /// Returns the problem for a component that can't be stored or read. Unlike a refusal for another node, it names the path and the
 /// system's error.
-pub(crate) fn of_cache(error: runtime::CacheError) -> Problem {
+pub(crate) fn of_cache(error: wasm_driver::CacheError) -> Problem {
     rear_proto::Refusal::new(daemon_channels::modules::code_of(&error), format!("{:#}", anyhow::Error::from(error)))
         .into()
 }

@@ -63,9 +63,9 @@ use daemon_views::stored_listings::StoredListings;
 use kernel::{DomainKey, NodeId};
 use orchestrator::intent::{full_name, split_name};
 use rear_proto::user::UserName;
-use runtime::Cache;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+use wasm_driver::Cache;
 
 use access::Routes;
 use callers::caller;

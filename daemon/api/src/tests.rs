@@ -8,8 +8,8 @@ use axum::{
     http::{Request, StatusCode},
 };
 use kernel::Time;
-use runtime::CacheLimits;
 use tower::ServiceExt as _;
+use wasm_driver::CacheLimits;
 
 use super::{access::Route, *};
 

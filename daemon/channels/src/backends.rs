@@ -2,9 +2,13 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use driver::backend::{Backend, Connection, IsGone, Start};
+use driver::{
+    ConnectError, StartError, Stream,
+    backend::{Backend, Connection, IsGone, Start},
+    data::BackendError,
+    logs::LogChunk,
+};
 use futures::future::BoxFuture;
-use runtime::{BackendError, ConnectError, LogChunk, StartError, Stream};
 use tokio::sync::watch;
 use vfabric::messages::Instance;
 

@@ -31,13 +31,13 @@ use std::{
 };
 
 use daemon_host::host::AgentHandle;
+use driver::Stream;
 use kernel::RequestId;
 use orchestrator::{intent::Protocol, services::Backend};
 use parking_lot::Mutex;
 use places::{ListenerPlace, Patience, Seated};
 use proxying::{IdleBudget, IdleLimit, Socket};
 use rear_proto::local::{LocalPort, Placement};
-use runtime::Stream;
 use tokio::{io, net::TcpListener, sync::watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use vfabric::messages::{Instance, Target};
@@ -70,7 +70,7 @@ pub trait PortBinder: Send + Sync + 'static {
     /// Starts to listen on a port; 0 stands for any free one.
     async fn listen(&self, port: u16) -> io::Result<Box<dyn PortListener>>;
 
-    /// Starts to receive on a UDP port, whose connections are the streams of its [`Senders`](runtime::Senders). By default, there
+    /// Starts to receive on a UDP port, whose connections are the streams of its [`Senders`](driver::datagrams::Senders). By default, there
     /// is no UDP.
     async fn listen_udp(&self, _port: u16) -> io::Result<Box<dyn PortListener>> {
         Err(io::ErrorKind::Unsupported.into())

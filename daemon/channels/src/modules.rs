@@ -3,7 +3,7 @@
 
 use kernel::Digest;
 use rear_proto::{Code, Refusal};
-use runtime::{Cache, CacheError};
+use wasm_driver::{Cache, CacheError};
 
 /// Stores components.
 #[async_trait::async_trait]
@@ -75,7 +75,7 @@ mod tests {
 
     use std::sync::Arc;
 
-    use runtime::CacheLimits;
+    use wasm_driver::CacheLimits;
 
     use super::*;
 

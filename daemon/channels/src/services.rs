@@ -11,14 +11,17 @@ use std::{
 };
 
 use daemon_host::{host::AgentHandle, stored::StoredMap};
-use driver::backend::Connection;
+use driver::{
+    Stream,
+    backend::Connection,
+    network::{MorePorts, Name, NamedPort, Names, Neighbours, Network, Replicas, Route},
+};
 use futures::{FutureExt as _, future::BoxFuture};
 use kernel::{ContractId, Key};
 use network::networks::Guest;
 use orchestrator::{intent::Protocol, services::Backend};
 use parking_lot::Mutex;
 use rear_proto::{extensions::Extended as _, local::Placement};
-use runtime::{MorePorts, Name, NamedPort, Names, Neighbours, Network, Replicas, Route, Stream};
 use tokio::sync::watch;
 use vfabric::messages::Instance;
 

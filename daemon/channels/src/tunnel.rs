@@ -84,6 +84,7 @@ use std::{
 };
 
 use daemon_library::Library;
+use driver::Stream;
 use futures::future::BoxFuture;
 use kernel::{ContractId, Digest, NodeId, Span};
 use network::messages::{RelayRoute, Route};
@@ -93,7 +94,6 @@ use rear_proto::{
     Refusal,
     fabric::{FabricRequestMessage, FabricResponse, FabricResponseMessage},
 };
-use runtime::Stream;
 use tokio::{sync::Semaphore, time::timeout};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use transport::Grouping;
@@ -130,7 +130,7 @@ struct TunnelState {
     /// This node's library, for the providers of its workloads.
     library: OnceLock<Library>,
     /// Liqo in this node's cluster, for its buyers.
-    liqo: OnceLock<Arc<runtime::liqo::Provider>>,
+    liqo: OnceLock<Arc<kubernetes::liqo::Provider>>,
     networks: OnceLock<Arc<networks::NetworkState>>,
     tasks: TaskTracker,
     stop: CancellationToken,

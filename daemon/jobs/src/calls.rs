@@ -9,9 +9,9 @@ use std::{
 };
 
 use daemon_channels::expose::Opener;
+use driver::Stream;
 use kernel::Key;
 use rear_proto::tasks::WORKER_PORT;
-use runtime::Stream;
 use serde::de::DeserializeOwned;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncSeekExt as _, AsyncWriteExt as _, BufWriter},

@@ -3,9 +3,9 @@
 use std::{io, sync::Weak, time::Duration};
 
 use blob_store::{Arrived, Store};
+use driver::library::FileBytes;
 use futures::stream;
 use rear_proto::library::Blob;
-use runtime::FileBytes;
 
 /// How long a reader waits before checking for new bytes.
 const READ_INTERVAL: Duration = Duration::from_millis(20);

@@ -6,13 +6,13 @@ use blob_store::{
     Copy, Piece, StoreError,
     manifest::{MAX_BYTES, Manifest},
 };
+use driver::Stream;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use kernel::{Digest, NodeId, Span};
 use rear_proto::{
     Code, Refusal,
     library::{Blob, ItemName, LibraryAnswer, LibraryRequest, MAX_PIECE},
 };
-use runtime::Stream;
 use tokio::{io::AsyncReadExt as _, sync::SemaphorePermit, time::timeout};
 
 use super::{

@@ -21,11 +21,11 @@ use std::{
     time::Duration,
 };
 
+use containers::DiskFloor;
 use daemon_host::stored::{Prefix, StoredMap, StoredMaps};
 use kernel::{Digest, Key, Time};
 use parking_lot::Mutex;
 use rear_proto::library::{ItemName, Reference};
-use runtime::DiskFloor;
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::{

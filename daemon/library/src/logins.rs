@@ -18,7 +18,7 @@ const MAX_BYTES: u64 = 256 << 10;
 /// How long a pull waits for a customer, which may be offline.
 const GRANT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The customer's part of a [`runtime::RegistryAccess`].
+/// The customer's part of a [`driver::library::RegistryAccess`].
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Grant {

@@ -14,7 +14,7 @@ use rear_proto::{
     library::{Blob, ItemName, JOB_INPUT, Reference, Target},
     pod::{Container, Mount, Pod, Value, Variable, VolumeSource},
 };
-use runtime::Cache;
+use wasm_driver::Cache;
 
 use super::{Library, folders::Folder, workloads::check_mountable};
 

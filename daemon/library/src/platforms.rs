@@ -3,9 +3,9 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use blob_store::manifest::{Descriptor, MAX_BYTES, Manifest};
+use containers::native_hosts;
 use orchestrator::intent::Image;
 use rear_proto::library::{Blob, Reference};
-use runtime::native_hosts;
 
 use super::Library;
 

@@ -15,6 +15,10 @@ use blob_store::{
     Store,
     manifest::{Kind, Manifest, Part},
 };
+use driver::{
+    Stream,
+    library::{ArrivingImage, ImageCopy, RegistryAccess, StoredImage},
+};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kernel::{ContractId, Digest, Key};
 use orchestrator::intent::Worker;
@@ -24,7 +28,6 @@ use rear_proto::{
     library::{Blob, ItemName, JOB_INPUT, Reference},
     local::Placement,
 };
-use runtime::{ArrivingImage, ImageCopy, RegistryAccess, StoredImage, Stream};
 use tokio::sync::{Semaphore, SemaphorePermit, SetOnce};
 use vfabric::{Deployment, messages::Instance};
 
@@ -137,7 +140,7 @@ impl WorkloadLibrary {
 }
 
 #[async_trait::async_trait]
-impl runtime::Library for WorkloadLibrary {
+impl driver::library::Library for WorkloadLibrary {
     async fn image(&self, id: &str, reference: &str) -> Result<StoredImage, Refusal> {
         let parts = self.0.wait().await;
         let revision = parts.find(id, reference).await?;

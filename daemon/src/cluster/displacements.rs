@@ -1,6 +1,6 @@
 //! Tells the agent which contracts have lost their room in the cluster.
 
-use runtime::Displacement;
+use kubernetes::Displacement;
 use vfabric::messages::{Instance, RuntimeEvent};
 
 use super::Seller;

@@ -9,8 +9,8 @@ use std::{
 use agent::Managers;
 use daemon_host::stored::StoredMap;
 use kernel::{ContractId, FlavourId};
+use kubernetes::liqo::{Bindings, ClusterId, Sale};
 use rear::{Allocation, Role, Status};
-use runtime::liqo::{Bindings, ClusterId, Sale};
 use tokio::time::{sleep, timeout};
 
 use super::{Seller, placeholders::contract_change};

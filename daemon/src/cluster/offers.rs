@@ -10,6 +10,7 @@ use daemon_files::{
 };
 use daemon_host::host::AgentHandle;
 use kernel::{FlavourId, Quantity, Resources};
+use kubernetes::{Machine, VolumeLimits};
 use orchestrator::intent::Ability;
 use rear::{ClusterId, offer::Offer};
 use rear_proto::{
@@ -18,7 +19,6 @@ use rear_proto::{
     gpu::Share,
     price::Price,
 };
-use runtime::{Machine, VolumeLimits};
 
 use super::{
     BATCH_PAUSE, NAME, Provider, Seller,

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use daemon_files::{config, measure};
 use kernel::{FlavourId, NodeId, Quantity, Resource, Resources};
+use kubernetes::{GpuPool, Machine};
 use rear::offer::Offer;
 use rear_proto::gpu::Share;
-use runtime::{GpuPool, Machine};
 
 use super::sources::Source;
 

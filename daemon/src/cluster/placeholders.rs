@@ -4,9 +4,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use agent::Watch;
 use daemon_host::host::AgentHandle;
+use driver::pod::Place;
 use kernel::{AllocationId, FlavourId, NodeId, Resources};
+use kubernetes::{Kubernetes, Placeholder};
 use rear::{Allocation, Status};
-use runtime::{Kubernetes, Place, Placeholder};
 use tokio::sync::{broadcast, watch};
 
 use super::{

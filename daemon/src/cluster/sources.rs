@@ -4,9 +4,10 @@
 //! So the ledger keeps these facts over a restart.
 
 use daemon_host::stored::StoredMap;
+use driver::pod::{GpuKind, Place};
 use kernel::{FlavourId, Quantity};
+use kubernetes::{GpuPool, Machine};
 use rear_proto::gpu::Share;
-use runtime::{GpuKind, GpuPool, Machine, Place};
 use serde::{Deserialize, Serialize};
 
 /// The origin of a flavour's capacity.

@@ -9,8 +9,8 @@ use std::{
 use agent::Event;
 use daemon_channels::backends::Backends;
 use daemon_host::host::AgentHandle;
+use driver::data::{BackendError, ContainerFiles, DataReport, Halted};
 use kernel::Span;
-use runtime::{BackendError, ContainerFiles, DataReport, Halted};
 use tokio::time::{Interval, MissedTickBehavior};
 use vfabric::messages::{Instance, Keep, RuntimeEvent};
 

@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use driver::{
+    image::registry_of,
+    pod::{Place, PodSpec, Pull},
+};
 use kernel::{Quantity, Resources, Span};
 use orchestrator::intent::{LocalBuild, NO_HOSTS, PERMITTED_HOSTS};
 use rear_proto::{
@@ -9,7 +13,6 @@ use rear_proto::{
     library::Reference,
     pod::{Container, Pod, Value, Variable},
 };
-use runtime::{Place, PodSpec, Pull, registry_of};
 use vfabric::{Deployment, Program, messages::Instance};
 
 /// The environment variable that tells a workload where it runs: the node's id, or only this domain's name if the
@@ -55,14 +58,14 @@ fn permitted_hosts(requested: &[String], permitted: &[String]) -> Vec<String> {
         permitted.iter().flat_map(|own| if own.trim() == "*" { vec!["*:80", "*:443"] } else { vec![own.as_str()] });
     let requested = requested.iter().filter(|entry| *entry != NO_HOSTS);
     let pairs = requested.flat_map(|requested| expanded.clone().map(move |own| (own, requested)));
-    pairs.filter_map(|(own, requested)| runtime::common_hosts(own, requested)).collect()
+    pairs.filter_map(|(own, requested)| wasm_driver::common_hosts(own, requested)).collect()
 }
 
 /// Returns the limits of a workload in its allocation. A workload without a limit of its own may use the whole allocation.
-pub(crate) fn limits(workload: &Deployment, within: Resources) -> runtime::Limits {
+pub(crate) fn limits(workload: &Deployment, within: Resources) -> driver::spec::Limits {
     let of = |requested: Quantity, all: Quantity| if requested.is_zero() { all } else { requested.min(all) };
     let requested = workload.resources;
-    runtime::Limits {
+    driver::spec::Limits {
         memory_bytes: of(requested.memory, within.memory).to_units(),
         cpu_millis: of(requested.cpu, within.cpu).to_millis(),
         storage_bytes: of(requested.storage, within.storage).to_units(),
@@ -87,7 +90,7 @@ pub(crate) fn pod(
     let gpus = asked_gpus.min(within.gpu).to_units();
     // Pods without a request share the storage, so the driver must know them.
     let storage_bytes = workload.resources.storage.min(within.storage).to_units();
-    let limits = runtime::Limits { storage_bytes, ..limits(&workload, within) };
+    let limits = driver::spec::Limits { storage_bytes, ..limits(&workload, within) };
     let program = workload.program().clone();
     let Deployment { name, ports, args, env, restart, reach, .. } = workload;
     let mut pod = match program {

@@ -3,7 +3,7 @@
 use agent::Managers;
 use daemon_host::host::AgentHandle;
 use daemon_views::{providers::Names, ps};
-use runtime::PodOptions;
+use driver::data::PodOptions;
 use vfabric::{Deployment, messages::Instance};
 
 pub(super) struct StartLine {

@@ -13,7 +13,9 @@ use daemon_host::{clock::Clock, host::AgentHandle};
 use daemon_library::Library;
 use daemon_schema::{Amounts, Rate, VirtualNode};
 use daemon_views::{page, tables as view};
+use driver::Stream;
 use kernel::{ContractId, IntentId, NodeId, Time};
+use kubernetes::{ClusterAccess, liqo};
 use orchestrator::{
     Phase,
     intent::{Constraints, Intent},
@@ -26,11 +28,11 @@ use rear_proto::{
     pod::{PodAnswer, PodCall, PodReport, Volume},
     workload::{Cause, Reason},
 };
-use runtime::{Cache, ClusterAccess, Stream, liqo};
 use serde_json::Value;
 use tokio::sync::{broadcast::error::RecvError, mpsc, watch};
 use vfabric::{PeeringState, messages::Target};
 use virtual_node::{ClaimPhase, NodeClaim, Pool, Progress, Role, Settings, Table, VirtualNodes, workload_of};
+use wasm_driver::Cache;
 
 pub use self::buyer::{Buyer, ordered_name};
 

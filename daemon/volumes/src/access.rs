@@ -6,13 +6,13 @@ use agent::Command;
 use daemon_channels::tunnel::{PodPlace, Tunnels};
 use daemon_host::host::AgentHandle;
 use daemon_schema::CopyProgress;
+use driver::Stream;
 use kernel::IntentId;
 use orchestrator::{
     messages::ExecutorReport,
     volumes::{DataAccess, VolumeUse, VolumeView},
 };
 use rear_proto::{Code, Refusal, local::Placement};
-use runtime::Stream;
 use tokio::time::{sleep, timeout};
 use volume_sync::{Error, Listing, Progress, VolumeId, Volumes};
 

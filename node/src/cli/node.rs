@@ -14,6 +14,7 @@ use std::{
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand, ValueEnum};
+use containers::TrialStep;
 use daemon::{
     Daemon,
     api::ProcessControl,
@@ -30,12 +31,12 @@ use daemon::{
     text,
 };
 use futures::{FutureExt as _, future::select};
+use gpus::Survey as MachineGpus;
 use rear::gpus::{by_kind, summary};
 use rear_proto::{
     flavour::Party,
     membership::{Role, Token},
 };
-use runtime::{MachineGpus, TrialStep};
 use serde_json::json;
 use tokio::{
     signal::unix::{SignalKind, signal},
@@ -216,7 +217,7 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
     let mut gpus = MachineGpus::default();
     let mut engine = ContainerEngine::Docker;
     if in_engine {
-        gpus = runtime::find_gpus(Config::default().runtime.cdi_dirs).await;
+        gpus = containers::find_gpus(Config::default().runtime.cdi_dirs).await;
     } else if in_cluster {
         engine = ContainerEngine::Kubernetes;
     } else if apptainer.is_some() {
@@ -270,9 +271,9 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
             terminal::print_line(&format!("runs    jobs and shells, too, with {}", program.path().display()))?;
         }
         Some(Ok(_)) => {
-            let engine = runtime::find_engine()?;
+            let engine = containers::find_engine()?;
             terminal::print_line(&format!("runs    containers, too, with the engine at {}", engine.display()))?;
-            if runtime::describe_engine().await.is_some_and(|facts| !facts.is_rootless) {
+            if containers::describe_engine().await.is_some_and(|facts| !facts.is_rootless) {
                 terminal::print_line(&format!("        {}", super::maintenance::doctor::engine_disk::ROOT))?;
             }
         }
@@ -380,7 +381,7 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
     }
     if config.runtime.containers == ContainerEngine::Docker
         && daemon::config::runs_containers(&config)
-        && let Some(space) = runtime::describe_engine().await.and_then(|facts| facts.space())
+        && let Some(space) = containers::describe_engine().await.and_then(|facts| facts.space())
         && let Some(warning) = measure::oversold_engine(&config.offer, space.size)
     {
         tracing::warn!("{warning}");

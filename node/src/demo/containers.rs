@@ -28,9 +28,9 @@ pub(super) async fn run(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<
         "A three-tier Kubernetes application is submitted to a node without capacity; another node runs the \
          containers.",
     )?;
-    runtime::create_image(IMAGE, &["serve-tier"]).await.context("cannot create an image for the demonstration")?;
+    containers::create_image(IMAGE, &["serve-tier"]).await.context("cannot create an image for the demonstration")?;
     let outcome = run_shop(printer, sandbox).await;
-    runtime::remove_image(IMAGE).await?;
+    containers::remove_image(IMAGE).await?;
     outcome
 }
 
@@ -83,7 +83,7 @@ async fn run_shop(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<Outcom
     };
     let (first, second) = tokio::join!(borrower.stop(), provider.stop());
     // After an error, containers would run on.
-    runtime::remove_containers(provider.id()).await?;
+    containers::remove_containers(provider.id()).await?;
     let outcome = result?;
     first.and(second)?;
     Ok(outcome)

@@ -8,8 +8,8 @@ use std::{
 };
 
 use daemon::expose::{PortBinder, PortListener};
+use driver::Stream;
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream};
-use runtime::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use transport::{ByteStream, Carrier, Incoming};
 use turmoil::net::{TcpListener, TcpStream};

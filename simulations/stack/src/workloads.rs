@@ -8,13 +8,15 @@ use std::{
 
 use daemon::modules::Modules;
 use driver::{
+    ConnectError, Event, StartError, Status, Stream, Usage,
     backend::{Backend, Connection, Description, Start},
+    data::{BackendError, ContainerFiles, Halted},
     logs::Logs,
+    spec::Spec,
 };
 use kernel::Digest;
 use parking_lot::Mutex;
 use rear_proto::{Code, Refusal};
-use runtime::{BackendError, ConnectError, ContainerFiles, Event, Halted, Spec, StartError, Status, Stream, Usage};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream},
     sync::mpsc,

@@ -11,8 +11,8 @@ use orchestrator::{
     parse,
 };
 use rear_proto::library::Reference;
-use runtime::CacheError;
 use serde_json::Value;
+use wasm_driver::CacheError;
 
 use super::documents;
 use crate::{State, answer::of_cache, callers::ownership, labs::Labs};
@@ -87,7 +87,7 @@ pub(crate) async fn note_images(state: &State, intent: &mut Intent) -> Result<()
 /// Returns the ids of images in this node's engine, if it has all of them.
 pub(crate) async fn image_ids(references: Vec<String>) -> Option<Vec<String>> {
     // A hanging engine must not keep the user waiting: then a rebuilt image is no change.
-    tokio::time::timeout(ENGINE_TIMEOUT, runtime::image_ids(references)).await.ok().flatten()
+    tokio::time::timeout(ENGINE_TIMEOUT, containers::image_ids(references)).await.ok().flatten()
 }
 
 /// Returns the references of images that can mean another image later.

@@ -24,7 +24,7 @@ pub(crate) async fn upload(state: State, Raw(bytes): Raw) -> Answer<Uploaded> {
     let cache = Arc::clone(&state.0.cache);
     // Hashing and writing megabytes would block the serving tasks.
     let stored = tokio::task::spawn_blocking(move || {
-        runtime::inspect(&bytes).map_err(|error| Problem::malformed(error.to_string()))?;
+        wasm_driver::inspect(&bytes).map_err(|error| Problem::malformed(error.to_string()))?;
         cache.put(&bytes).map_err(of_cache)
     });
     let digest = stored.await??;
@@ -82,7 +82,7 @@ mod tests {
 
     use axum::{body::Bytes, http::StatusCode, response::IntoResponse as _};
     use kernel::Time;
-    use runtime::{Cache, CacheLimits};
+    use wasm_driver::{Cache, CacheLimits};
 
     use super::*;
     use crate::Tokens;

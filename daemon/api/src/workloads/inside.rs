@@ -12,11 +12,13 @@ use axum::{
     http::{HeaderMap, HeaderName, StatusCode, request::Parts},
     response::{IntoResponse, Response},
 };
+use containers::{COPIED, command_client};
 use daemon_channels::tunnel::PodPlace;
 use daemon_http::{
     body::{Path, UrlQuery},
     problem::Problem,
 };
+use driver::Stream;
 use futures::StreamExt as _;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
@@ -30,7 +32,6 @@ use rear_proto::{
     local::Placement,
     pod::{PodAction, PodAnswer, PodCall, PodCommand, PodRequest, Streams, Upgrade},
 };
-use runtime::{COPIED, Stream, command_client};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};

@@ -4,13 +4,12 @@
 
 use std::sync::Arc;
 
-use driver::backend::Start;
+use driver::{backend::Start, pod::PodSpec};
 use kernel::Digest;
 use rear_proto::{
     account::NamedAccount,
     pod::{Bundle, File, Mount, Value, Variable, Volume, VolumeSource},
 };
-use runtime::PodSpec;
 
 /// The folder with the files of the services, and the variable that names it.
 const FOLDER: (&str, &str) = ("SERVICE_BINDING_ROOT", "/bindings");
@@ -66,13 +65,16 @@ fn add_accounts(spec: &mut PodSpec, accounts: &[NamedAccount]) {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
+    use driver::{
+        pod::{Place, Pull},
+        spec::Limits,
+    };
     use kernel::{Key, Resources};
     use rear_proto::{
         account::Account,
         pod::{Container, Pod},
         workload::Restart,
     };
-    use runtime::{Limits, Place, Pull};
 
     use super::*;
 

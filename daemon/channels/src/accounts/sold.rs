@@ -7,7 +7,11 @@ use std::{collections::BTreeMap, io, path::PathBuf, sync::Arc, time::Duration};
 
 use agent::Event;
 use daemon_host::{host::AgentHandle, stored::StoredMap};
-use driver::backend::IsGone;
+use driver::{
+    ConnectError, Stream,
+    backend::IsGone,
+    data::{DataReport, Deletion},
+};
 use kernel::{AllocationId, ContractId, Key};
 use parking_lot::Mutex;
 use rear::offer::{Access, AccountSource, Offer};
@@ -16,7 +20,6 @@ use rear_proto::{
     flavour::Kind,
     workload::{Cause, Reason, Status},
 };
-use runtime::{ConnectError, DataReport, Deletion, Stream};
 use serde::{Deserialize, Serialize};
 use tokio::{net::TcpStream, time::timeout};
 use tokio_util::task::TaskTracker;

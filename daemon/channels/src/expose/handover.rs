@@ -6,11 +6,11 @@
 
 use std::{collections::BTreeMap, io, net::IpAddr, sync::Arc};
 
+use driver::Stream;
 use kernel::{IntentId, RequestId};
 use orchestrator::intent::Protocol;
 use parking_lot::Mutex;
 use places::ListenerPlaces;
-use runtime::Stream;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use vfabric::messages::Target;

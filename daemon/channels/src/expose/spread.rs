@@ -10,10 +10,10 @@ use std::{
 };
 
 use daemon_host::clock::Stopwatch;
+use driver::Stream;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use orchestrator::{intent::Protocol, services::Backend};
 use parking_lot::Mutex;
-use runtime::Stream;
 use tokio::{
     sync::watch,
     time::{sleep, timeout},

@@ -7,7 +7,7 @@ use std::{
     sync::Once,
 };
 
-use runtime::{Senders, Stream};
+use driver::{Stream, datagrams::Senders};
 use tokio::{net::UdpSocket, sync::watch};
 
 use super::{Opener, PortListener, connect, handover::Destination, public::bind_beside};

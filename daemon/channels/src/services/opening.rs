@@ -5,10 +5,10 @@ use std::io::{
     ErrorKind::{ConnectionRefused, NotConnected},
 };
 
+use driver::Stream;
 use network::networks::{Guest, Replica};
 use orchestrator::{intent::Protocol, services::Backend};
 use rear_proto::{Refusal, extensions::Extended as _, local::Placement};
-use runtime::Stream;
 use vfabric::messages::Instance;
 
 use super::{User, WorkloadNetwork, guest};

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use driver::Stream;
 use kernel::{ContractId, Digest, NodeId};
 use network::messages::{RelayRoute, Route};
 use rear_proto::{
@@ -17,7 +18,6 @@ use rear_proto::{
     local::Side,
     tunnel::public,
 };
-use runtime::Stream;
 use tokio::{
     io::{DuplexStream, duplex},
     sync::{Mutex as AsyncMutex, mpsc},

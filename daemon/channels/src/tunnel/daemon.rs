@@ -4,7 +4,7 @@ use std::{io, sync::Arc, time::Duration};
 
 use agent::Event;
 use daemon_host::host::AgentHandle;
-use driver::backend::Connection;
+use driver::{CallError, ConnectError, Stream, backend::Connection};
 use kernel::{ContractId, Digest, NodeId};
 use orchestrator::intent::Protocol;
 use rear_proto::{
@@ -15,7 +15,6 @@ use rear_proto::{
     local::Placement,
     pod::{Bundle, LogLines, PodAction, PodAnswer, PodReport, PodRequest, Volume},
 };
-use runtime::{CallError, ConnectError, Stream};
 use tokio::{
     io::{AsyncWriteExt as _, DuplexStream},
     sync::watch,

@@ -1,5 +1,6 @@
 //! The surroundings of the tunnel: a trait for the transport, the agent and the workloads.
 
+use driver::Stream;
 use kernel::{ContractId, Digest, NodeId};
 use rear_proto::{
     Code, Refusal,
@@ -9,7 +10,6 @@ use rear_proto::{
     local::Placement,
     pod::{Bundle, PodAnswer, PodReport, PodRequest, Volume},
 };
-use runtime::Stream;
 use tokio::sync::watch;
 
 use super::{failure::Failure, messages::RunNumber};

@@ -1,9 +1,9 @@
 //! Requests of providers to the library of their customer, for the images and files of its workloads.
 
 use daemon_library::{Customers, Reader};
+use driver::Stream;
 use kernel::ContractId;
 use rear_proto::{Code, Refusal};
-use runtime::Stream;
 
 use super::{
     TunnelState, Tunnels, dial, direct,

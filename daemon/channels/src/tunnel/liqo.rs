@@ -3,11 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use kernel::ContractId;
+use kubernetes::liqo::{Answer, ClusterId, Obstacle, Provider};
 use rear_proto::{
     Refusal,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
 };
-use runtime::liqo::{Answer, ClusterId, Obstacle, Provider};
 use tokio::time::timeout;
 
 use super::{TunnelState, Tunnels, dial, failure::Failure, router::Router};

@@ -8,8 +8,8 @@ use std::{
     task::{Context, Poll},
 };
 
+use driver::Stream;
 use rear_proto::local::Side;
-use runtime::Stream;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     sync::OwnedSemaphorePermit,

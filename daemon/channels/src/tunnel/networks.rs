@@ -28,6 +28,7 @@ use std::{
 };
 
 use daemon_host::host::AgentHandle;
+use driver::Stream;
 use kernel::{ContractId, NodeId, Ticket};
 use network::networks::{
     Action, Call, Hop, Input, Reply,
@@ -35,7 +36,6 @@ use network::networks::{
 };
 use parking_lot::Mutex;
 use rear_proto::{Code, Extensions, Refusal};
-use runtime::Stream;
 use tokio::{io::AsyncWriteExt as _, sync::watch, time::timeout};
 
 pub(crate) use self::links::LinkError;

@@ -5,13 +5,13 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use driver::Stream;
 use futures::future::BoxFuture;
 use kernel::ContractId;
 use rear_proto::{
     Code, Refusal,
     pod::{Bundle, PodAnswer, PodReport, PodRequest, Volume},
 };
-use runtime::Stream;
 use serde::{Deserialize, Serialize};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, copy, split},

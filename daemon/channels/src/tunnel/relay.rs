@@ -14,10 +14,10 @@
 
 use std::sync::Arc;
 
+use driver::Stream;
 use kernel::{ContractId, NodeId};
 use network::messages::RelayRoute;
 use rear_proto::local::Side;
-use runtime::Stream;
 use tokio::{io::AsyncWriteExt as _, sync::Semaphore};
 use tokio_util::sync::CancellationToken;
 

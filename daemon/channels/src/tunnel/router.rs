@@ -6,12 +6,12 @@ use std::{
     time::Duration,
 };
 
+use driver::Stream;
 use kernel::{ContractId, NodeId};
 use network::messages::{RelayRoute, Route};
 use orchestrator::intent::Protocol;
 use parking_lot::Mutex;
 use rear_proto::{Code, Refusal, local::Side};
-use runtime::Stream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::{io::InspectReader, sync::CancellationToken};
 use zeroize::Zeroizing;

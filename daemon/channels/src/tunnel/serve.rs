@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use driver::Stream;
 use kernel::{Digest, NodeId, Span};
 use orchestrator::intent::Protocol;
 use rear_proto::{
@@ -10,7 +11,6 @@ use rear_proto::{
     limits::{MAX_DEADLINE, MAX_LABEL},
     wire::frame::{MAX_ANSWER, MAX_REQUEST},
 };
-use runtime::Stream;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _},
     sync::{AcquireError, OwnedSemaphorePermit},

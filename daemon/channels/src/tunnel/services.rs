@@ -14,6 +14,7 @@ use std::{
     time::Duration,
 };
 
+use driver::Stream;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use kernel::{ContractId, Key};
 use manager_messages::RemoteReplica;
@@ -23,7 +24,6 @@ use orchestrator::{
     services::{AllPorts, Backend, PortView, ServiceView, Services},
 };
 use rear_proto::{Code, Extensions, Refusal, extensions::Extended as _, limits::MAX_WORD, local::Placement, tunnel};
-use runtime::Stream;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
     sync::{Notify, OwnedSemaphorePermit},

@@ -27,6 +27,7 @@ use std::{
     time::Duration,
 };
 
+use driver::Stream;
 use kernel::{ContractId, Digest, NodeId, Span};
 use network::messages::{RelayRoute, Route};
 use orchestrator::intent::Protocol;
@@ -38,7 +39,6 @@ use rear_proto::{
     pod::{PodAnswer, PodReport, PodRequest},
     tunnel::public,
 };
-use runtime::Stream;
 use tokio::{
     io::{DuplexStream, duplex},
     sync::{mpsc, watch},

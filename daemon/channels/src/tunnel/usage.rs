@@ -1,11 +1,11 @@
 //! Calls to this node's own pods, wherever they run.
 
+use driver::Stream;
 use kernel::{AllocationId, ContractId};
 use rear_proto::{
     Refusal,
     pod::{ContainerUsage, MAX_USAGE, PodAction, PodAnswer, PodCall, PodRequest, PodUsage},
 };
-use runtime::Stream;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use vfabric::messages::Instance;
 
@@ -48,7 +48,7 @@ impl Tunnels {
 }
 
 /// Returns the usage of a component as that of a pod with one container.
-pub(super) fn answer(used: runtime::Usage) -> (PodAnswer, Box<dyn Stream>) {
+pub(super) fn answer(used: driver::Usage) -> (PodAnswer, Box<dyn Stream>) {
     let cpu_time = used.cpu.as_nanos().try_into().ok();
     let containers = vec![ContainerUsage { cpu_time, memory: used.memory_bytes, ..ContainerUsage::default() }];
     let json = serde_json::to_vec(&PodUsage { containers }).unwrap_or_default();

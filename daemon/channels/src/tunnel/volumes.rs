@@ -4,9 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use agent::Event;
 use daemon_host::host::AgentHandle;
-use driver::backend::Backend;
+use driver::{CallError, Stream, backend::Backend, data::VolumeAccess};
 use rear_proto::{Code, Refusal, local::Placement};
-use runtime::{CallError, Stream, VolumeAccess};
 use tokio::{
     io::{copy_bidirectional_with_sizes, duplex},
     sync::oneshot,

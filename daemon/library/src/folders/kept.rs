@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use blob_store::Store;
+use containers::{DiskFloor, DiskSpace};
 use kernel::{Digest, DomainKey, FlavourId, Key, NodeId, Time};
-use runtime::{DiskFloor, DiskSpace};
 use serde::{Deserialize, Serialize};
 
 use super::{Folder, change, limit_number, sent::Terms};

@@ -215,7 +215,7 @@ async fn status(global: &Global) -> anyhow::Result<Status> {
 
 async fn create(global: &Global, data: &DataDir, new: &NewNode, domain: Domain, offers: bool) -> anyhow::Result<()> {
     // A node without offers needs no engine. The daemon runs the trial.
-    let has_engine = offers && runtime::check_engine().await.is_ok();
+    let has_engine = offers && containers::check_engine().await.is_ok();
     let created = init::init(data, domain, None, offers, programs(has_engine, &Config::default()).await).await?;
     print_fact("node", &format!("created in {}, in domain {}", data.path().display(), created.domain.name.cell()));
     if global.has_default_dir() {
@@ -243,7 +243,7 @@ pub(super) async fn programs(has_engine: bool, config: &Config) -> Programs {
         programs.runtimes.push(containers::RUNTIME.to_owned());
         programs.gpus = containers::find_apptainer_gpus().await;
     } else if has_engine {
-        let gpus = runtime::find_gpus(config.runtime.cdi_dirs.clone()).await;
+        let gpus = containers::find_gpus(config.runtime.cdi_dirs.clone()).await;
         node::note_gpu_problems(&gpus);
         programs.runtimes.push(containers::RUNTIME.to_owned());
         programs.gpus = gpus.devices;

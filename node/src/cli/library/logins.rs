@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use daemon::api::schema::{RetryBody, Tasks};
+use driver::image::registry_of;
 use kernel::Digest;
 use orchestrator::{Intent, intent::LocalBuild};
 use rear_proto::{library::Reference, pod::Bundle};
-use runtime::registry_of;
 
 use self::keychain::Keychain;
 use crate::{cells::Cell as _, cli::client::Client, terminal};

@@ -11,6 +11,7 @@ use std::{
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
+use containers::Footprint;
 use daemon::{
     config::{Config, ContainerEngine},
     data_dir::DataDir,
@@ -19,7 +20,6 @@ use daemon::{
 };
 use kernel::NodeId;
 use ledger::DirLock;
-use runtime::Footprint;
 use serde_json::json;
 
 use crate::cli::{

@@ -49,13 +49,13 @@ pub(crate) enum PodCommand {
 
 pub(crate) async fn run(command: PodCommand) -> anyhow::Result<()> {
     match command {
-        PodCommand::ServeRelay => runtime::serve_relay().await?,
-        PodCommand::InstallProgram => runtime::install_program()?,
-        PodCommand::FindUser { name } => runtime::find_user(&name)?,
-        PodCommand::ForwardNames { server } => runtime::forward_names(server).await?,
-        PodCommand::ReceiveFiles { folder } => runtime::receive_files(std::io::stdin().lock(), &folder)?,
-        PodCommand::ServeImages { target } => runtime::serve_images(target).await?,
-        PodCommand::ServeNetworkTest { target } => runtime::serve_network_test(target).await?,
+        PodCommand::ServeRelay => kubernetes::serve_relay().await?,
+        PodCommand::InstallProgram => kubernetes::install_program()?,
+        PodCommand::FindUser { name } => kubernetes::find_user(&name)?,
+        PodCommand::ForwardNames { server } => kubernetes::forward_names(server).await?,
+        PodCommand::ReceiveFiles { folder } => kubernetes::receive_files(std::io::stdin().lock(), &folder)?,
+        PodCommand::ServeImages { target } => kubernetes::serve_images(target).await?,
+        PodCommand::ServeNetworkTest { target } => kubernetes::serve_network_test(target).await?,
     }
     Ok(())
 }

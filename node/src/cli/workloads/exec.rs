@@ -7,7 +7,7 @@ use std::{
 
 use anyhow::bail;
 use clap::{Args, builder::NonEmptyStringValueParser};
-use runtime::command_client::{self, End, Printed, Size};
+use containers::command_client::{self, End, Printed, Size};
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetwinsize, tcsetattr};
 use tokio::{
     signal::unix::{SignalKind, signal},

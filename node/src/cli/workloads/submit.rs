@@ -442,7 +442,7 @@ fn read_all(args: &SubmitArgs, files: &[PathBuf]) -> anyhow::Result<(Vec<Describ
                     path = directory.join(name.replace('\\', "/"));
                 }
                 let bytes = fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
-                runtime::inspect(&bytes).with_context(|| format!("cannot run {}", path.display()))?;
+                wasm_driver::inspect(&bytes).with_context(|| format!("cannot run {}", path.display()))?;
                 bytes
             }
         };

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
+use containers::command_client::{self, End};
 use rear_proto::pod::{PodCommand, Streams, Upgrade};
-use runtime::command_client::{self, End};
 use tokio::{
     sync::{mpsc, watch},
     time::timeout,

@@ -10,6 +10,7 @@
 
 use std::sync::Arc;
 
+use driver::Stream;
 use futures::FutureExt as _;
 use kernel::{Key, NodeId};
 use manager_messages::ServedPort;
@@ -19,7 +20,6 @@ use network::networks::{
 };
 use orchestrator::intent::Protocol;
 use rear_proto::{Extensions, Refusal};
-use runtime::Stream;
 use serde::{Deserialize, Serialize};
 use tokio::{
     io::{AsyncWrite, AsyncWriteExt as _},

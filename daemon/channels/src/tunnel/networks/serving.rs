@@ -1,5 +1,6 @@
 //! Serves the streams that other nodes open in networks.
 
+use driver::Stream;
 use futures::{FutureExt as _, future::BoxFuture};
 use kernel::NodeId;
 use network::networks::{
@@ -8,7 +9,6 @@ use network::networks::{
 };
 use orchestrator::{intent::Protocol, services::Backend};
 use rear_proto::{Extensions, Refusal};
-use runtime::Stream;
 use tokio::{io::AsyncWriteExt as _, time::timeout};
 
 use super::{Networks, failure_of, slots::ForwardingPermit};

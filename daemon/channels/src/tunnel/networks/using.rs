@@ -1,6 +1,7 @@
 //! The names and connections of networks, for the workloads of this node's intents.
 
 use agent::Watch;
+use driver::Stream;
 use futures::{FutureExt as _, future::BoxFuture};
 use network::networks::{
     Call, Hop, Replica, Reply,
@@ -8,7 +9,6 @@ use network::networks::{
 };
 use orchestrator::services::{NetworkName, Services};
 use rear_proto::{Refusal, local::Placement, tunnel};
-use runtime::Stream;
 use tokio::{sync::broadcast::error::RecvError, time::timeout};
 use zeroize::Zeroizing;
 

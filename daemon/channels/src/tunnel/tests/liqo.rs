@@ -1,6 +1,6 @@
 //! The buyer's question about Liqo.
 
-use runtime::liqo::{ClusterId, Obstacle};
+use kubernetes::liqo::{ClusterId, Obstacle};
 
 use super::{
     chain::{Chain, QUICK},

@@ -129,7 +129,7 @@ pub(super) async fn offer_machine(settings: &mut Settings, data: &DataDir, clien
     if config.runtime.containers == ContainerEngine::Kubernetes {
         return Ok(());
     }
-    let engine = runtime::check_engine().await;
+    let engine = containers::check_engine().await;
     if !system::IS_LINUX {
         terminal::eprint_line(&format!("note: {}", system::NEEDS_LINUX));
     } else if let Err(problem) = &engine

@@ -10,7 +10,7 @@ use daemon::{
     cluster::Limits,
     config::{Config, ContainerEngine},
 };
-use runtime::{ClusterAccess, Right};
+use kubernetes::{ClusterAccess, Right};
 use serde_json::Value;
 
 use super::Check;

@@ -7,11 +7,11 @@ use std::{
     time::Duration,
 };
 
+use containers::{Isolation, TrialFailure, TrialStep};
 use daemon::{
     config::{Config, ContainerEngine},
     containers::{RUNTIME, try_engine},
 };
-use runtime::{Isolation, TrialFailure, TrialStep};
 use serde_json::Value;
 
 use super::Check;
@@ -41,7 +41,7 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
             vec![Check::failed(CONTAINERS, problem.found, problem.remedy)]
         }
         trial => {
-            let path = runtime::find_engine().unwrap_or_default();
+            let path = containers::find_engine().unwrap_or_default();
             let [containers, limits] = of_trial(trial, &path);
             vec![containers, limits, registries(&path, &config.runtime.registries)]
         }
@@ -60,7 +60,7 @@ async fn of_apptainer() -> Check {
 
 /// Returns whether the node uses Docker or Podman, and can open its socket.
 pub(super) fn is_open(config: &Config) -> bool {
-    is_used(config) && runtime::find_engine().is_ok_and(|path| runtime::open_engine(&path).is_ok())
+    is_used(config) && containers::find_engine().is_ok_and(|path| containers::open_engine(&path).is_ok())
 }
 
 pub(super) fn is_used(config: &Config) -> bool {
@@ -123,7 +123,7 @@ fn registries(engine: &Path, allowed: &[String]) -> Check {
 /// Returns an image that the engine has got from a registry.
 fn image_of<'a>(images: &'a Value, registry: &str) -> Option<&'a str> {
     let digests = images.as_array()?.iter().filter_map(|image| image["RepoDigests"].as_array()).flatten();
-    digests.filter_map(Value::as_str).find(|image| runtime::registry_of(image) == registry)
+    digests.filter_map(Value::as_str).find(|image| driver::image::registry_of(image) == registry)
 }
 
 /// Returns why a registry can't be reached. If it refuses the request, it is there.

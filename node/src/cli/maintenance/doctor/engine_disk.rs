@@ -1,7 +1,7 @@
 //! Checks of the container engine's disk, and of the protection that the engine gives this machine.
 
+use containers::{DiskSpace, EngineFacts};
 use daemon::{config::Config, containers::engine_floor, measure};
-use runtime::{DiskSpace, EngineFacts};
 
 use super::Check;
 
@@ -11,7 +11,7 @@ const MIB: u64 = 1 << 20;
 /// Returns no checks for a node without a working engine: another check names that.
 pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
     let Some(config) = config.filter(|config| super::engine::is_used(config)) else { return Vec::new() };
-    let Some(facts) = runtime::describe_engine().await else { return Vec::new() };
+    let Some(facts) = containers::describe_engine().await else { return Vec::new() };
     let disk = match facts.space() {
         Some(space) => judge(space, config),
         None => {

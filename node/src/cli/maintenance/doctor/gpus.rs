@@ -15,7 +15,7 @@ pub(super) async fn devices(config: Option<&Config>) -> Vec<Check> {
     let Some(config) = config.filter(|config| engine::is_open(config)) else {
         return Vec::new();
     };
-    let survey = runtime::find_gpus(config.runtime.cdi_dirs.clone()).await;
+    let survey = containers::find_gpus(config.runtime.cdi_dirs.clone()).await;
     let mut checks: Vec<_> =
         survey.problems.iter().map(|problem| Check::warning(ID, problem.to_string(), problem.remedy())).collect();
     if !survey.devices.is_empty() {

@@ -2,8 +2,8 @@
 
 use std::fs;
 
+use containers::EngineFacts;
 use daemon::config::Config;
-use runtime::EngineFacts;
 
 use super::Check;
 

@@ -1,7 +1,7 @@
 //! The classes that customers' pods need in some clusters: for their volumes, and for NVIDIA's GPUs.
 
 use daemon::config::Runtime;
-use runtime::ClusterAccess;
+use kubernetes::ClusterAccess;
 
 use super::Check;
 

@@ -1,8 +1,8 @@
 //! The GPUs of a cluster: those on offer, and the obstacles of the others.
 
 use daemon::cluster::Limits;
+use kubernetes::{GpuObstacle, GpuSurvey, UnusableGpus};
 use rear_proto::gpu::Description;
-use runtime::{GpuObstacle, GpuSurvey, UnusableGpus};
 
 use super::Check;
 
@@ -167,8 +167,8 @@ impl<'a> Group<'a> {
 mod tests {
     use daemon::config::Config;
     use kernel::Quantity;
+    use kubernetes::{GpuPool, Machine};
     use rear_proto::gpu::Share;
-    use runtime::{GpuPool, Machine};
 
     use super::{super::super::Outcome, *};
 

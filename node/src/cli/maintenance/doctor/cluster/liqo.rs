@@ -1,7 +1,7 @@
 //! Checks of Liqo in a cluster that sells or buys through it.
 
 use daemon::config::Config;
-use runtime::{ClusterAccess, Right, liqo::Survey};
+use kubernetes::{ClusterAccess, Right, liqo::Survey};
 
 use super::{Check, TIMEOUT};
 

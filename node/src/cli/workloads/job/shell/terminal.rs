@@ -7,8 +7,8 @@ use std::{
     time::Duration,
 };
 
+use containers::command_client::{self, End, Printed, Size};
 use daemon::api::schema::Intent;
-use runtime::command_client::{self, End, Printed, Size};
 use tokio::sync::{mpsc, watch};
 use worker::session::{
     attach_command,
