@@ -1,9 +1,9 @@
 """Runs three domains of real daemons for hours, under a random mix of users' work and faults.
 
-Usage: python3 -B .ci/soak TOMBOLO HOURS [--seed N] [--out FOLDER] [--before PROGRAM]
+Usage: python3 -B .ci/soak TOMBOLO HOURS [--seed N] [--out FOLDER]
 
 Needs root, dockerd, busybox-static and libfaketime. The daemons, their disks and a container engine of their own live in namespaces
-that end with this program. With `--before`, the nodes begin with that earlier program, and each gets TOMBOLO at its first restart.
+that end with this program.
 
 | file | contents |
 |---|---|
@@ -136,7 +136,6 @@ def main():
     parser.add_argument("hours", type=float)
     parser.add_argument("--seed", type=int, default=random.randrange(1_000_000))
     parser.add_argument("--out", type=os.path.abspath, default="target/soak")
-    parser.add_argument("--before", type=os.path.abspath)
     args = parser.parse_args()
     if not os.environ.get("TOMBOLO_SOAK_INSIDE"):
         if missing := World.missing():
@@ -147,7 +146,7 @@ def main():
         os.execvpe("unshare", line, os.environ | {"TOMBOLO_SOAK_INSIDE": "1"})
     os.makedirs(args.out, exist_ok=True)
     print(f"seed {args.seed}; the journal is {args.out}/journal.log", flush=True)
-    journal, world = Journal(f"{args.out}/journal.log"), World(args.tombolo, args.before, args.out)
+    journal, world = Journal(f"{args.out}/journal.log"), World(args.tombolo, args.out)
     soak = Soak(world, journal, random.Random(args.seed))
     threading.excepthook = lambda crash: journal.violation(f"a check has ended: {crash.exc_value!r}")
     with curves.Recorder(world, args.out) as recorder, checks.Watch(world, soak, recorder):

@@ -71,7 +71,7 @@ def mount_disk(path, size):
 class Node(daemons.Node):
     def __init__(self, world, name, *init, settings="", listen="udp/{}/quic-v1"):
         self.disk = mount_disk(f"{DISKS}/{name}", "512m")
-        super().__init__(world.first_program, f"{self.disk}/{name}")
+        super().__init__(world.program, f"{self.disk}/{name}")
         self.log, self.clock = f"{world.out}/{name}.log", f"{DISKS}/{name}.clock"
         # False while a fault has ended the daemon on purpose.
         self.should_run = False
@@ -86,11 +86,9 @@ class Node(daemons.Node):
         }
         self.create(init, SETTINGS + settings, listen)
         self.start()
-        self.next_program = world.program
         world.nodes.append(self)
 
     def start(self):
-        self.program = getattr(self, "next_program", self.program)
         super().start()
         self.should_run = True
 
@@ -169,8 +167,8 @@ class World:
         needs |= {program: shutil.which(program) for program in ("dockerd", "ip")}
         return [name for name, is_here in needs.items() if not is_here]
 
-    def __init__(self, program, before, out):
-        self.program, self.first_program, self.out, self.nodes = program, before or program, out, []
+    def __init__(self, program, out):
+        self.program, self.out, self.nodes = program, out, []
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
         # The engine and libfaketime keep files in these.
         mount_disk("/run", "1g"), mount_disk("/dev/shm", "64m")
@@ -185,7 +183,6 @@ class World:
         ]
         self.busy = list(self.nodes)
         # It never restarts.
-        self.first_program = program
         self.idle = Node(self, "idle", *self.alpha.invitation())
         self.service = Service(self.providers[1])
         for one, other in ((self.alpha, self.beta), (self.alpha, self.gamma), (self.beta, self.gamma)):
