@@ -36,6 +36,10 @@ manual:
 release *args:
     deploy/release {{ args }}
 
+# Installs this machine's archive and wheel from `just release` in a temporary folder, and runs the demo
+smoke folder="dist":
+    .ci/smoke {{ folder }}
+
 # Installs the package in a clean Debian, and follows the first pages of the manual there (wants root, podman and debootstrap)
 package file:
     .ci/package {{ file }}
