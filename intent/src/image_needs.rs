@@ -24,9 +24,6 @@ pub struct ImageNeeds {
     pub logins: Option<Digest>,
     /// Whether other nodes may get the logins.
     pub shares_logins: bool,
-    /// Whether one of its folders has to be unpacked.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub packed_folders: bool,
     /// The offers through which its folders have been sent before, starting with those that have got the most.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub near_files: Vec<FlavourId>,

@@ -408,7 +408,7 @@ impl Workload {
     }
 
     /// Like [`make_pod`](Self::make_pod), but leaves the request for `sudo` to the options of the Deploy. A provider would replace
-    /// a running pod if it differed from the one that an earlier version sent.
+    /// a running pod if it differed from the one that an earlier version stored.
     fn make_deployed_pod(&mut self) -> Option<&mut Pod> {
         if let Image::Oci(image) = &mut self.image {
             let variable = |(name, value)| Variable { name, value: Value::Text(value) };

@@ -59,11 +59,7 @@ impl Intent {
         let has_all = self.needs_all_ports();
         let mut ports = self.workloads.iter().flat_map(|component| &component.workload.ports);
         let has_udp = ports.any(|port| port.protocol == Protocol::Udp && !port.optional);
-        let needs = [
-            has_all.then_some(Ability::AllPorts),
-            has_udp.then_some(Ability::Udp),
-            self.needs_table_workers().then_some(Ability::TableWorkers),
-        ];
+        let needs = [has_all.then_some(Ability::AllPorts), has_udp.then_some(Ability::Udp)];
         needs.into_iter().flatten().collect()
     }
 

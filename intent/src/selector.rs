@@ -19,11 +19,7 @@ impl Intent {
             selector.filters.push(Filter::Word(Field::Architecture, WordTest::In(architectures.to_vec())));
         }
         if let Some(component) = self.component(name) {
-            let needs = &component.workload.image_needs;
-            if needs.packed_folders {
-                selector.filters.push(Ability::PackedFolders.required());
-            }
-            selector.filters.extend(needs.hosts.iter().map(|entry| hosts::required(entry)));
+            selector.filters.extend(component.workload.image_needs.hosts.iter().map(|entry| hosts::required(entry)));
         }
         selector
     }

@@ -14,7 +14,7 @@ use rear_proto::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Component, Deployment, Image, Intent, MAX_WORDS, Out, OutKind, WORKER_STORAGE, Workload,
+    Component, Deployment, Image, Intent, MAX_WORDS, Out, WORKER_STORAGE, Workload,
     check::{Checked, most, wrong},
 };
 
@@ -140,13 +140,6 @@ impl Intent {
                 workload.resources.storage = Quantity::ZERO;
             }
         }
-    }
-
-    /// Returns whether workers of the first version would misread the job.
-    pub(crate) fn needs_table_workers(&self) -> bool {
-        let Some(worker) = self.job().and_then(|(_, tasks)| tasks.worker.as_ref()) else { return false };
-        let has_literal_names = worker.out.iter().any(|out| out.kind == OutKind::File);
-        worker.stdin || worker.columns || worker.scatter || has_literal_names
     }
 
     /// Returns the reference of the job's input.

@@ -12,7 +12,7 @@ pub struct DeclaredVolume<'a> {
     /// Its name in the pod.
     pub name: &'a str,
     pub size: u64,
-    /// Its index among all volumes of the pod, which is how a cluster knows it in version 0.3.
+    /// Its index among all volumes of the pod, by which the claims that version 0.3 created in a cluster are named.
     pub position: usize,
 }
 

@@ -9,10 +9,7 @@ use kernel::Key;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    extensions::{
-        fabric_request::{ACCOUNTS, APPLICATION},
-        resource_offer,
-    },
+    extensions::fabric_request::{ACCOUNTS, APPLICATION},
     limits::{self, MAX_PORTS},
     refusal::{Code, Refusal},
     wire::{codec, extensions::Extensions},
@@ -24,9 +21,6 @@ pub const ACCOUNT_PORT: u16 = 0;
 pub const MAX_ACCOUNT: usize = 16 << 10;
 /// The most values of an account.
 const MAX_VALUES: usize = 64;
-
-/// The extension of a ResourceOffer with which a provider announces that it gives accounts to workloads. It carries no bytes.
-pub const GIVES_ACCOUNTS: u16 = resource_offer::GIVES_ACCOUNTS.number();
 
 /// An account at an offered service.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -245,7 +239,7 @@ mod tests {
         assert_eq!(attach(&vec![large; 8], &mut extensions).unwrap_err().code(), Code::TooLarge);
     }
 
-    /// The sample above, as the extension of a Deploy. Nodes of all versions must read it.
+    /// The sample above, as the extension of a Deploy.
     const ENCODED: &str = "01056d792d64620101010101010101010101010101010108706f737467726573010373716cfb3815020850415353574f52440673336372\
          657408555345524e414d450473686f7000";
 

@@ -1,7 +1,7 @@
 //! How long a contract lasts without contact or after a notice, and how a later order finds the data of an earlier one:
 //! extensions of orders and contracts.
 //!
-//! Earlier versions ignore these extensions: their contracts end after one lease without contact.
+//! A contract without these extensions ends after one lease without contact.
 
 use kernel::{Key, Span};
 
@@ -43,7 +43,7 @@ fn is_set(span: &Span) -> bool {
 }
 
 impl Order {
-    /// Returns the time without contact that the buyer wants; `None` from an earlier version.
+    /// Returns the time without contact that the buyer wants; `None` if it names none.
     pub fn away(&self) -> Option<Span> {
         self.get(order::AWAY).filter(is_set)
     }

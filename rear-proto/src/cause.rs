@@ -53,7 +53,7 @@ impl Cause {
 #[serde(from = "String", into = "String")]
 pub struct Reason {
     text: String,
-    /// Its cause; `None` if it is unknown, as from nodes of earlier versions.
+    /// Its cause; `None` if it is unknown.
     pub cause: Option<Cause>,
 }
 
@@ -108,8 +108,7 @@ impl Status {
         }
     }
 
-    /// Returns the status of a node of an earlier version with the cause that its sentence names. Sentences of other nodes have
-    /// a cause beside them, so any wording is possible there.
+    /// Completes a status from a row that an earlier version stored without a cause, by the cause that its sentence names.
     #[must_use]
     pub fn with_earlier_cause(self) -> Self {
         match &self {
@@ -131,7 +130,7 @@ impl Status {
     }
 }
 
-/// Parts of the sentences with which nodes of earlier versions refuse to start a workload.
+/// Parts of the sentences that earlier versions stored for a workload that couldn't start.
 const EARLIER_REFUSALS: [&str; 10] = [
     "cannot get image",
     "cannot run",
@@ -145,7 +144,7 @@ const EARLIER_REFUSALS: [&str; 10] = [
     "runs no sidecars",
 ];
 
-/// Returns the cause in a sentence of a node of an earlier version.
+/// Returns the cause in a sentence that an earlier version stored.
 fn earlier_cause(text: &str) -> Option<Cause> {
     if text.contains("does not fit") {
         return Some(Cause::TooLarge);
@@ -162,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sentences_of_earlier_versions_have_a_cause() {
+    fn stored_sentences_have_a_cause() {
         let cause = |text: &str| Status::Failed { reason: text.into() }.with_earlier_cause().cause();
         assert_eq!(cause("container 'a': exited with code 17"), Some(Cause::Exited(17)));
         assert_eq!(cause("cannot get image 'web:1': no such image"), Some(Cause::NotStarted));

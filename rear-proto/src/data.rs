@@ -57,7 +57,7 @@ pub struct DataOptions {
     pub stop_order: Option<StopOrder>,
     /// Set by the provider if the owner's domain has a storage limit. It is never sent to other nodes.
     pub budget: Option<StorageBudget>,
-    /// The name of its application. Version 0.3 doesn't send one.
+    /// The name of its application.
     pub application: Option<ApplicationName>,
     /// The containers for which the reserved CPU is no limit.
     pub burstable: ContainerSet,

@@ -13,8 +13,6 @@ use crate::{
     refusal::{Code, Refusal},
 };
 
-/// The word among the runtimes of offers for nodes that unpack folders from their customers' libraries.
-pub const PACKED: &str = "packed-folders";
 /// What precedes the name of a data set, both in a user's mount and among the runtimes of offers.
 pub const DATA_SET: &str = "data:";
 /// The most files, links and folders in a packed folder.
@@ -81,7 +79,7 @@ impl ItemName {
 
 impl File {
     /// Returns a submitted file that stands for all files of a folder in the library. Containers get a writable copy of
-    /// those. The pod must also have a volume with that reference, and its provider needs the runtime [`PACKED`].
+    /// those. The pod must also have a volume with that reference.
     pub fn for_folder(path: String, reference: String) -> Self {
         Self { path, content: Value::Text(reference), mode: FOLDER_MODE }
     }

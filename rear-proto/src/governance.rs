@@ -146,8 +146,7 @@ impl Change {
         }
     }
 
-    /// Returns whether the change concerns a network. Earlier versions can't read such changes, so no other change
-    /// builds on one.
+    /// Returns whether the change concerns a network. No other change builds on such a change.
     pub const fn concerns_network(&self) -> bool {
         match self {
             Self::CreateNetwork { .. } | Self::DissolveNetwork { .. } | Self::LeaveNetwork { .. } => true,

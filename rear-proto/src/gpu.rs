@@ -1,6 +1,6 @@
 //! GPUs: their description in offers, and the devices of a machine.
 //!
-//! A flavour has GPUs of one kind. Their description travels in its additional properties, which nodes of all versions pass on.
+//! A flavour has GPUs of one kind. Their description travels in its additional properties.
 
 mod filter;
 pub mod mig;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// The most characters that [`Refusal::text`] returns of another node's text.
 const MAX_TEXT: usize = 400;
-/// The number of an [eviction](Refusal::eviction). [`Code`] can't grow, and reads it as `Unavailable`, as earlier versions do.
+/// The number of an [eviction](Refusal::eviction). [`Code`] reads it as `Unavailable`.
 const EVICTION: u16 = 22;
 
 /// Declares each code once: its number, its name, and a default sentence.

@@ -12,11 +12,7 @@ use crate::workload::Cause;
 
 /// The word among the runtimes of offers for nodes that start workers.
 pub const WORKERS: &str = "tasks";
-/// The word for nodes whose workers also take standard input, tables of values and literal file names.
-pub const WORKERS_2: &str = "tasks-2";
-/// The word for nodes whose workers can hold a terminal.
-pub const SHELLS: &str = "shells";
-/// The first word of the commands that hold that terminal, and attach to it. Such workers run them with their own program.
+/// The first word of the commands that hold the terminal of a shell, and attach to it. Workers run them with their own program.
 pub const SHELL_PROGRAM: &str = "tombolo-shell";
 /// The time that a task gets to save its work after SIGTERM, as with Slurm and Kubernetes.
 pub const STOP_GRACE: Span = Span::secs(30);

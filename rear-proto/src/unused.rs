@@ -124,7 +124,7 @@ pub fn for_itself(mut extensions: Extensions) -> Extensions {
 }
 
 impl Order {
-    /// Returns whether its buyer states that it orders for itself; earlier versions never do.
+    /// Returns whether its buyer states that it orders for itself.
     pub fn is_for_itself(&self) -> bool {
         self.has(order::OWN)
     }

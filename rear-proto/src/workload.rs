@@ -18,10 +18,7 @@ pub const CONTAINERS: &str = "oci";
 /// One replica of a workload, as the consumer sends it to its provider in a
 /// [`Deploy`](crate::fabric::FabricRequest::Deploy).
 ///
-/// Messages have no field names, so this struct must never get another field; nodes of all versions can then read it.
-/// New data goes into an [extension](crate::extensions::fabric_request) of the request. A node that doesn't know the
-/// extension runs the workload without it. If that must not happen, nodes that support the extension announce it in an
-/// extension of their ResourceOffer, and the consumer deploys on no others.
+/// Messages have no field names, so new data goes into an [extension](crate::extensions::fabric_request) of the request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Workload {
     /// The name from the intent, with the replica's number if there are several (`web`, `web-1`).

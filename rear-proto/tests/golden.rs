@@ -1,4 +1,4 @@
-//! Checks that the bytes of every message never change, so that all versions can read each other's messages.
+//! Checks that the bytes of messages and signed values only change on purpose.
 //!
 //! Each file in `tests/golden` holds one message, in hexadecimal. After an intended change, such as a new message or
 //! extension, write the files again:
@@ -6,7 +6,8 @@
 //! ```text
 //! TOMBOLO_WRITE_GOLDEN=1 cargo test -p rear-proto --test golden
 //! ```
-//! Read the diff before committing it: a *changed* line breaks the protocol.
+//! Read the diff before committing it: a *changed* line breaks the protocol. Signed values are also stored, and can't be
+//! signed again, so their bytes must stay readable for good.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod samples;
@@ -16,6 +17,8 @@ use std::{fmt::Debug, fs, path::Path};
 use rear_proto::{
     contract::{Contract, Endorsement, Mode},
     fabric::{FabricRequestMessage, FabricResponseMessage},
+    governance::GovernanceMessage,
+    library::{Blob, Release},
     membership::Token,
     message::{Request, RequestMessage, Response, ResponseMessage},
     partner::{PartnerState, PartnerToken},
@@ -64,6 +67,21 @@ fn fabric_messages_have_their_golden_bytes() {
         .for_each(|(name, response)| check::<FabricResponseMessage>(&format!("fabric-reply-{name}"), response));
 }
 
+fn library_release() -> Release {
+    Release {
+        domain: domain_key(),
+        by: supernode().id(),
+        credentials: supernode_credentials(),
+        at: NOW,
+        item: "tools".parse().unwrap(),
+        revision: "v1".parse().unwrap(),
+        blobs: vec![Blob { digest: kernel::Digest([7; 32]), size: 300 }],
+        licence: "MIT".to_owned(),
+        description: "small tools".to_owned(),
+        extensions: extensions(),
+    }
+}
+
 #[test]
 fn signed_values_have_their_golden_bytes() {
     fn signed<T: Signable + Debug>(name: &str, value: T, by: &Signer) {
@@ -82,6 +100,14 @@ fn signed_values_have_their_golden_bytes() {
     check("token", &token());
     for (name, proposal) in federating::network_proposals() {
         check(&format!("signed-network-{name}"), &proposal);
+    }
+    signed("release", library_release(), &supernode());
+    for message in federating::minutes().minutes {
+        match message {
+            GovernanceMessage::Voted { vote, .. } => check("signed-vote", &vote),
+            GovernanceMessage::Decided(decision) => check("signed-decision", &decision),
+            GovernanceMessage::Proposed { .. } | GovernanceMessage::Contradicted(_) => {}
+        }
     }
     signed("contract-vouched", contract_abroad(), &seller());
     signed("tunnel-key", tunnel_key([11; 32]), &supernode());

@@ -49,7 +49,7 @@ pub(crate) fn restrict(top: &Field<'_>, requests: impl Iterator<Item = Request>,
     let vendors = Vec::from_iter(requests.filter_map(|request| request.vendor).collect::<BTreeSet<_>>());
     let test = match vendors[..] {
         [] => return,
-        // Offers of earlier versions name no vendor.
+        // An offer need not name its vendor.
         [Vendor::Nvidia] => WordTest::NotIn([Vendor::Amd, Vendor::Intel].map(|vendor| vendor.name().to_owned()).into()),
         [vendor] => WordTest::Is(vendor.name().to_owned()),
         [_, _, ..] => {

@@ -83,7 +83,7 @@ fn read_entry<'a>(field: &Field<'a>) -> Option<Vec<Published<'a>>> {
     }
     if protocol == Protocol::Udp {
         field.note(
-            "this UDP port stays closed on Kubernetes clusters, and on providers with an older version of Tombolo",
+            "this UDP port stays closed on Kubernetes clusters",
         );
     }
     let mut locals = locals.into_iter().flatten();

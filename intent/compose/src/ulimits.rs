@@ -23,7 +23,7 @@ pub(crate) fn read(service: &Field<'_>) -> Option<Variable> {
         return None;
     }
     field.note(
-        "these apply up to the provider's maximum, but Kubernetes clusters and older nodes keep their own limits",
+        "these apply up to the provider's maximum, but Kubernetes clusters keep their own limits",
     );
     // The order of the keys must not count as a change of the service.
     entries.sort();

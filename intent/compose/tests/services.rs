@@ -202,7 +202,7 @@ fn ulimits_travel_in_a_variable() {
     let variable = &app.container("web").env[0];
     assert_eq!(variable.name, "TOMBOLO_ULIMITS");
     assert_eq!(variable.value, Value::Text("memlock=-1:-1,nofile=20:40,nproc=65535:65535".to_owned()));
-    app.has_note("Kubernetes clusters and older nodes keep their own limits");
+    app.has_note("Kubernetes clusters keep their own limits");
     app.has_note("ulimits.files: left out");
     assert!(web("ulimits: {}").runs().container("web").env.is_empty());
     web("ulimits: { nofile: many, core: { soft: 1 } }").is_refused(&["expected a whole number", "'hard' is missing"]);

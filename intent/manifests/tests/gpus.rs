@@ -44,7 +44,7 @@ fn gpu_stays_with_its_container_behind_a_sidecar() {
 }
 
 #[test]
-fn pod_whose_first_container_has_all_gpus_suits_released_providers() {
+fn pod_whose_first_container_has_all_gpus_needs_no_division() {
     let text =
         limited("initContainers: [{ name: a, image: b }]", "nvidia.com/gpu: 2") + "        - { name: c, image: d }\n";
     let application = converted(&text);
@@ -60,7 +60,7 @@ fn note_says_that_containers_share_their_storage() {
 }
 
 #[test]
-fn resource_accepts_its_vendor_and_released_providers_that_state_none() {
+fn resource_accepts_its_vendor_and_providers_that_state_none() {
     let accepts = |resource: &str, vendor: Option<Vendor>, model: Option<&str>| {
         let gpu = Description { vendor, model: model.map(str::to_owned), ..Description::default() };
         converted(&limited("", &format!("{resource}: 1"))).intent.place.gpu.0.iter().all(|filter| filter.holds(&gpu))

@@ -480,13 +480,6 @@ fn keys_of_tasks_make_a_job_with_workers() {
 }
 
 #[test]
-fn only_jobs_that_need_new_workers_ask_for_them() {
-    let job = |keys| LEAST.replace("wasm: ./hello.wasm", &format!("image: box\n      {keys}"));
-    assert_eq!(resolved(&job("outFile: 'a:[1]'")).abilities(), [crate::Ability::TableWorkers]);
-    assert_eq!(resolved(&job("out: lr0.1/")).abilities(), []);
-}
-
-#[test]
 fn wrong_tasks_are_refused() {
     for (keys, expected) in [
         ("tasks: { count: 100001 }", "100000"),

@@ -1,10 +1,10 @@
 //! What a provider can do. Offers and selectors carry each ability as a word among the runtimes.
 
 use rear_proto::{
-    folders, library,
+    library,
     pod::COMPOSE,
     selector::{Field, Filter, WordTest},
-    tasks::{SHELLS, WORKERS, WORKERS_2},
+    tasks::WORKERS,
     workload::CONTAINERS,
 };
 
@@ -15,26 +15,19 @@ pub enum Ability {
     Components,
     /// It pulls images from its customer's library.
     LibraryImages,
-    /// It fetches files from its customer's library.
+    /// It fetches files from its customer's library, and unpacks folders.
     LibraryFiles,
-    /// It also unpacks folders from there.
-    PackedFolders,
     /// Its containers reach all TCP ports of each other.
     AllPorts,
     /// It is a cluster, whose containers reach all ports of each other only if they all run there.
     ClusterPorts,
     /// Its containers serve and reach UDP ports.
     Udp,
-    /// It starts the workers of jobs.
+    /// It starts the workers of jobs and shells.
     Workers,
-    /// Its workers also take standard input, tables of values and literal file names.
-    TableWorkers,
-    /// Its workers can hold the terminal of `tombolo shell`.
-    Shells,
     /// It knows the parts of pods that compose files need.
     Compose,
-    /// It is a cluster without storage for persistent volumes. This names a lack, because the offers of earlier versions have volumes
-    /// without saying so.
+    /// It is a cluster without storage for persistent volumes.
     NoVolumes,
     /// It is a cluster that refuses the containers that give volumes their first files, which run as root.
     NoRoot,
@@ -43,18 +36,15 @@ pub enum Ability {
 }
 
 impl Ability {
-    const ALL: [Self; 15] = [
+    const ALL: [Self; 12] = [
         Self::Containers,
         Self::Components,
         Self::LibraryImages,
         Self::LibraryFiles,
-        Self::PackedFolders,
         Self::AllPorts,
         Self::ClusterPorts,
         Self::Udp,
         Self::Workers,
-        Self::TableWorkers,
-        Self::Shells,
         Self::Compose,
         Self::NoVolumes,
         Self::NoRoot,
@@ -62,28 +52,11 @@ impl Ability {
     ];
 
     /// What a machine with Apptainer can do, and what it lacks.
-    pub const OF_APPTAINER: [Self; 7] = [
-        Self::LibraryImages,
-        Self::LibraryFiles,
-        Self::PackedFolders,
-        Self::Workers,
-        Self::TableWorkers,
-        Self::Shells,
-        Self::NoServers,
-    ];
+    pub const OF_APPTAINER: [Self; 4] = [Self::LibraryImages, Self::LibraryFiles, Self::Workers, Self::NoServers];
 
     /// What a machine with Docker or Podman can do besides running containers.
-    pub const OF_ENGINES: [Self; 9] = [
-        Self::LibraryImages,
-        Self::LibraryFiles,
-        Self::PackedFolders,
-        Self::AllPorts,
-        Self::Udp,
-        Self::Workers,
-        Self::TableWorkers,
-        Self::Shells,
-        Self::Compose,
-    ];
+    pub const OF_ENGINES: [Self; 6] =
+        [Self::LibraryImages, Self::LibraryFiles, Self::AllPorts, Self::Udp, Self::Workers, Self::Compose];
 
     pub const fn word(self) -> &'static str {
         match self {
@@ -91,13 +64,10 @@ impl Ability {
             Self::Components => "wasm",
             Self::LibraryImages => library::IMAGES,
             Self::LibraryFiles => library::FILES,
-            Self::PackedFolders => folders::PACKED,
             Self::AllPorts => "all-ports",
             Self::ClusterPorts => "all-ports-in-cluster",
             Self::Udp => "udp",
             Self::Workers => WORKERS,
-            Self::TableWorkers => WORKERS_2,
-            Self::Shells => SHELLS,
             Self::Compose => COMPOSE,
             Self::NoVolumes => "no-volumes",
             Self::NoRoot => "no-root",
@@ -107,7 +77,7 @@ impl Ability {
 
     /// Returns whether WebAssembly components benefit from it too.
     pub const fn concerns_components(self) -> bool {
-        matches!(self, Self::Components | Self::LibraryFiles | Self::PackedFolders)
+        matches!(self, Self::Components | Self::LibraryFiles)
     }
 
     pub fn from_word(word: &str) -> Option<Self> {

@@ -1,6 +1,6 @@
 //! A replica's workload as the managers and executors of a node use it.
 //!
-//! Nodes send and store the frozen [`Workload`], in which a pod is JSON and a job's slot is only marked by environment variables. This
+//! Nodes send and store a [`Workload`], in which a pod is JSON and a job's slot is only marked by environment variables. This
 //! file decodes that once. It keeps the original beside the result, so that a workload is stored and compared with the bytes that
 //! its owner has sent.
 
@@ -132,17 +132,9 @@ impl Deployment {
             has_images.then_some(Ability::LibraryImages),
             has_files.then_some(Ability::LibraryFiles),
             self.has_worker().then_some(Ability::Workers),
-            self.is_shell().then_some(Ability::Shells),
             self.needs_compose().then_some(Ability::Compose),
         ];
         needs.into_iter().flatten().collect()
-    }
-
-    fn is_shell(&self) -> bool {
-        let mut containers = self.pod().into_iter().flat_map(|pod| &pod.containers);
-        containers.any(|container| {
-            container.command.first().is_some_and(|program| program == rear_proto::tasks::SHELL_PROGRAM)
-        })
     }
 
     /// Returns the name of the driver that runs it.
@@ -172,7 +164,7 @@ impl Deployment {
         references.into_iter().filter_map(|reference| reference.parse().ok()).collect()
     }
 
-    /// Returns the deployment without the field `stdin` of containers, which early providers refuse.
+    /// Returns the deployment without the field `stdin` of containers, which the pods in old rows lack.
     #[must_use]
     pub fn without_stdin(mut self) -> Self {
         if let Program::Pod(pod) = &mut self.program {

@@ -15,7 +15,7 @@ pub fn announce(properties: &mut Properties, hours: String) {
     }
 }
 
-/// Returns the hours, or `None` if the machine is lent at all times, or its node is too old to say.
+/// Returns the hours, or `None` if the machine is lent at all times.
 pub fn read(properties: &Properties) -> Option<&str> {
     properties.additional.get(HOURS).map(String::as_str)
 }

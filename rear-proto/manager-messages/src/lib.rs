@@ -1,5 +1,4 @@
-//! Messages between the managers of one node. They never leave the node and are not part of a released API, so they can
-//! change freely.
+//! Messages between the managers of one node. They never leave the node.
 //!
 //! They have a crate of their own because managers don't depend on each other. Each manager has one enum of all messages that
 //! the other managers can send it, in the file of its name. A sender's effect carries such a message unchanged, and so

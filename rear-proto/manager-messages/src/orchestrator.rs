@@ -60,7 +60,7 @@ pub enum ToOrchestrator {
         notice: Option<Span>,
         /// Where the provider keeps the data of a workload; `None` after a restart.
         place: Option<DataPlace>,
-        /// How it treats data; `None` if it is an earlier version.
+        /// How it treats data; `None` if it keeps none.
         data: Option<DataTerms>,
     },
     /// Sent just before `LookedUp` or `Ready`, if the place is in a cluster.
@@ -141,8 +141,7 @@ pub enum ToOrchestrator {
         /// Where a later order finds the data of that contract.
         place: DataPlace,
     },
-    /// The state of a replica's persistent volumes has changed; sent before the status that goes with it. Providers before
-    /// version 0.4 don't report it.
+    /// The state of a replica's persistent volumes has changed; sent before the status that goes with it.
     Volumes {
         /// The replica's request.
         request: RequestId,
@@ -176,8 +175,8 @@ pub enum ToOrchestrator {
         request: RequestId,
         /// How its provider treats data; `None` on this node, and from a provider that keeps none.
         data: Option<DataTerms>,
-        /// The longest grace period; `None` from a provider before version 0.4, which also ignores the options of Deploy.
-        longest_grace: Option<Span>,
+        /// The longest grace period.
+        longest_grace: Span,
     },
     /// The last log lines of a replica that has ended; sent once, after its final status. For a replica that is being
     /// stopped, they come before `Undeployed`, if there are any.

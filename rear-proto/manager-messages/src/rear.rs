@@ -295,7 +295,7 @@ pub enum ToRear {
     Peered {
         /// The allocation.
         allocation: AllocationId,
-        /// As a consumer: how the provider treats data; `None` if it is an earlier version.
+        /// As a consumer: how the provider treats data; `None` if it keeps none.
         data: Option<DataTerms>,
         /// The story that this belongs to.
         trace: Trace,

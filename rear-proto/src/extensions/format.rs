@@ -39,9 +39,6 @@ pub(super) const TEXT: Format<String> =
 pub(super) const LOSSY_TEXT: Format<String> =
     Format { decode: |bytes| Some(String::from_utf8_lossy(bytes).into_owned()), ..TEXT };
 
-pub(super) const U32_LITTLE_ENDIAN: Format<u32> =
-    Format { encode: |number| number.to_le_bytes().to_vec(), decode: |bytes| exact(bytes).map(u32::from_le_bytes) };
-
 pub(super) const U32_BIG_ENDIAN: Format<u32> =
     Format { encode: |number| number.to_be_bytes().to_vec(), decode: |bytes| exact(bytes).map(u32::from_be_bytes) };
 

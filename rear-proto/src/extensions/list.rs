@@ -1,6 +1,6 @@
 //! The list of all extensions. An entry reads `NAME: type = number, format;`, and its comment is its row in the manual.
 //!
-//! Never change the number or the format of a released entry, and never use its number again.
+//! Rows and signed values contain extensions, so an entry that they may hold keeps its number and its format.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +10,7 @@ use super::{
     declaration::{extended, extensions},
     extended::Extended,
     extension::Extension,
-    format::{
-        BYTES, EPOCH, FLAG, LOSSY_TEXT, MILLIS, MILLIS_AND_BOOL, TEXT, U32_BIG_ENDIAN, U32_LITTLE_ENDIAN,
-        U64_BIG_ENDIAN, encoded,
-    },
+    format::{BYTES, EPOCH, FLAG, LOSSY_TEXT, MILLIS, MILLIS_AND_BOOL, TEXT, U32_BIG_ENDIAN, U64_BIG_ENDIAN, encoded},
 };
 use crate::{
     burst::ContainerSet,
@@ -147,10 +144,6 @@ extensions! {
     minutes: GovernanceSync, "MINUTES" {
         /// Present, without a value, if the domain that proposed the federation has deleted it.
         DELETED: () = 1, FLAG;
-        /// Present, without a value, if the sender can read messages about federation networks. A node that doesn't
-        /// send this extension is never sent such messages, because it would reject the whole MINUTES message. For that
-        /// reason, proposals on other subjects never depend on messages about networks.
-        KNOWS_NETWORKS: () = 2, FLAG;
     }
     rules: FederationRules, "a federation's rules" {
         /// Present, without a value, if the federation is a pool: its members become partners by themselves, and vote
@@ -349,15 +342,6 @@ extensions! {
     resource_offer: FabricResponseMessage, "`ResourceOffer`" {
         /// The message's version, in the same format as extension 1 of a request in a channel.
         VERSION: Epoch = 1, EPOCH;
-        /// Present, without a value, if the provider remembers ended workloads across its own restarts. Such a provider
-        /// never starts a workload with `restart: never` a second time.
-        REMEMBERS_ENDS: () = 2, FLAG;
-        /// Present, without a value, if the provider supports the `stdin` field of containers. Consumers omit the field
-        /// if the provider doesn't send this extension.
-        KNOWS_STDIN: () = 3, FLAG;
-        /// Present, without a value, if the provider can pass credentials for purchased services to workloads. A
-        /// workload that needs such credentials is only deployed to a provider that sends this extension.
-        GIVES_ACCOUNTS: () = 4, FLAG;
         /// How long the provider keeps data after the contract ends, in milliseconds (8 bytes). One more byte follows,
         /// which is 1 if the provider still has data from an earlier contract.
         DATA: (Span, bool) = 5, MILLIS_AND_BOOL;
@@ -369,37 +353,23 @@ extensions! {
         /// Present, without a value, if the provider marks data as overdue instead of deleting it when the retention
         /// period ends. This applies to any data that its owner has not deleted. Sent together with extension 5.
         OVERDUE: () = 7, FLAG;
-        /// The longest time that the provider gives a workload to shut down, in milliseconds (8 bytes). A provider that
-        /// sends this extension also supports extensions 28 to 31 of a request in a channel.
+        /// The longest time that the provider gives a workload to shut down, in milliseconds (8 bytes).
         LONGEST_GRACE: Span = 8, MILLIS;
-        /// Present, without a value, if the provider lets the consumer open streams that read and write a workload's
-        /// volumes directly.
-        SERVES_VOLUMES: () = 9, FLAG;
         /// Announces that the provider is taking its capacity back, in the same format as extension 34 of a Status
         /// message.
         NOTICE: (Span, NoticeCause) = 34, encoded();
     }
     opening: TunnelOpening, "a tunnel's `Opening`" {
-        /// The sender's run number, which increases each time the sender starts (4 bytes). When the number changes, the
-        /// receiver closes the streams that were opened before the sender restarted.
-        RUN: u32 = 1, U32_LITTLE_ENDIAN;
-        /// Present, without a value, if the initiator keeps the stream open after the response to a request.
-        KEEPS: () = 2, FLAG;
         /// Identifies the initiator's hop, which is its connection to the next node (16 bytes). The value is derived
         /// from the fixed string `hop of a stream 1`, the contract's id, and both parties' ids in ascending order.
         HOP: Key = 3, encoded();
     }
     answer: TunnelAnswer, "a tunnel's `Answer`" {
-        /// The sender's run number, in the same format as extension 1 of `Opening`.
-        RUN: u32 = 1, U32_LITTLE_ENDIAN;
         /// Present, without a value, if the responder is on the same hop as the initiator, so there is no relay between
         /// them.
         SAME_HOP: () = 3, FLAG;
     }
     services: TunnelServices, "a list of services" {
-        /// Maps the name of each service to its UDP ports. For a service that accepts connections on all TCP ports, the
-        /// entry also has the service's address and its replicas.
-        MORE_PORTS: Vec<u8> = 3, BYTES;
         /// The permit for links: the replicas at other providers that the workload may connect to, and the ports that
         /// they may open. A provider that gets one reports the paths of its links on the same stream.
         PERMIT: Vec<u8> = 4, BYTES;

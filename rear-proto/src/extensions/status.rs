@@ -34,11 +34,11 @@ mod tests {
         let status = Status::Failed { reason: Reason::new(Cause::Exited(3), "exited with code 3") };
         let mut extensions = Extensions::new();
         status.write_cause(&mut extensions);
-        let earlier = Status::Failed { reason: "exited with code 3".into() };
-        assert_eq!(codec::encode(&status), codec::encode(&earlier), "earlier versions read the same bytes");
+        let plain = Status::Failed { reason: "exited with code 3".into() };
+        assert_eq!(codec::encode(&status), codec::encode(&plain), "the cause is not part of the status");
         let received: Status = codec::decode(&codec::encode(&status)).unwrap();
         assert_eq!(received.clone().read_cause(&extensions), status);
         extensions.insert(CAUSE.number(), vec![99]);
-        assert_eq!(received.read_cause(&extensions), earlier);
+        assert_eq!(received.read_cause(&extensions), plain);
     }
 }

@@ -1,8 +1,7 @@
 //! Prices with an amount for each GPU.
 //!
 //! The price of such a flavour is that of all it has, and a property states the fraction that its GPUs cost. A fraction stays
-//! true when a relay adds its margin. Nodes that don't know the property compute the largest share of the whole price, which is
-//! never less than the seller charges.
+//! true when a relay adds its margin.
 
 use kernel::{Quantity, Resource, Resources};
 

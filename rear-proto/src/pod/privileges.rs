@@ -1,6 +1,6 @@
 //! The privileges of a container beyond [`CAPABILITIES`](super::CAPABILITIES): set-user-ID programs, and the audit log.
 //!
-//! A container states its wishes as entries in its lists of capabilities, which earlier versions accept and ignore.
+//! A container states its wishes as entries in its lists of capabilities, which count towards its digest.
 
 use super::Container;
 
@@ -22,8 +22,8 @@ impl Container {
         }
     }
 
-    /// Returns whether set-user-ID programs should work. Earlier versions don't pass on that a file forbids them, so a
-    /// container must ask.
+    /// Returns whether set-user-ID programs should work. A container must ask, because the pods in old rows don't say
+    /// whether their file forbids such programs.
     pub fn wants_sudo(&self) -> bool {
         !self.is_restricted() && self.add_capabilities.iter().any(|name| name == ALL)
     }
@@ -33,7 +33,7 @@ impl Container {
         !self.drop_capabilities.iter().any(|name| name == ALL || name == Self::AUDIT_WRITE)
     }
 
-    /// Returns the container without these wishes, as earlier versions have read it from the same file.
+    /// Returns the container without these wishes, as earlier versions stored it for the same file.
     #[must_use]
     pub fn without_privilege_requests(mut self) -> Self {
         self.add_capabilities.retain(|name| name != ALL);

@@ -1,6 +1,6 @@
-//! The companion of [`PodCall`], for the calls that a kubelet doesn't have.
+//! The calls to a pod, including those that a kubelet doesn't have.
 //!
-//! These travel in the place of a `PodCall`. A provider refuses JSON that it doesn't know, so it never ignores an option.
+//! A provider refuses JSON that it doesn't know, so it never ignores an option.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ pub enum PodRequest {
     Command(PodCommand),
     /// Restarts the container with this name, while the others keep running.
     Restart(String),
-    /// A call that all versions know.
+    /// A call that a kubelet has too.
     #[serde(untagged)]
     Call(PodCall),
 }
@@ -46,7 +46,7 @@ impl From<PodCall> for PodRequest {
 }
 
 impl From<PodCommand> for PodRequest {
-    /// A command without options gets the form that all providers know.
+    /// A command without options becomes a kubelet's call, which clusters can serve too.
     fn from(command: PodCommand) -> Self {
         match command {
             PodCommand { container, command, streams, upgrade, user: None, one_off: false, entry_point: None } => {
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn earlier_providers_read_only_commands_without_options() {
+    fn only_commands_without_options_are_calls_of_a_kubelet() {
         for (request, is_known) in [
             (PodCommand::default().into(), true),
             (PodCommand { user: Some("0".to_owned()), ..PodCommand::default() }.into(), false),

@@ -1,7 +1,7 @@
 //! The serialised form of filters.
 //!
-//! Released nodes refuse a message with a variant that they don't know. A condition on GPUs therefore travels as an exclusion
-//! of its own text from a property that no flavour has: they find it met, and pass it on to nodes that can check it.
+//! A condition on GPUs is encoded as an exclusion of its own text from a property that no flavour has. Stored subscriptions
+//! contain this form.
 
 use kernel::{Quantity, Resource};
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ use crate::price::Rate;
 /// The property that no flavour has.
 const CARRIER: &str = "tombolo-filter";
 
-/// A filter, with the variants that all versions know.
+/// A filter, as it is sent and stored.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Encoded {
     Amount(Resource, Bounds<Quantity>),
@@ -46,7 +46,7 @@ impl From<Encoded> for Filter {
     }
 }
 
-/// Returns the filter inside an exclusion. One of a later version stays an exclusion.
+/// Returns the filter inside an exclusion. One that can't be parsed stays an exclusion.
 fn carried(field: &Field, test: &WordTest) -> Option<Filter> {
     let (Field::Property(name), WordTest::NotIn(texts)) = (field, test) else { return None };
     let ([text], CARRIER) = (texts.as_slice(), name.as_str()) else { return None };
@@ -60,13 +60,13 @@ mod tests {
     use crate::wire::codec;
 
     #[test]
-    fn released_node_reads_a_condition_on_gpus_as_an_exclusion() {
+    fn condition_on_gpus_is_encoded_as_an_exclusion() {
         let selector: Selector = "gpu-memory>=24Gi, gpu-model in (L4, \"RTX 4090\")".parse().unwrap();
-        let released: Selector = r#"property.tombolo-filter!="gpu-memory>=24Gi",
+        let exclusion: Selector = r#"property.tombolo-filter!="gpu-memory>=24Gi",
             property.tombolo-filter!="gpu-model in (L4, \"RTX 4090\")""#
             .parse()
             .unwrap();
-        assert_eq!(codec::encode(&selector), codec::encode(&released));
-        assert_eq!(codec::decode::<Selector>(&codec::encode(&released)).unwrap(), selector);
+        assert_eq!(codec::encode(&selector), codec::encode(&exclusion));
+        assert_eq!(codec::decode::<Selector>(&codec::encode(&exclusion)).unwrap(), selector);
     }
 }

@@ -1,4 +1,4 @@
-//! The bytes of every extension, as released nodes send them. A change to an expected value breaks the protocol.
+//! The bytes of every extension, as they appear in messages, rows and signed values.
 
 use std::fmt::Debug;
 
@@ -87,7 +87,6 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(keeping::WRITTEN_NAMES, [(DomainKey([0xfe; 32]), "D".to_owned())].into(), 1, &format!("01 {key} 0144"));
     pin!(keeping::FEDERATION_SHARES, shares, 2, &format!("01 087a6f6e6530303031 {key} {LIMIT}"));
     pin!(minutes::DELETED, (), 1, "");
-    pin!(minutes::KNOWS_NETWORKS, (), 2, "");
     pin!(list_flavours::ONLY, FlavourId([0xfe; 16]), 1, &id);
     pin!(reserve::AGE, Span(0x0102), 1, "0201000000000000");
     pin!(purchase::AGE, Span(0x0102), 1, "0201000000000000");
@@ -138,24 +137,16 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(deployed::VERSION, epoch, 1, "01000000 0200000000000000");
     pin!(deployed::CAUSE, Cause::Exited(3), 2, "02 06");
     pin!(resource_offer::VERSION, epoch, 1, "01000000 0200000000000000");
-    pin!(resource_offer::REMEMBERS_ENDS, (), 2, "");
-    pin!(resource_offer::KNOWS_STDIN, (), 3, "");
-    pin!(resource_offer::GIVES_ACCOUNTS, (), 4, "");
     pin!(resource_offer::DATA, (Span(0x0102), true), 5, "0201000000000000 01");
     pin!(resource_offer::LIQO, vec![0, b'a'], 6, "00 61");
     pin!(resource_offer::OVERDUE, (), 7, "");
-    pin!(resource_offer::SERVES_VOLUMES, (), 9, "");
     pin!(fabric_request::NOTICE, (Span(7), NoticeCause::Owner), 34, "07 00");
     pin!(fabric_request::APPLICATION, "ab".to_owned(), 40, "6162");
     pin!(fabric_request::STOP_ORDER, StopOrder::new(Key([0xfe; 16]), 2), 35, &format!("{id} 02 {}", "00".repeat(16)));
     pin!(resource_offer::NOTICE, (Span(7), NoticeCause::Turn), 34, "07 04");
     pin!(resource_offer::LONGEST_GRACE, Span::millis(0x0102), 8, "0201000000000000");
-    pin!(opening::RUN, 0x0102, 1, "02010000");
-    pin!(opening::KEEPS, (), 2, "");
     pin!(opening::HOP, Key([0xfe; 16]), 3, &id);
-    pin!(answer::RUN, 0x0102, 1, "02010000");
     pin!(answer::SAME_HOP, (), 3, "");
-    pin!(services::MORE_PORTS, vec![1, 2], 3, "0102");
     pin!(services::PERMIT, vec![1, 2], 4, "0102");
     pin!(certificate::TEMPORARY, (kernel::Digest([0xfe; 32]), None), 1, &format!("{key} 00"));
     let pool = || (FederationId([0xfe; 32]), "p".to_owned());
@@ -181,7 +172,6 @@ fn a_value_of_the_wrong_length_is_ignored() {
     }
     assert_eq!(lengths(hello::GRANTS_ACCESS), [1]);
     assert_eq!(lengths(hello::RUN), [4]);
-    assert_eq!(lengths(opening::RUN), [4]);
     assert_eq!(lengths(hello::NUMBER), [8]);
     assert_eq!(lengths(order::AWAY), [8]);
     assert_eq!(lengths(fabric_request::VERSION), [12]);
