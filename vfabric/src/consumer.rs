@@ -63,12 +63,6 @@ impl Consumer {
         })
     }
 
-    /// Returns whether the provider of a bought contract is known to be too old for streams to volumes.
-    pub fn lacks_volume_streams(&self, contract: &ContractId) -> bool {
-        let terms = self.peerings.get(contract).and_then(|peering| peering.terms);
-        terms.is_some_and(|terms| !terms.serves_volumes)
-    }
-
     /// Returns where the replica of a request is deployed.
     pub fn placement_of(&self, request: RequestId) -> Option<Placement> {
         self.replicas.get(&request).map(|replica| replica.on)

@@ -49,6 +49,7 @@ use kernel::{AllocationId, ContractId, NodeId};
 use manager_messages::Notice;
 use rear_proto::{RecordError, Table};
 
+pub(crate) use self::vacating::report_vacated;
 use self::{
     allocation::{HostedAllocation, HostedWorkload},
     dormant::{Dormant, DormantWorkloads},
@@ -59,7 +60,6 @@ use self::{
     stop_order::QueuedStop,
     volume_streams::VolumeStreams,
 };
-pub(crate) use self::{record::RESTARTED, vacating::report_vacated};
 use crate::{config::Config, messages::Instance};
 
 /// Everything that runs on this node, or has left data here.

@@ -53,9 +53,6 @@ pub(crate) struct Replica {
     pub(crate) shipments: u32,
     /// The replica's last log lines, once it has ended.
     pub(crate) log: LogTail,
-    /// The provider's number of starts at the last Deploy, after which the replica may have run there, and whether
-    /// that provider remembers ended workloads across restarts.
-    pub(crate) deployed_at_start: Option<(u32, bool)>,
 }
 
 impl Replicas {
@@ -125,8 +122,6 @@ impl Replicas {
     /// Returns whether the status is final, in which case the replica's last log lines must be read.
     pub(crate) fn report_status(&mut self, cx: &mut Context<'_>, request: RequestId, status: Status) -> bool {
         let Some(replica) = self.all.get_mut(&request) else { return false };
-        // A provider of an earlier version names the cause of a failure only in the text.
-        let status = status.with_earlier_cause();
         if replica.log.is_closed() || replica.status.as_ref() == Some(&status) {
             return false;
         }
@@ -197,7 +192,6 @@ impl Replica {
             attempt: Tries::default(),
             shipments: 0,
             log: LogTail::Open,
-            deployed_at_start: None,
         }
     }
 
@@ -235,19 +229,6 @@ impl Replica {
             Placement::Local(allocation) => Target::Here(Instance { allocation, workload }),
             Placement::Remote(contract) => Target::There { contract, workload },
         }
-    }
-
-    /// Returns whether the provider has restarted since the last Deploy, and would run this replica a second time.
-    ///
-    /// `start_count` is the provider's present number of starts, and `remembers` is whether it remembers ended
-    /// workloads.
-    pub(crate) fn would_run_again(&self, start_count: Option<u32>, remembers: bool) -> bool {
-        let Some((earlier_start_count, remembered)) = self.deployed_at_start else { return false };
-        let has_restarted = Some(earlier_start_count) != start_count;
-        // The provider's version may have changed with the restart. The earlier run must have stored the workload, and
-        // the present run must read that record.
-        let knows_earlier_run = remembered && remembers;
-        has_restarted && !knows_earlier_run
     }
 }
 

@@ -1,8 +1,7 @@
 //! The requests and responses in a contract's channel, and their encoding. No other file of this crate names an
 //! extension.
 //!
-//! The messages that nodes exchange are frozen, so most of their fields travel as numbered extensions. A node of an
-//! earlier version leaves out the extensions that it doesn't know.
+//! Most of their fields travel as numbered extensions.
 
 use std::collections::BTreeMap;
 
@@ -108,21 +107,13 @@ pub(crate) struct Offer {
     pub(crate) terms: Terms,
 }
 
-/// What a provider can do under a contract. The default describes a provider of the first version of Tombolo.
+/// What a provider promises under a contract.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Terms {
-    /// Whether the provider remembers ended workloads across its restarts.
-    pub(crate) remembers_ends: bool,
-    /// Whether the provider supports containers whose standard input stays open.
-    pub(crate) knows_stdin: bool,
-    /// Whether the provider can give workloads their accounts at services.
-    pub(crate) gives_accounts: bool,
-    /// Whether the provider accepts streams to volumes.
-    pub(crate) serves_volumes: bool,
     /// How the provider treats data after the contract; `None` if it keeps none.
     pub(crate) data: Option<DataTerms>,
-    /// The longest grace period that the provider gives a workload; `None` if it names no limit.
-    pub(crate) longest_grace: Option<Span>,
+    /// The longest grace period that the provider gives a workload.
+    pub(crate) longest_grace: Span,
 }
 
 impl Request {
@@ -241,21 +232,13 @@ fn read_terms(extensions: &Extensions) -> Terms {
     let becomes_overdue = offer::OVERDUE.read(extensions).is_some();
     let data = offer::DATA.read(extensions);
     Terms {
-        remembers_ends: offer::REMEMBERS_ENDS.read(extensions).is_some(),
-        knows_stdin: offer::KNOWS_STDIN.read(extensions).is_some(),
-        gives_accounts: offer::GIVES_ACCOUNTS.read(extensions).is_some(),
-        serves_volumes: offer::SERVES_VOLUMES.read(extensions).is_some(),
         data: data.map(|(kept_for, is_there)| DataTerms { kept_for, is_there, becomes_overdue }),
-        longest_grace: offer::LONGEST_GRACE.read(extensions),
+        longest_grace: offer::LONGEST_GRACE.read(extensions).unwrap_or_default(),
     }
 }
 
 fn write_terms(to: &mut Extensions, terms: Terms) {
-    mark(to, offer::REMEMBERS_ENDS, terms.remembers_ends);
-    mark(to, offer::KNOWS_STDIN, terms.knows_stdin);
-    mark(to, offer::GIVES_ACCOUNTS, terms.gives_accounts);
-    mark(to, offer::SERVES_VOLUMES, terms.serves_volumes);
-    write(to, offer::LONGEST_GRACE, terms.longest_grace);
+    offer::LONGEST_GRACE.write(to, &terms.longest_grace);
     if let Some(data) = terms.data {
         mark(to, offer::OVERDUE, data.becomes_overdue);
         if data.kept_for > Span::ZERO {

@@ -17,7 +17,7 @@ use rear_proto::{
     data::DataOptions,
     lending::NoticeCause,
     local::Placement,
-    workload::{Cause, Reason, Restart, Status},
+    workload::{Cause, Reason, Status},
 };
 
 use super::{Consumer, peering::Phase};
@@ -26,7 +26,7 @@ use crate::{
     last_lines::LogTail,
     messages::{Effect, Instance, Target},
     pending_requests::{Purpose, RequestResult, is_temporary, lost_at},
-    provider::{Provider, RESTARTED},
+    provider::Provider,
     replicas::Replica,
     shutdown::ORDER_INTERVAL,
     timers::Timer,
@@ -166,7 +166,6 @@ impl Consumer {
         }
 
         let terms = peering.terms.unwrap_or_default();
-        let start_count = peering.start_count;
         cx.emit(Effect::Orchestrator(ToOrchestrator::Terms {
             request,
             data: terms.data,
@@ -175,19 +174,9 @@ impl Consumer {
 
         let room_may_free_up = !self.stopping_under(contract).is_empty();
         let Some(replica) = self.replicas.get_mut(&request) else { return };
-        let runs_once = replica.workload.restart == Restart::Never && !replica.options.resumes;
-        if runs_once && replica.would_run_again(start_count, terms.remembers_ends) {
-            self.replicas.fail(cx, request, Reason::new(Cause::Lost, RESTARTED));
-            return;
-        }
         replica.room_may_free_up = room_may_free_up;
-        replica.deployed_at_start = start_count.map(|start_count| (start_count, terms.remembers_ends));
 
         let mut workload = replica.workload.clone();
-        if !terms.knows_stdin {
-            // A provider refuses a pod with a field that it doesn't know.
-            *workload = workload.without_stdin();
-        }
         // Send each port number once. A provider admits a number for both TCP and UDP, and refuses a list that repeats
         // a number.
         let mut port_numbers = BTreeSet::new();
@@ -237,10 +226,6 @@ impl Consumer {
     pub(crate) fn handle_deploy_response(&mut self, cx: &mut Context<'_>, request: RequestId, result: RequestResult) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
         let Placement::Remote(contract) = replica.on else { return };
-        if matches!(result, RequestResult::Answer(Response::Missing(_))) {
-            // The provider couldn't start the replica without its component, so another Deploy can't run it twice.
-            replica.deployed_at_start = None;
-        }
         match result {
             RequestResult::Answer(Response::Deployed(report)) => {
                 self.replicas.mark_accepted(cx, request);
@@ -463,7 +448,7 @@ impl Consumer {
         allocation: AllocationId,
     ) {
         let Some(replica) = self.replicas.get(&request) else { return };
-        let longest_grace = Some(self.config.grace);
+        let longest_grace = self.config.grace;
         cx.emit(Effect::Orchestrator(ToOrchestrator::Terms { request, data: None, longest_grace }));
         let workload = replica.workload.clone();
         let options = replica.options;

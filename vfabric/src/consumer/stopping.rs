@@ -173,7 +173,7 @@ impl Consumer {
         if peering.silence.lasts >= self.config.lease {
             return None;
         }
-        peering.terms?.longest_grace
+        Some(peering.terms?.longest_grace)
     }
 
     /// Notes that the orchestrator does not wait for this replica to stop.

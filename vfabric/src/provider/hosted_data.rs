@@ -34,11 +34,13 @@ pub(crate) struct HostedData {
 
 impl HostedData {
     pub(crate) fn restored(record: &WorkloadRecord) -> Self {
-        let mut options = DataOptions::default();
-        options.lifetimes = record.lifetimes;
-        options.resumes = record.resumes;
-        options.stop_order = record.stop_order;
-        options.application = record.application;
+        let options = DataOptions {
+            lifetimes: record.lifetimes,
+            resumes: record.resumes,
+            stop_order: record.stop_order,
+            application: record.application,
+            ..DataOptions::default()
+        };
 
         let state = if record.volumes.is_empty() { None } else { Some(VolumeState::Present) };
         // The lines of a workload that has ended belong to its result. Any other lines are an unread log.

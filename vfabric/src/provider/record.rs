@@ -136,15 +136,14 @@ impl WorkloadRecord {
     /// Returns how the workload ended, as seen after a restart of this node.
     pub(crate) fn end_after_restart(&self) -> workload::Status {
         match self.end.clone() {
-            Some(end) => workload::Status::from(end).with_cause(self.cause),
+            Some(end) => workload::Status::from(end).with_cause(self.cause).with_earlier_cause(),
             None => workload::Status::Failed { reason: Reason::new(Cause::Lost, RESTARTED) },
         }
     }
 }
 
 /// The reason for not starting a workload a second time.
-pub(crate) const RESTARTED: &str =
-    "its node restarted while it was running, and 'restart: never' prevents running it again";
+const RESTARTED: &str = "its node restarted while it was running, and 'restart: never' prevents running it again";
 
 /// Returns the key of an instance's row.
 pub(crate) fn key(instance: &Instance) -> Vec<u8> {

@@ -130,12 +130,8 @@ impl Provider {
     fn send_offer(&self, cx: &mut Context<'_>, ticket: Ticket, trace: Trace, allocation: AllocationId) {
         let Some(tenant) = self.hosted_allocations.get(&allocation).and_then(HostedAllocation::tenant) else { return };
         let terms = Terms {
-            remembers_ends: true,
-            knows_stdin: true,
-            gives_accounts: true,
-            serves_volumes: true,
             data: Some(DataTerms { is_there: self.has_data(allocation), ..tenant.terms }),
-            longest_grace: Some(self.config.longest_grace(tenant.notice_period)),
+            longest_grace: self.config.longest_grace(tenant.notice_period),
         };
         let offer = Offer {
             resources: tenant.partition,
@@ -331,8 +327,7 @@ impl Provider {
 
 /// Returns whether a repeated Deploy asks for the workload that is already hosted.
 fn is_same_workload(hosted: &Deployment, requested: &Deployment) -> bool {
-    // Ignore the field `stdin`. The consumer has left it out of the first Deploy if this node was then running a
-    // version that didn't know the field.
+    // Ignore the field `stdin`. The pod lacks it if an earlier version has stored and started the workload.
     hosted == requested || hosted.clone().without_stdin() == requested.clone().without_stdin()
 }
 

@@ -121,9 +121,7 @@ impl Provider {
 
         hosted.chain(dormant).flat_map(|(instance, volumes, is_in_use)| {
             volumes.iter().map(move |(key, volume)| {
-                let mut usage = VolumeUsage::default();
-                usage.bytes = volume.bytes;
-                usage.size = volume.size;
+                let usage = VolumeUsage { bytes: volume.bytes, size: volume.size, capacity: None };
                 HostedVolume { instance: instance.clone(), key: key.clone(), usage, is_in_use }
             })
         })
