@@ -14,30 +14,21 @@ use crate::{
 /// The most hosts that a selector asks for. Its other conditions must fit beside them.
 const MAX_HOSTS: usize = 24;
 
-/// The processors for which packages can be installed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PackageTargets {
-    /// Starting with the one that has the most cores.
-    pub architectures: Vec<String>,
-    /// Whether a suitable provider can't mount packages.
-    pub has_older_providers: bool,
-}
-
-/// Returns the architectures of the providers that could run an intent's first workload with packages.
-pub fn package_targets(intent: &Intent, providers: &[Provider]) -> PackageTargets {
+/// Returns the architectures of the providers that could run an intent's first workload with packages, starting with
+/// the one that has the most cores.
+pub fn package_targets(intent: &Intent, providers: &[Provider]) -> Vec<String> {
     let mut cores = BTreeMap::<&str, Quantity>::new();
-    let mut has_older_providers = false;
     for offer in intent.workloads.first().map(|first| candidates(intent, first, providers)).unwrap_or_default() {
-        if !passes(offer, Ability::PackedFolders.required()) {
-            has_older_providers = true;
-        } else if let Some(architecture) = offer.kind.architecture() {
+        if passes(offer, Ability::LibraryFiles.required())
+            && let Some(architecture) = offer.kind.architecture()
+        {
             let sum = cores.entry(architecture).or_default();
             *sum = sum.saturating_add(offer.base.cpu);
         }
     }
     let mut architectures: Vec<_> = cores.keys().map(|architecture| (*architecture).to_owned()).collect();
     architectures.sort_by_key(|architecture| Reverse(cores[architecture.as_str()]));
-    PackageTargets { architectures, has_older_providers }
+    architectures
 }
 
 /// Returns whether an intent is a job that asks for internet hosts.
@@ -46,7 +37,7 @@ pub fn asks_for_hosts(intent: &Intent) -> bool {
 }
 
 /// Makes a job wait for the providers that allow the most of its hosts, since it would probably fail at the others. If no provider
-/// allows any, it can run anywhere: providers of earlier versions don't say what they allow.
+/// allows any, it can run anywhere.
 pub fn require_allowed_hosts(intent: &mut Intent, providers: &[Provider]) {
     let Some((job, _)) = intent.job() else { return };
     let mut most = Vec::new();

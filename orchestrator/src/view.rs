@@ -294,6 +294,19 @@ pub struct WorkloadView {
     /// What its provider warns about.
     #[serde(skip)]
     pub warnings: Vec<String>,
+    /// Set if it has volumes, or an account of its own, even while it has no place.
+    #[serde(skip)]
+    pub volumes: Option<StoredVolumes>,
+}
+
+/// Where the volumes of a replica are, and for how long.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StoredVolumes {
+    /// The provider.
+    pub node: NodeId,
+    /// When the provider may delete them, unless it is reached first. `None` if it keeps them until it is told otherwise, or
+    /// has confirmed the replica's present contract since this node started.
+    pub deletable_after: Option<Time>,
 }
 
 /// A provider that does not respond.

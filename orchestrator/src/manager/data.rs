@@ -5,7 +5,7 @@
 
 use std::cmp::Reverse;
 
-use kernel::{IntentId, Time};
+use kernel::{ContractId, IntentId, Time};
 use manager_messages::{DataPlace, ToOrchestrator};
 use rear_proto::{Code, Refusal, local::Placement};
 
@@ -44,6 +44,14 @@ impl Manager {
     pub fn data_access(&self, id: &IntentId, access: u64) -> DataAccess {
         let known = self.intents.get(id).and_then(|state| state.placer.visits.access(&state.set, access));
         known.unwrap_or_else(|| DataAccess::Failed(Refusal::new(Code::NotFound, "the volume no longer exists")))
+    }
+
+    /// Notes when the contracts of the restored replicas have ended, or will end without contact to their providers. Call
+    /// this before [`start`](Self::start).
+    pub fn restore_contract_ends(&mut self, end_of: impl Fn(&ContractId) -> Option<Time>) {
+        for replica in self.intents.values_mut().flat_map(|state| state.set.replicas.iter_mut()) {
+            replica.restore_contract_end(&end_of);
+        }
     }
 
     /// Returns the intents whose data may be lost without their owner's command.

@@ -85,7 +85,7 @@ impl Custody {
     pub(crate) fn kept_data(&self) -> Vec<KeptData> {
         let mut kept = Vec::new();
         for idle in self.idle.iter().filter(|idle| idle.is_kept()) {
-            let Some(until) = idle.data.until else { continue };
+            let Some(until) = idle.data.promised_until() else { continue };
             let becomes_overdue = idle.becomes_overdue() && (idle.keep == Keep::Wanted || idle.is_late);
             kept.push(KeptData { workload: idle.name.clone(), node: idle.data.node, until, becomes_overdue });
         }

@@ -66,7 +66,7 @@ impl Replicas {
         self.list.iter()
     }
 
-    pub(super) fn iter_mut(&mut self) -> std::slice::IterMut<'_, Replica> {
+    pub(crate) fn iter_mut(&mut self) -> std::slice::IterMut<'_, Replica> {
         self.list.iter_mut()
     }
 

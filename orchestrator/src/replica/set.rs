@@ -19,7 +19,7 @@ use super::{
     old_copies::OldCopies,
     reasons::Reasons,
     releases::Releases,
-    state::{Course, PhaseTimes, Provider, Replica, State},
+    state::{Course, PhaseTimes, Replica, State},
     timeline::Timeline,
 };
 use crate::{
@@ -101,7 +101,7 @@ impl Replica {
             policy: intent.policy(&component),
             component,
             number,
-            provider: Provider::Unknown,
+            longest_grace: None,
             renews_images: false,
             searches: 0,
             attempt: 0,

@@ -19,7 +19,7 @@ use super::exit::ReplicaExit;
 use crate::{
     batch::slot::Slot,
     intent::{Kind, Policy},
-    view::{Endpoint, Phase, Silence, Standing, WorkloadView},
+    view::{Endpoint, Phase, Silence, Standing, StoredVolumes, WorkloadView},
 };
 
 /// Placeholder for the place of data that an earlier version didn't store. It is replaced once REAR names the place.
@@ -46,7 +46,8 @@ pub(crate) struct Replica {
     /// Whether that workload has further replicas.
     pub(super) has_siblings: bool,
     pub(super) policy: Policy,
-    pub(super) provider: Provider,
+    /// The longest grace period that the replica's latest provider grants; `None` until it has stated its terms.
+    pub(super) longest_grace: Option<Span>,
     /// Whether the provider should look for newer images at the replica's next start.
     pub(super) renews_images: bool,
     /// Number of searches in a row that have not found the replica's data.
@@ -101,17 +102,6 @@ pub(crate) struct Failures {
     pub(super) pause: Option<Span>,
 }
 
-/// What the latest provider of a replica can do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Provider {
-    Unknown,
-    /// The provider runs an earlier version, which ignores the rules for data and reports no volumes.
-    Outdated,
-    Current {
-        longest_grace: Span,
-    },
-}
-
 /// Whether a replica has persistent volumes in its place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Volumes {
@@ -130,8 +120,8 @@ pub(crate) struct ReplicaData {
     pub(crate) place: DataPlace,
     /// The provider, as it is shown to users.
     pub(crate) node: NodeId,
-    /// How long the provider keeps the data after the contract ends. Zero if the provider keeps no data or runs an
-    /// earlier version, and for a service whose buyers share one account (see `rear/src/custody.rs`).
+    /// How long the provider keeps the data after the contract ends. Zero if the provider keeps no data, and for
+    /// a service whose buyers share one account (see `rear/src/custody.rs`).
     pub(crate) kept_for: Span,
     /// Whether the replica has run there, so that there is data.
     pub(crate) is_written: bool,
@@ -145,7 +135,7 @@ pub(crate) struct ReplicaData {
     /// Whether the replica has taken the data over from an earlier replica, and has not been deployed since.
     pub(crate) is_claimed: bool,
     /// Whether the provider offers the runtime `compose`, and so knows volumes by their names. This is true of a
-    /// container engine, and of a cluster after version 0.3.
+    /// container engine, and of a cluster that receives files.
     pub(crate) is_in_engine: bool,
     /// Whether the replica had its image's volumes here before it declared any. This also shows that the provider keeps
     /// volumes that aren't declared, which the checks of an update rely on.
@@ -159,12 +149,16 @@ pub(crate) struct ReplicaData {
     /// Whether the lender has taken the machine back, or has given notice of that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_preempted: bool,
-    /// The cluster that has the data; `None` for a machine, and for a cluster that runs an earlier version.
+    /// The cluster that has the data; `None` for a machine, and in rows that an earlier version stored without it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cluster: Option<ClusterId>,
+    /// The end of a contract whose provider hasn't responded since this node started. The provider counts `kept_for` from
+    /// then, which may be long before this node notices the end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) contract_end: Option<Time>,
 }
 
-kernel::rebase!(ReplicaData: until);
+kernel::rebase!(ReplicaData: until, contract_end);
 
 /// When each phase of one attempt ended.
 #[derive(Debug, Clone, Copy, Default)]
@@ -335,7 +329,13 @@ impl ReplicaData {
             has_writable_files: false,
             is_preempted: false,
             cluster: None,
+            contract_end: None,
         }
+    }
+
+    /// Returns the earliest time at which the promise to keep the data may end, if a contract has ended or is running out.
+    pub(super) fn promised_until(&self) -> Option<Time> {
+        self.until.into_iter().chain(self.contract_end.map(|end| end + self.kept_for)).min()
     }
 
     /// Returns whether the promised time is over, and the provider may still have the data.
@@ -525,6 +525,10 @@ impl Replica {
             price: place.and_then(|place| place.price),
             endpoints: run.map_or_else(Vec::new, |run| run.endpoints.clone()),
             silence: self.silence,
+            volumes: self.own_data().map(|data| StoredVolumes {
+                node: data.node,
+                deletable_after: if data.becomes_overdue { None } else { data.promised_until() },
+            }),
             warnings: run.map_or_else(Vec::new, |run| run.warnings.clone()),
             notes,
         }

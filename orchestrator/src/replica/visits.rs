@@ -264,8 +264,7 @@ impl Visits {
                 visit.fail(cx, Refusal::new(Code::NotFound, "the provider no longer has this volume"));
                 let place = visit.place;
                 set.inventory.mark_missing(place, true);
-                // Such a refusal could also come from a relay of an earlier version, so it is no reason to forget the
-                // key to the data.
+                // Such a refusal may also be a relay's own, so it is no reason to forget the key to the data.
                 if !lacks_data {
                     set.custody.mark_gone(place);
                 }

@@ -87,7 +87,8 @@ fn shares<'a>(
             }
         }
 
-        // Providers of earlier versions don't list the volumes of images, so follow the service instead.
+        // Without the provider's list, as in rows of earlier versions, the volumes of images are unknown. Follow the
+        // service instead.
         if holding.data.began_in_image
             && !holding.contents.is_reported
             && let Some(group) =
@@ -274,11 +275,6 @@ pub(super) fn keep_size(component: &mut Component, key: &str, volume: &Volume) {
 
 /// Keeps the volumes of folders that have become read-only.
 fn keep_folders(component: &mut Component, contents: &Contents) {
-    // Providers of earlier versions, which don't list their volumes, wouldn't update the files in such a volume.
-    if !contents.is_reported {
-        return;
-    }
-
     for (key, volume) in contents.existing() {
         let Some(name) = component.volume_names.get(key) else { continue };
         let is_same_folder = volume.name.as_ref().is_none_or(|stored| stored == name);

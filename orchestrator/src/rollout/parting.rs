@@ -22,8 +22,7 @@ use crate::{
 const ANEW: &str = "save the files with `tombolo cp`, delete the workload with `tombolo delete`, and submit it \
      again with empty volumes";
 /// Describes the providers that don't list their volumes, and can't copy them.
-pub(super) const NO_COPIES: &str =
-    "its provider runs an earlier version of Tombolo or is a cluster without runtime.kube-image";
+pub(super) const NO_COPIES: &str = "its provider is a cluster without runtime.kube-image";
 const IMMOVABLE: &str = "its data can't be moved to another provider. Leave the `where` setting as it is";
 
 /// How a change of its intent parts a replica from its contract.
@@ -219,8 +218,8 @@ impl Versions<'_> {
         let declares_volumes = replica.workload().keeps_data();
         let provider_keeps_data = replica.data().is_some_and(|data| data.kept_for > Span::ZERO);
         if !provider_keeps_data && (needs_contract || declares_volumes) {
-            let why = "its provider may remove the data when the workload stops. Ask the provider to upgrade Tombolo or, if it is up to date, \
-             to set rear.keep-data";
+            let why =
+                "its provider may remove the data when the workload stops. Ask the provider to set rear.keep-data";
             return Some(why.to_owned());
         }
 
@@ -279,8 +278,8 @@ pub(super) fn misfit_of_volumes(Holding { data, contents, .. }: &Holding<'_>, co
     // have no volume to list yet.
     let is_listed = contents.is_reported || data.has_writable_files;
 
-    // In version 0.3, a cluster knows a volume by its position, and can't resize it. Each of these flags rules out such
-    // a provider: it offers the runtime `compose` (`is_in_engine`), it has reported a volume that only the image
+    // The claims that version 0.3 has created in a cluster are named by the positions of their volumes. Each of these flags
+    // rules out such claims: the provider offers the runtime `compose` (`is_in_engine`), it has reported a volume that only the image
     // declares (`began_in_image`), or it lists its volumes.
     let may_be_positional = !(data.is_in_engine || data.began_in_image || is_listed);
     let stored = contents.existing().map(|(key, volume)| (key, volume.size, volume.position));
@@ -290,14 +289,6 @@ pub(super) fn misfit_of_volumes(Holding { data, contents, .. }: &Holding<'_>, co
             "{NO_COPIES}, and may not recognise a volume that has changed, so the workload could lose its data. \
              Instead of changing its persistent volumes, keep their names, sizes and order, or {ANEW}"
         ));
-    }
-
-    // A provider at which the replica began with only its image's volumes has already kept volumes while the workload
-    // declared none.
-    if declared.is_empty() && !data.began_in_image && !is_listed {
-        let why = "its provider runs an earlier version of Tombolo, which deletes a workload's volumes when none of \
-             them is mounted. Keep at least one mount, or ask the provider to upgrade Tombolo";
-        return Some(why.to_owned());
     }
 
     // A volume must not shrink below what it holds.

@@ -99,7 +99,7 @@ pub(crate) fn special_abilities(selector: &Selector) -> Vec<String> {
                 Ability::Containers | Ability::Components | Ability::NoVolumes | Ability::NoRoot | Ability::NoServers,
             ) => false,
             // For a job with workers, the job's own survey names these details.
-            Some(Ability::LibraryFiles | Ability::TableWorkers) => !has_workers,
+            Some(Ability::LibraryFiles) => !has_workers,
             Some(_) | None => true,
         };
         if is_special {
@@ -131,9 +131,7 @@ fn describe(word: &str) -> String {
     let known = match Ability::from_word(word) {
         Some(Ability::Containers) => "run containers",
         Some(Ability::Components) => "run WebAssembly",
-        Some(Ability::Workers) => "run jobs with files or --each values",
-        Some(Ability::TableWorkers) => "run jobs with --scatter, --stdin, --out-file or CSV columns",
-        Some(Ability::Shells) => "run shells",
+        Some(Ability::Workers) => "run jobs with files or --each values, or shells",
         Some(Ability::Compose) => "run the services of compose files",
         Some(Ability::AllPorts) => "connect services to each other on all ports",
         Some(Ability::NoVolumes) => "keep persistent volumes",
@@ -142,7 +140,6 @@ fn describe(word: &str) -> String {
         Some(Ability::Udp) => "forward UDP ports",
         Some(Ability::LibraryImages) => "pull images from your library",
         Some(Ability::LibraryFiles) => "fetch files from your library",
-        Some(Ability::PackedFolders) => "mount packed folders",
         Some(Ability::ClusterPorts) | None => return format!("provide '{word}'"),
     };
     known.to_owned()
@@ -172,19 +169,8 @@ fn remedy(word: &str, offer: &Flavour) -> &'static str {
         (Some(Ability::LibraryImages), true) => {
             "push the image to a registry, or ask the cluster's operator to set `runtime.kube-image-port`"
         }
-        (
-            Some(
-                Ability::LibraryFiles
-                | Ability::PackedFolders
-                | Ability::Workers
-                | Ability::TableWorkers
-                | Ability::Shells
-                | Ability::Compose,
-            ),
-            true,
-        ) => {
-            "ask the cluster's operator to upgrade Tombolo and, if the daemon runs outside the cluster, to set \
-             `runtime.kube-image`"
+        (Some(Ability::LibraryFiles | Ability::Workers | Ability::Compose), true) => {
+            "ask the cluster's operator to run Tombolo inside the cluster, or to set `runtime.kube-image`"
         }
         (Some(Ability::NoVolumes), _) => {
             "ask the cluster's operator to add a default storage class, or to set `runtime.kube-storage-class`"
@@ -196,11 +182,8 @@ fn remedy(word: &str, offer: &Flavour) -> &'static str {
             "the cluster refuses containers that run as root: ask its operator to permit the Pod Security level \
              `baseline`"
         }
-        (Some(Ability::AllPorts), true) => "ask the cluster's operator to upgrade Tombolo",
-        (Some(Ability::Udp), true) => {
-            "ask the cluster's operator to run a current version of Tombolo inside the cluster"
-        }
+        (Some(Ability::Udp), true) => "ask the cluster's operator to run Tombolo inside the cluster",
         (_, true) => "it is a Kubernetes cluster: use a provider with Docker or Podman",
-        (_, false) => "ask its operator to upgrade Tombolo",
+        (_, false) => "use another provider with Docker or Podman",
     }
 }

@@ -89,9 +89,9 @@ pub(super) fn report(harness: &mut Harness, request: u64, state: VolumeState) {
     send(harness, ToOrchestrator::Volumes { request: RequestId(request), state });
 }
 
-/// Reports the terms of request 1: those of a loan, or without `longest_grace` those of an earlier version.
-pub(super) fn terms(harness: &mut Harness, longest_grace: Option<Span>) {
-    let data = Some(DataTerms { kept_for: WEEK, is_there: false, becomes_overdue: longest_grace.is_some() });
+/// Reports the terms of request 1: those of a free loan.
+pub(super) fn terms(harness: &mut Harness, longest_grace: Span) {
+    let data = Some(DataTerms { kept_for: WEEK, is_there: false, becomes_overdue: true });
     send(harness, ToOrchestrator::Terms { request: RequestId(1), data, longest_grace });
 }
 
@@ -219,7 +219,7 @@ fn a_provider_is_not_blamed_if_no_other_node_has_responded() {
 }
 
 #[test]
-fn data_that_an_earlier_version_has_placed_is_never_replaced_by_an_empty_volume() {
+fn data_whose_place_was_not_stored_is_never_replaced_by_an_empty_volume() {
     let mut harness = Harness::new();
     harness.submit_intent(database());
     send(&mut harness, ToOrchestrator::LookedUp { request: RequestId(1), local: None });
@@ -377,26 +377,18 @@ fn fail_to_start(harness: &mut Harness) -> Vec<String> {
 
 #[test]
 fn a_pod_that_was_never_ready_returns_to_its_volumes() {
-    for is_reported in [true, false] {
-        let mut harness = deployed();
-        if is_reported {
-            report(&mut harness, 1, VolumeState::Present)
-        } else {
-            terms(&mut harness, None)
-        }
-        let end = ToOrchestrator::Ended { request: RequestId(1), reason: EndReason::Released, text: String::new() };
-        assert_eq!(asked(&send(&mut harness, end)), Some((RequestId(2), 5)));
-        assert_eq!(options(&place(&mut harness, 2, 5)).expects_data, is_reported);
-    }
+    let mut harness = deployed();
+    report(&mut harness, 1, VolumeState::Present);
+    let end = ToOrchestrator::Ended { request: RequestId(1), reason: EndReason::Released, text: String::new() };
+    assert_eq!(asked(&send(&mut harness, end)), Some((RequestId(2), 5)));
+    assert!(options(&place(&mut harness, 2, 5)).expects_data);
 }
 
 #[test]
 fn a_pod_whose_image_cannot_be_pulled_tries_another_provider() {
-    for longest_grace in [None, Some(LONG)] {
-        let mut harness = deployed();
-        terms(&mut harness, longest_grace);
-        assert_eq!(fail_to_start(&mut harness).last().unwrap(), "look up 2");
-    }
+    let mut harness = deployed();
+    terms(&mut harness, LONG);
+    assert_eq!(fail_to_start(&mut harness).last().unwrap(), "look up 2");
 }
 
 #[test]
@@ -423,7 +415,7 @@ fn data_that_was_not_there_is_looked_for_again_within_seconds() {
 }
 
 #[test]
-fn a_replica_of_an_earlier_version_is_protected_once_its_provider_is_upgraded() {
+fn a_replica_whose_row_lacks_the_place_is_protected_once_its_provider_keeps_data() {
     let mut harness = Harness::new();
     let request = RequestId(1);
     harness.submit_intent(database());
@@ -433,11 +425,61 @@ fn a_replica_of_an_earlier_version_is_protected_once_its_provider_is_upgraded() 
     let place = DataPlace::Remote(RemoteData { origin: FlavourId([5; 16]), channel: Key([5; 16]) });
     send(&mut harness, ToOrchestrator::Place { request, place });
     harness.handle(ready(request, 5));
-    send(&mut harness, ToOrchestrator::Terms { request, data: None, longest_grace: None });
+    send(&mut harness, ToOrchestrator::Terms { request, data: None, longest_grace: LONG });
     assert_eq!(harness.manager.data_at_risk(harness.now).count(), 1);
-    terms(&mut harness, Some(LONG));
+    terms(&mut harness, LONG);
     assert_eq!(harness.manager.data_at_risk(harness.now).count(), 0);
     assert_eq!(asked(&harness.handle(ended(request))), Some((RequestId(2), 5)));
+}
+
+/// Restarts three days after the contract with provider 5 has run out, and returns the time of that end.
+fn restart_after_contract(harness: &mut Harness) -> Time {
+    let end = harness.now + LONG;
+    harness.now = end + Span::secs(3 * 86_400);
+    harness.restart();
+    harness.manager.restore_contract_ends(|id| (*id == contract(5)).then_some(end));
+    end
+}
+
+fn deletable_after(harness: &Harness) -> Option<Time> {
+    let volumes = harness.view().workloads[0].volumes.unwrap();
+    assert_eq!(volumes.node, NodeId([5; 32]));
+    volumes.deletable_after
+}
+
+#[test]
+fn volumes_at_an_unreachable_provider_have_a_date_and_are_never_forgotten() {
+    let mut harness = running(database());
+    assert_eq!(deletable_after(&harness), None);
+    let date = Some(restart_after_contract(&mut harness) + WEEK);
+    assert_eq!(deletable_after(&harness), date);
+
+    harness.handle(ended(RequestId(1)));
+    harness.now = harness.now + WEEK + WEEK;
+    let mut search = harness.restart();
+    for _ in 0..3 {
+        assert_eq!(deletable_after(&harness), date);
+        let (request, provider) = asked(&search).unwrap();
+        assert_eq!(provider, 5);
+        send(&mut harness, ToOrchestrator::Failed { request, refusal: Code::Unavailable.into() });
+        assert_eq!(harness.manager.needs(&ID)[0].tie, Some(crate::view::Tie::Data(NodeId([5; 32]))));
+        search = harness.wake();
+    }
+}
+
+#[test]
+fn volumes_have_no_date_if_their_provider_responds_or_keeps_them_until_told() {
+    let mut harness = running(database());
+    restart_after_contract(&mut harness);
+    harness.handle(ready(RequestId(1), 5));
+    assert!(deletable_after(&harness).is_some());
+    let data = Some(DataTerms { kept_for: WEEK, is_there: true, becomes_overdue: false });
+    send(&mut harness, ToOrchestrator::Terms { request: RequestId(1), data, longest_grace: LONG });
+    assert_eq!(deletable_after(&harness), None);
+
+    terms(&mut harness, LONG);
+    restart_after_contract(&mut harness);
+    assert_eq!(deletable_after(&harness), None);
 }
 
 #[test]

@@ -47,7 +47,7 @@ fn a_deleted_application_keeps_its_data_to_itself() {
 fn overdue_data_is_remembered_until_its_provider_knows_of_the_deletion() {
     for (deletes_data, keep) in [(false, Keep::Data), (true, DELETED)] {
         let mut harness = running(one_shot(DataRules::COMPOSE));
-        terms(&mut harness, Some(LONG));
+        terms(&mut harness, LONG);
         finish(&mut harness, 1, Status::Succeeded);
         release(&mut harness, 1);
         harness.wake();

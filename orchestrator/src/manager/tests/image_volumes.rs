@@ -198,7 +198,7 @@ fn has_told(harness: &Harness, text: &str) -> bool {
 fn a_container_that_finds_no_other_provider_gets_its_files_back() {
     for loss in [drain(), ToOrchestrator::Silent { request: RequestId(1), lasts: LONG }] {
         let mut harness = running(service());
-        terms(&mut harness, Some(LONG));
+        terms(&mut harness, LONG);
         assert!(keeps(&send(&mut harness, loss)).iter().all(|keep| *keep == Keep::Wanted));
         send(&mut harness, ToOrchestrator::Failed { request: RequestId(2), refusal: no_capacity() });
         harness.wake();
@@ -225,7 +225,7 @@ fn the_way_back_to_its_files_survives_a_restart_and_is_tried_only_once() {
 #[test]
 fn a_container_that_has_moved_says_so_and_leaves_its_files_for_the_stated_time() {
     let mut harness = running(service());
-    terms(&mut harness, Some(LONG));
+    terms(&mut harness, LONG);
     send(&mut harness, drain());
     assert_eq!(asked(&send(&mut harness, ToOrchestrator::Released { request: RequestId(1) })), None);
     place(&mut harness, 2, 6);
@@ -252,7 +252,7 @@ fn a_deletion_reaches_the_files_at_a_provider_that_was_away() {
 fn a_changed_container_leaves_nothing_to_return_to() {
     let mut harness = running(service());
     let mut larger = service();
-    terms(&mut harness, Some(LONG));
+    terms(&mut harness, LONG);
     larger.workloads[0].workload.resources.cpu = Quantity::units(2);
     assert_eq!(requests_in(&update(&mut harness, larger)), ["look up 2", "respond 2"]);
     place(&mut harness, 2, 6);

@@ -181,7 +181,11 @@ fn conditions_on_gpus_move_only_workloads_that_have_some() {
     let mut harness = Harness::new();
     harness.submit_intent(intent.clone());
     intent.place.gpu = "gpu-vendor not in (amd, intel)".parse().unwrap();
-    assert_eq!(new_places(&mut harness, intent.clone()), 0, "the same manifest had no vendor in earlier versions");
+    assert_eq!(
+        new_places(&mut harness, intent.clone()),
+        0,
+        "earlier versions stored the same manifest without a vendor"
+    );
     intent.place.gpu = "gpu-vendor not in (amd, intel), gpu-model=L4".parse().unwrap();
     assert_eq!(new_places(&mut harness, intent), 1, "the database stays with its data");
 }

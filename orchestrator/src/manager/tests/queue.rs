@@ -88,8 +88,7 @@ fn survey_tells_an_owner_that_preemption_would_not_free_the_storage() {
     let mut provider = Provider { is_of_domain: true, ..offering("oci tasks", 4, 1, None) };
     let flavour = &mut provider.offers[0].flavour;
     flavour.available.storage = kernel::Quantity::ZERO;
-    let mut terms = rear_proto::lending::LendingTerms::default();
-    terms.youngest = Some(kernel::Time(0));
+    let terms = rear_proto::lending::LendingTerms { youngest: Some(kernel::Time(0)), ..Default::default() };
     terms.write(&mut flavour.properties);
     survey(&mut harness, &[provider]);
     let problem = harness.manager.standing(&ID).unwrap().problem.unwrap();

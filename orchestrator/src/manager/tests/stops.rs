@@ -71,30 +71,24 @@ fn a_stop_is_refused_if_the_start_would_fail() {
 }
 
 #[test]
-fn a_service_only_starts_without_data_if_its_provider_would_have_reported_any() {
-    for reports in [true, false] {
-        let mut harness = Harness::new();
-        harness.submit_intent(shop());
-        place(&mut harness, 1, 5);
-        terms(&mut harness, reports.then_some(LONG));
-        control(&mut harness, UserCommand::Stop(Vec::new()));
-        release(&mut harness, 1);
-        control(&mut harness, UserCommand::Start(Vec::new()));
-        let data = Some(manager_messages::DataTerms { kept_for: WEEK, ..Default::default() });
-        let empty = ToOrchestrator::Ready {
-            request: RequestId(2),
-            contract: contract(5),
-            provider: PROVIDER,
-            price: rate(),
-            place: None,
-            data,
-            notice: None,
-        };
-        assert_eq!(
-            requests_in(&send(&mut harness, empty)),
-            [if reports { "deploy 2 db contract 5" } else { "release 2" }]
-        );
-    }
+fn a_service_starts_without_data_if_its_provider_has_reported_none() {
+    let mut harness = Harness::new();
+    harness.submit_intent(shop());
+    place(&mut harness, 1, 5);
+    terms(&mut harness, LONG);
+    control(&mut harness, UserCommand::Stop(Vec::new()));
+    release(&mut harness, 1);
+    control(&mut harness, UserCommand::Start(Vec::new()));
+    let empty = ToOrchestrator::Ready {
+        request: RequestId(2),
+        contract: contract(5),
+        provider: PROVIDER,
+        price: rate(),
+        place: None,
+        data: Some(manager_messages::DataTerms { kept_for: WEEK, ..Default::default() }),
+        notice: None,
+    };
+    assert_eq!(requests_in(&send(&mut harness, empty)), ["deploy 2 db contract 5"]);
 }
 
 #[test]

@@ -164,12 +164,11 @@ fn a_new_size_lasts_until_the_file_has_another_one() {
 }
 
 #[test]
-fn the_last_mount_stays_at_a_provider_of_an_earlier_version() {
+fn the_volumes_stay_when_the_last_mount_is_removed() {
     let mut intent = shop();
     intent.workloads[0].workload.make_pod().unwrap().open_unready = true;
-    let unmounted = || application(&[(&["db"], &[])]);
-    assert!(requests_in(&update(&mut running(intent.clone()), unmounted()))[0].contains("Keep at least one mount"));
-    assert_eq!(keeps(&update(&mut at_engine(intent), unmounted())), [Keep::Wanted]);
+    let unmounted = application(&[(&["db"], &[])]);
+    assert_eq!(keeps(&update(&mut at_engine(intent), unmounted)), [Keep::Wanted]);
 }
 
 #[test]

@@ -198,7 +198,7 @@ fn changes_that_endanger_the_data_are_refused_with_their_obstacle() {
     silent(&mut harness, Span::secs(60));
     refuses(&mut harness, version("b"), "is not responding");
 
-    // A provider of an earlier version.
+    // A provider that keeps no data.
     let mut harness = Harness::new();
     harness.submit_intent(version("a"));
     send(&mut harness, ToOrchestrator::LookedUp { request: RequestId(1), local: None });
@@ -252,9 +252,9 @@ fn a_grace_period_that_the_provider_cuts_is_reported() {
     let mut intent = version("a");
     pod_of(&mut intent).grace_seconds = Some(120);
     let mut harness = running(intent);
-    terms(&mut harness, Some(Span::secs(120)));
+    terms(&mut harness, Span::secs(120));
     assert_eq!(harness.view().workloads[0].notes, NOTHING);
-    terms(&mut harness, Some(Span::secs(60)));
+    terms(&mut harness, Span::secs(60));
     assert!(harness.view().workloads[0].notes[0].contains("from 2m to 1m"));
 }
 

@@ -39,7 +39,7 @@ impl OrderNews {
         match terms {
             Some(DataTerms { is_there: true, kept_for, .. }) => Self::Found(on, Some(kept_for)),
             Some(_) => Self::Gone,
-            // A relay of an earlier version doesn't pass on the key to the data.
+            // A provider that has stopped keeping data doesn't say what it has.
             None => Self::Failed,
         }
     }
@@ -118,6 +118,7 @@ impl Custody {
             OrderNews::Confirmed if is_current => {
                 idle.notice = Notice::Confirmed;
                 idle.data.until = Some(cx.now + idle.data.kept_for);
+                idle.data.contract_end = None;
                 cx.mark_changed();
             }
             OrderNews::Gone => {

@@ -19,7 +19,7 @@ use crate::{
         idle::IdleData,
         placer::Placer,
         set::ReplicaSet,
-        state::{Provider, RESULT_RETRIES, Replica, ReplicaData, State, Volumes},
+        state::{RESULT_RETRIES, Replica, ReplicaData, State, Volumes},
     },
 };
 
@@ -27,8 +27,7 @@ impl Replica {
     /// Returns the replica's data if it has no volumes, but has containers whose files its provider keeps.
     pub(in crate::replica) fn container_files(&self) -> Option<&ReplicaData> {
         let data = self.data.as_ref()?;
-        // An outdated provider ignores the rules for data, and keeps no files outside named volumes.
-        let keeps_files = self.policy.data.keeps_files() && self.provider != Provider::Outdated && !self.is_slot();
+        let keeps_files = self.policy.data.keeps_files() && !self.is_slot();
         if !keeps_files || data.volumes != Volumes::None || data.kept_for == Span::ZERO {
             return None;
         }

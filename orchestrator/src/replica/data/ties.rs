@@ -12,11 +12,12 @@
 //! However, it [moves](super::left_behind) rather than wait for these, except after a
 //! [preemption](crate::replica::losses::preemption).
 
-use kernel::{NodeId, Span, Time, planted::Bug};
+use kernel::{ContractId, NodeId, Span, Time, planted::Bug};
 use manager_messages::{DataPlace, DataTerms, Outlook};
 use rear_proto::{
     Code, Refusal,
     data::{DataOptions, VolumeState},
+    local::Placement,
     workload::{Cause, Reason, Status},
 };
 
@@ -30,7 +31,7 @@ use crate::{
         placer::Placer,
         reasons::{DATA_GONE, EMPTY_START, Why},
         set::ReplicaSet,
-        state::{Provider, RESULT_RETRIES, Replica, ReplicaData, Run, State, Trouble, UNKNOWN_PLACE, Volumes},
+        state::{RESULT_RETRIES, Replica, ReplicaData, Run, State, Trouble, UNKNOWN_PLACE, Volumes},
     },
     view::{Obstacle, Phase, Tie},
 };
@@ -172,8 +173,7 @@ impl Replica {
         let (kept_for, becomes_overdue) = match (data.place, terms) {
             (DataPlace::Local(_), _) => (cx.config.keep_data, cx.config.becomes_overdue),
             (DataPlace::Remote(_), Some(terms)) => (terms.kept_for, terms.becomes_overdue),
-            // The provider runs an earlier version, or keeps no data. The terms known so far stay, which for a new
-            // place means that nothing is kept.
+            // The provider keeps no data. The terms known so far stay, which for a new place means that nothing is kept.
             (DataPlace::Remote(_), None) => return,
         };
 
@@ -184,28 +184,25 @@ impl Replica {
         }
     }
 
-    /// Handles the terms on which the replica is being deployed. An outdated provider states no `longest_grace`.
-    pub(crate) fn terms_reported(
-        &mut self,
-        cx: &mut Context<'_>,
-        terms: Option<DataTerms>,
-        longest_grace: Option<Span>,
-    ) {
-        self.note_terms(cx, terms);
+    /// Notes when the contract of a restored replica ends if its provider stays out of reach.
+    pub(crate) fn restore_contract_end(&mut self, end_of: impl Fn(&ContractId) -> Option<Time>) {
+        if let Some(Placement::Remote(contract)) = self.on()
+            && let Some(data) = &mut self.data
+        {
+            data.contract_end = end_of(&contract);
+        }
+    }
 
-        let provider = match longest_grace {
-            Some(longest_grace) => Provider::Current { longest_grace },
-            None => Provider::Outdated,
-        };
-        if self.provider != provider {
-            self.provider = provider;
-            cx.changed = true;
+    /// Handles the terms on which the replica is being deployed.
+    pub(crate) fn terms_reported(&mut self, cx: &mut Context<'_>, terms: Option<DataTerms>, longest_grace: Span) {
+        self.note_terms(cx, terms);
+        if let Some(data) = &mut self.data {
+            data.contract_end = None;
         }
 
-        // An outdated provider reports no volumes. Don't wait for the pod to run instead: a pod that never becomes
-        // ready writes to its volumes too.
-        if provider == Provider::Outdated && self.has_volumes() {
-            self.note_written(cx, Volumes::Likely);
+        if self.longest_grace != Some(longest_grace) {
+            self.longest_grace = Some(longest_grace);
+            cx.changed = true;
         }
     }
 
@@ -292,7 +289,7 @@ impl ReplicaSet {
     ) {
         let replica = &mut self.replicas[index];
         replica.searches = 0;
-        replica.provider = Provider::Unknown;
+        replica.longest_grace = None;
 
         let returns_to_data = replica.own_data().is_some() || (replica.needed_data().is_some() && has_results(replica));
         if returns_to_data && let Some(data) = &mut replica.data {
@@ -323,8 +320,7 @@ impl ReplicaSet {
     pub(in crate::replica) fn note_lapse(&mut self, index: usize) {
         let may_fail_over = self.replicas.away(&self.intent, index) == Span::ZERO;
         let replica = &mut self.replicas[index];
-        // An outdated provider ignores the rules for data, so it has kept no files to return to.
-        let keeps_files = replica.policy.data.keeps_files() && replica.provider != Provider::Outdated;
+        let keeps_files = replica.policy.data.keeps_files();
         let is_worth_returning = replica.has_volumes() || (keeps_files && !may_fail_over);
 
         let was_deployed =
@@ -379,7 +375,7 @@ impl Placer {
             return true;
         }
 
-        // The data may still exist: a relay of an earlier version doesn't pass on the key to the data.
+        // The data may still exist: a provider that has stopped keeping data doesn't say what it has.
         let why =
             format!("waiting for its data on node {}: the node could not be reached. {EMPTY_START}", data.node.short());
         set.reasons.explain(set.about(index, &why));
@@ -610,7 +606,7 @@ fn retention_clause(data: &ReplicaData, now: Time) -> String {
     if data.is_overdue(now) {
         return ", which may now delete it because the retention period has ended".to_owned();
     }
-    match data.until.map(|until| now.until(until)) {
+    match data.promised_until().map(|until| now.until(until)) {
         Some(left) if left > Span::ZERO => {
             format!(", which keeps it for {} unless the node's administrator deletes it", left.rounded())
         }

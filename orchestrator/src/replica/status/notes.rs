@@ -4,19 +4,13 @@ use kernel::Span;
 
 use crate::{
     intent::{Component, Image},
-    replica::{
-        data::volumes::mounts,
-        inventory::Contents,
-        placer::Placer,
-        set::ReplicaSet,
-        state::{Provider, Replica},
-    },
+    replica::{data::volumes::mounts, inventory::Contents, placer::Placer, set::ReplicaSet, state::Replica},
 };
 
 impl Replica {
     /// Returns whether the replica has volumes that would end with its contract.
     pub(in crate::replica) fn is_unprotected(&self) -> bool {
-        self.provider != Provider::Unknown
+        self.longest_grace.is_some()
             && self.on().is_some()
             && self.own_data().is_some_and(|data| data.kept_for == Span::ZERO)
     }
@@ -50,8 +44,8 @@ impl ReplicaSet {
             }
         }
 
-        // A folder that is only mounted read-only isn't a persistent volume, but may have been one in an
-        // earlier version.
+        // A folder that is only mounted read-only isn't a persistent volume, but may have been one before
+        // an update.
         for (name_in_pod, name) in &component.volume_names {
             let is_persistent = declared.values().any(|volume| volume.name == *name_in_pod);
             if !is_persistent && self.has_declared_volume(name) {
@@ -111,13 +105,8 @@ fn provider_note(replica: &Replica, component: &Component) -> Option<String> {
     let seconds = if let Image::Pod(pod) = &component.workload.image { pod.grace_seconds } else { None };
     let grace = seconds.map(|seconds| Span::secs(seconds.into()));
 
-    match (replica.provider, grace) {
-        (Provider::Outdated, _) if replica.policy.data.keeps_files() => Some(
-            "its provider's version is too old to keep files outside of named volumes, or to grant more disk space and long \
-             grace periods: ask the provider to upgrade Tombolo"
-                .to_owned(),
-        ),
-        (Provider::Current { longest_grace }, Some(grace)) if grace > longest_grace => {
+    match (replica.longest_grace, grace) {
+        (Some(longest_grace), Some(grace)) if grace > longest_grace => {
             let notice = replica.place().and_then(|place| place.notice);
             let is_cut_by_notice = notice.is_some_and(|notice| notice <= longest_grace);
             let limit = if is_cut_by_notice { "the notice with `tombolo lend --notice`" } else { "vfabric.grace" };
@@ -126,7 +115,7 @@ fn provider_note(replica: &Replica, component: &Component) -> Option<String> {
                  provider to raise {limit}"
             ))
         }
-        (Provider::Unknown | Provider::Outdated | Provider::Current { .. }, _) => None,
+        _ => None,
     }
 }
 
@@ -171,7 +160,7 @@ impl Placer {
         if replica.is_unprotected() {
             notes.push(
             "its provider deletes the workload's volumes when the contract ends, so save the files with `tombolo cp`. To have \
-                 the volumes kept, ask the provider to upgrade Tombolo or, if it is up to date, to set rear.keep-data"
+                 the volumes kept, ask the provider to set rear.keep-data"
                 .to_owned(),
         );
         }
