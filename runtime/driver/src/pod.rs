@@ -18,7 +18,7 @@ use sha2::{Digest as _, Sha256};
 pub use self::disk::{LEAST_DISK, contract_disk_bytes};
 pub use self::division::{limits, memory_of};
 pub use self::gpu_kind::GpuKind;
-pub use self::sample::sample;
+pub use self::sample::{detailed_sample, sample};
 use crate::spec::{Limits, Restart};
 
 /// The address of a pod that a container engine runs, in the pod's namespace. Connections from outside come from it: some

@@ -112,7 +112,7 @@ pub(crate) fn is_unchanged(found: &ContainerInspectResponse, spec: &PodSpec, dig
 
 #[cfg(test)]
 mod tests {
-    use driver::pod::sample;
+    use driver::pod::{detailed_sample, sample};
     use kernel::Quantity;
     use rear_proto::pod::Pod;
 
@@ -145,6 +145,19 @@ mod tests {
             digests_after(|spec| spec.pod.containers[0].stdin = true, &[], "/pod").definition,
             before.definition
         );
+    }
+
+    #[test]
+    fn digests_are_those_of_existing_containers() {
+        let spec = detailed_sample();
+        let gpus = ["nvidia.com/gpu=0".to_owned()];
+        let libraries = Folders::from([("model".to_owned(), "/".into())]);
+        let found = digests(&spec, &spec.pod.containers[0], &gpus, &libraries, Path::new("/pod")).unwrap();
+        let pinned = [
+            "01ac1671276fcfe980977c8af788c5fb428fbf6c40238ebdf1e24fb8d14da32a",
+            "430a4bc5831cb5e077307c2668cbd6afca74ed5682331541dbe706e3b9b09247",
+        ];
+        assert_eq!([found.settings, found.definition], pinned);
     }
 
     #[test]

@@ -78,10 +78,10 @@ impl PodSpec {
 
 #[cfg(test)]
 mod tests {
-    use rear_proto::pod::{Container, Pod};
+    use rear_proto::pod::{Bundle, Container, Pod};
 
     use super::*;
-    use crate::pod::sample;
+    use crate::pod::{detailed_sample, sample};
 
     /// The labels that 0.3 and 0.4 give the same pod.
     const LABELS: [&str; 2] = [
@@ -102,6 +102,29 @@ mod tests {
             assert!(web().has_digest(label), "{label}");
             assert!(!changed.has_digest(label), "{label}");
         }
+    }
+
+    #[test]
+    fn digests_are_those_of_existing_containers() {
+        let spec = detailed_sample();
+        let mut bundled = PodSpec { bundle: Some(Bundle::new([7; 32], ["secret".into()]).into()), ..web() };
+        bundled.pod.bundle = Some(kernel::Digest([1; 32]));
+        bundled.pod.pull_secrets = vec![0];
+        let found = [
+            spec.digest(),
+            spec.legacy_digest(&[]),
+            spec.legacy_digest(&spec.reach),
+            bundled.digest(),
+            bundled.legacy_digest(&[]),
+        ];
+        let pinned = [
+            "21b09c3fec466796d33384b919f5be96fe314715f3033289bfd0f1bbe74fb9ec",
+            "fd9ec99d853e519d0003a82eaf15f6431186d2b1867c4a92f418207d035e0c42",
+            "b4f64c8ed3667f62987ec51348a1b536e88af835529eb6425483f8f96510adfc",
+            "234ab1539e65654e7f28a9aaee4526eff7008d71827acf490cd2068e72a555aa",
+            "bf36e8eeb48e0a7860b4e2ec4c8702479c9308e2debf107a626aef6d3e105e74",
+        ];
+        assert_eq!(found, pinned);
     }
 
     #[test]

@@ -46,6 +46,19 @@ async fn next_run_continues_the_same_pod_also_if_its_place_has_changed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn names_and_digest_are_those_of_existing_pods() {
+    let (provider, pod) = Provider::running(web()).await;
+    provider.hold(&[&room("blog", 1000)]).await;
+    let digest = provider.object(&pod)["metadata"]["annotations"]["tombolo.io/spec"].clone();
+    assert_eq!(digest, "9e97c69b435a6e59034af6d72db47a36542e2417b4e30ded3c7f5f479d973a74");
+    let pinned = [
+        "/api/v1/namespaces/tombolo-111b64c3f1759ad8/pods/web",
+        "/api/v1/namespaces/tombolo-d2a07b850114d2a3/pods/room-def53e95f1fc7a2a",
+    ];
+    assert_eq!(provider.api.paths(memory_cluster::PODS), pinned);
+}
+
+#[tokio::test(start_paused = true)]
 async fn next_run_replaces_a_pod_with_another_specification() {
     let (mut provider, _) = Provider::running(web()).await;
     provider.restart().await;
