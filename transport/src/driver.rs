@@ -10,6 +10,7 @@ mod moves;
 mod network;
 mod relays;
 mod router;
+mod versions;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -61,6 +62,7 @@ use duplicate_self::Original;
 use instances::QueryResult;
 use introductions::Introductions;
 use relays::Relays;
+use versions::Speaks;
 
 /// How long the start waits for listeners to report their addresses; an interface may be slow to come up.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -111,6 +113,8 @@ pub(crate) struct Driver {
     last_query: u64,
     /// Peers with duplicate instances, and the last refused instance of each.
     duplicates: BTreeMap<NodeId, NodeInstance>,
+    /// Incompatible peers that the log has named.
+    logged_versions: BTreeSet<NodeId>,
     /// Whether a peer refused this instance in favour of an older one with the same key.
     was_refused: bool,
     /// Addresses on which this node listened before, but not now.
@@ -131,6 +135,8 @@ pub(crate) struct Driver {
 /// State of a peer that is connected or has waiting streams.
 struct Peer {
     connections: u32,
+    /// Whether it counts as disconnected, because it spoke another protocol last.
+    is_hidden: bool,
     /// Streams to open once there is a connection to a known instance.
     waiting: Vec<OpenRequest>,
     /// Streams that the peer opened over a connection whose instance is not known yet.
@@ -159,6 +165,7 @@ impl Peer {
     fn new(limits: &Limits) -> Self {
         Self {
             connections: 0,
+            is_hidden: false,
             waiting: Vec::new(),
             held: Vec::new(),
             query: None,
@@ -188,6 +195,7 @@ struct Connection {
     seen_at: Option<Multiaddr>,
     /// Whether the peer offers a relay.
     has_relay: bool,
+    speaks: Speaks,
     check: Check,
     /// Whether its streams may be handled.
     is_settled: bool,
@@ -253,6 +261,7 @@ impl Driver {
             open_queries: Arc::new(Semaphore::new(MAX_QUERIES)),
             last_query: 0,
             duplicates: BTreeMap::new(),
+            logged_versions: BTreeSet::new(),
             was_refused: false,
             former: BTreeSet::new(),
             original: None,
@@ -468,6 +477,7 @@ impl Driver {
         }
         for (peer, keep) in kept {
             self.keep(peer, keep);
+            self.log_version(peer);
         }
         for (node, membership) in memberships {
             self.set_membership(node, membership);
@@ -484,6 +494,7 @@ impl Driver {
             if let Some(state) = self.peers.get(&peer) {
                 state.is_trusted.store(trust, Ordering::Relaxed);
             }
+            self.log_version(peer);
         }
     }
 
@@ -495,6 +506,8 @@ impl Driver {
             duplicate_self::duplicate_error(peer)
         } else if self.is_blocked(&peer) {
             OpenError::Blocked(peer)
+        } else if let Some(other) = self.incompatible(&peer) {
+            OpenError::Incompatible { peer, other }
         } else if kind == StreamKind::Relay && !self.is_direct(&peer) {
             OpenError::Unreachable { peer, reason: "there is no direct connection".to_owned() }
         } else {
@@ -512,7 +525,7 @@ impl Driver {
             match permits.and_then(|permits| permits.clone().try_acquire_owned().ok()) {
                 Some(permit) => {
                     let opening = OpenRequest { peer, kind, permit, response };
-                    if state.connections > 0 && state.query.is_none() {
+                    if state.connections > 0 && state.query.is_none() && !state.is_hidden {
                         self.swarm.behaviour_mut().streams.open(opening);
                         return;
                     }

@@ -15,7 +15,8 @@ pub enum Event {
         /// The multiaddress, without a peer id.
         address: String,
     },
-    /// The first connection with a peer is open. There are no events for further ones.
+    /// The first connection with a peer is open. There are no events for further ones. A peer that is known to speak another
+    /// protocol is reported only once it speaks this one.
     Connected {
         /// The peer, with a verified key.
         peer: NodeId,
@@ -30,7 +31,7 @@ pub enum Event {
         /// The peer.
         peer: NodeId,
     },
-    /// The last connection with a peer has closed.
+    /// The last connection with a peer has closed, or the peer turns out to speak another protocol.
     Disconnected {
         /// The peer.
         peer: NodeId,
@@ -74,7 +75,7 @@ pub enum Event {
         /// Its multiaddresses, without a peer id.
         addresses: Vec<String>,
     },
-    /// Dialling a peer failed, and there is no connection with it.
+    /// Dialling a peer failed, and there is no connection with it; or it speaks another protocol.
     Unreachable {
         /// The peer.
         peer: NodeId,

@@ -5,6 +5,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     sync::Arc,
+    time::Duration,
 };
 
 use futures::future::BoxFuture;
@@ -12,7 +13,7 @@ use kernel::{NodeId, Span};
 use libp2p::Multiaddr;
 use parking_lot::Mutex;
 use tokio::{
-    sync::{Notify, mpsc, oneshot},
+    sync::{Notify, mpsc, oneshot, watch},
     time::timeout,
 };
 use tokio_util::{compat::FuturesAsyncReadCompatExt as _, sync::CancellationToken};
@@ -28,10 +29,14 @@ use crate::{
     session::Sessions,
     streams::{OpenError, Outgoing, Protocol, StreamKind},
     tunnel::{Tunnel, Unread},
+    version::Incompatible,
 };
 
 /// Maximum number of peers whose addresses wait for the driver; further ones are dropped.
 const UNREAD: usize = 1024;
+
+/// How long a request of an unsupported protocol waits for the peer's version, which arrives at about the same time.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Handle of a node's transport, usable from any task. The transport stops when the last handle is dropped.
 #[derive(Clone)]
@@ -81,12 +86,10 @@ pub(crate) struct Shared {
     pub(crate) sessions: Sessions,
     pub(crate) unread: Unread,
     pub(crate) pool: Pool,
+    pub(crate) incompatible: watch::Sender<BTreeMap<NodeId, Incompatible>>,
     pub(crate) stopping: CancellationToken,
     pub(crate) stopped: CancellationToken,
 }
-
-// Unwind safety is part of the public API, and parking_lot's locks don't provide it.
-impl std::panic::RefUnwindSafe for Shared {}
 
 /// Settings that handles change without waiting, until the driver applies them. A new value replaces an unapplied old
 /// one, so no queue is needed that could be full.
@@ -161,7 +164,12 @@ impl Handle {
                     return result;
                 }
                 let outgoing = self.stream(to, StreamKind::Request(protocol)).await?;
-                let response = request::exchange(to, outgoing, body, limits).await?;
+                let response = match request::exchange(to, outgoing, body, limits).await {
+                    Err(RequestError::NotSent(OpenError::Unsupported(_))) => {
+                        return Err(self.why_unsupported(to).await.into());
+                    }
+                    result => result?,
+                };
                 if let Some(number) = self.shared.sessions.responded(to) {
                     self.open_session(to, number).await;
                 }
@@ -169,6 +177,14 @@ impl Handle {
             };
             timeout(deadline.to_std(), asking).await.unwrap_or(Err(RequestError::Timeout { peer: to, deadline }))
         })
+    }
+
+    /// Waits briefly for the version of a peer that has turned down the first stream of a connection.
+    async fn why_unsupported(&self, peer: NodeId) -> OpenError {
+        let mut incompatible = self.shared.incompatible.subscribe();
+        let _ = timeout(VERSION_TIMEOUT, incompatible.wait_for(|all| all.contains_key(&peer))).await;
+        let other = incompatible.borrow().get(&peer).cloned();
+        other.map_or(OpenError::Unsupported(peer), |other| OpenError::Incompatible { peer, other })
     }
 
     /// Opens a tunnel to a peer. Dials the peer first if needed.
@@ -182,7 +198,7 @@ impl Handle {
     /// Opens a stream to a peer's library, as [`open`](Self::open) opens a tunnel.
     ///
     /// # Errors
-    /// Those of [`open`](Self::open); `Unsupported` if the peer has an earlier version, without libraries.
+    /// Those of [`open`](Self::open).
     pub fn open_library(&self, to: NodeId) -> BoxFuture<'_, Result<Tunnel, OpenError>> {
         self.open_as(to, StreamKind::Library)
     }
@@ -190,9 +206,9 @@ impl Handle {
     fn open_as(&self, to: NodeId, kind: StreamKind) -> BoxFuture<'_, Result<Tunnel, OpenError>> {
         Box::pin(async move {
             let within = self.shared.config.connect_within.to_std();
-            let Outgoing { stream, link, permit } =
+            let Outgoing { stream, turns, permit } =
                 timeout(within, self.stream(to, kind)).await.unwrap_or(Err(OpenError::Timeout(to)))?;
-            Ok(Tunnel::new(stream.compat(), permit, to, link, &self.shared.unread))
+            Ok(Tunnel::new(stream.compat(), permit, to, turns, &self.shared.unread))
         })
     }
 
@@ -326,6 +342,11 @@ impl Handle {
     /// Returns the peers whose only connection passes a relay, each with that relay.
     pub fn relayed_peers(&self) -> BTreeMap<NodeId, NodeId> {
         self.shared.pool.relayed.lock().clone()
+    }
+
+    /// Returns the peers that spoke another protocol when they were last connected. They count as unreachable.
+    pub fn incompatible_peers(&self) -> BTreeMap<NodeId, Incompatible> {
+        self.shared.incompatible.borrow().clone()
     }
 
     /// Returns how much this node relays for others.

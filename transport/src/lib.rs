@@ -29,6 +29,7 @@
 //! | connections through a member of a pool | `relay.rs`, `relaying.rs`, `pool.rs`, `driver/relays.rs` |
 //! | changes of the public address | `driver/moves.rs` |
 //! | restarted and copied nodes | `node_instance.rs`, `driver/instances.rs` |
+//! | peers with another protocol | `version.rs`, `driver/versions.rs` |
 //! | simulated networks | `carrier.rs` |
 #![warn(missing_docs)]
 
@@ -67,6 +68,7 @@ mod start;
 mod streams;
 mod swarm;
 mod tunnel;
+mod version;
 
 pub use carrier::{ByteStream, Carrier, Incoming};
 pub use circuits::Membership;
@@ -82,3 +84,4 @@ pub use request::RequestError;
 pub use start::{start, start_over};
 pub use streams::{OpenError, Protocol};
 pub use tunnel::{Grouping, Tunnel};
+pub use version::{Incompatible, PROTOCOL};

@@ -6,7 +6,7 @@
 //! each connection of the peer:
 //!
 //! ```text
-//! /tombolo/life/1     query for the instance                 ──►  ◄── the instance that responds
+//! /tombolo/2/life     query for the instance                 ──►  ◄── the instance that responds
 //!                     report of a duplicate, its address,
 //!                     and whether the receiver is refused    ──►  ◄── the instance that responds
 //! ```
@@ -106,7 +106,7 @@ impl Message {
 pub(crate) enum Answer {
     /// This instance responded.
     Instance(InstanceStatus),
-    /// The peer doesn't support the protocol: it runs an earlier version of this program.
+    /// The peer speaks another protocol.
     Unknown,
     /// No response.
     Silence,

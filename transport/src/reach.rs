@@ -45,7 +45,7 @@ pub(crate) async fn ask(peer: NodeId, outgoing: Outgoing, addresses: &[String]) 
         frame::read(&mut stream, MAX_ADDRESSES).await.ok()
     };
     let results = timeout(2 * DIAL_TIMEOUT, exchange).await.map_err(|_| OpenError::Timeout(peer))?;
-    // Earlier versions reset the stream.
+    // A peer that doesn't trust this node, or is busy, resets the stream.
     let results = results.ok_or(OpenError::Unsupported(peer))?;
     Ok(asked.iter().zip(results).filter(|(_, reached)| *reached == 1).map(|(address, _)| address.clone()).collect())
 }

@@ -1,7 +1,7 @@
 //! The protocol by which a member of a pool asks another to relay a connection. The relay joins two tunnels.
 //!
 //! ```text
-//!  /tombolo/relay/1     caller ── to, purpose, id ──► relay ── from, purpose, id ──► peer
+//!  /tombolo/2/relay     caller ── to, purpose, id ──► relay ── from, purpose, id ──► peer
 //!                       caller ◄────── verdict ────── relay ◄─────── verdict ─────── peer
 //! ```
 
@@ -31,7 +31,7 @@ const ACCEPTED: u8 = 0;
 /// The relay's buffer for each direction: one frame of `relay/pacing.rs`.
 const BUFFER: usize = MAX_FRAME;
 /// The tunnels of this protocol have a budget of their own with each peer.
-const GROUP: [u8; 16] = *b"/tombolo/relay/1";
+const GROUP: [u8; 16] = *b"relayed for pool";
 
 /// What the tasks of this protocol need. It doesn't keep the transport running.
 #[derive(Clone)]
@@ -58,8 +58,8 @@ impl Relaying {
             let _ = commands.send(Command::Open { peer, kind: StreamKind::Relay, response }).await;
             drop(commands);
             let opened = opened.await.map_err(|_| io::ErrorKind::NotConnected)?;
-            let Outgoing { stream, link, permit } = opened.map_err(io::Error::other)?;
-            let mut tunnel = Tunnel::new(stream.compat(), permit, peer, link, &self.shared.unread);
+            let Outgoing { stream, turns, permit } = opened.map_err(io::Error::other)?;
+            let mut tunnel = Tunnel::new(stream.compat(), permit, peer, turns, &self.shared.unread);
             tunnel.grouping().join(GROUP);
             tunnel.write_all(&[&[side, purpose as u8][..], &other.0].concat()).await?;
             match tunnel.read_u8().await? {

@@ -4,8 +4,8 @@
 //! request    id: u32  protocol: u8  length: u32  body                (numbers big-endian; at most 16 KiB)
 //! response   id: u32  kind: u8      number: u32  part of the body    (in turns with the parts of others)
 //! ```
-//! Each node opens a session for its own requests after the second one to a peer, and closes it when it is idle. Longer requests,
-//! and those to nodes of earlier versions, have a stream of their own (`frame.rs`). The limits are the same.
+//! Each node opens a session for its own requests after the second one to a peer, and closes it when it is idle. Longer requests
+//! have a stream of their own (`frame.rs`). The limits are the same.
 //!
 //! | file | contents |
 //! |---|---|
@@ -31,7 +31,7 @@ const MAX_PART: usize = 16 << 10;
 /// Length of the fields before a body.
 const HEADER: usize = 9;
 
-/// The first request of a session: only tests whether the peer supports sessions.
+/// The first request of a session: only tests whether the peer has room for it.
 const PROBE: u8 = 0;
 /// In place of a protocol: nobody waits for the response to the request with this id any more.
 const CANCEL: u8 = 255;

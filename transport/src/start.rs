@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use libp2p::{Multiaddr, identity::Keypair};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -76,6 +76,7 @@ async fn start_on(
         sessions: Sessions::default(),
         unread: Unread::default(),
         pool: Pool::default(),
+        incompatible: watch::Sender::default(),
         id,
         config,
         settings: PendingSettings::default(),

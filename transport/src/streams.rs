@@ -22,9 +22,7 @@ use libp2p::{
         NetworkBehaviour, NotifyHandler, StreamUpgradeError, SubstreamProtocol, THandlerInEvent, THandlerOutEvent,
         ToSwarm,
         behaviour::ConnectionEstablished,
-        handler::{
-            ConnectionEvent, DialUpgradeError, FullyNegotiatedInbound, FullyNegotiatedOutbound, ProtocolsChange,
-        },
+        handler::{ConnectionEvent, DialUpgradeError, FullyNegotiatedInbound, FullyNegotiatedOutbound},
     },
 };
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -34,7 +32,8 @@ use crate::{
     network::is_quic,
     peer_stream::PeerStream,
     relay::Route,
-    tunnel::{Flow, Link, SendQueues},
+    tunnel::SendQueues,
+    version::{Incompatible, protocol},
 };
 
 /// Maximum number of inbound streams of one connection that wait for the driver; further ones are reset.
@@ -43,9 +42,9 @@ const WAITING: usize = 64;
 /// A protocol for requests and responses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Protocol {
-    /// `/tombolo/rear/1`: between the nodes of a domain, and between supernodes.
+    /// Between the nodes of a domain, and between supernodes.
     Rear,
-    /// `/tombolo/federation/1`: between domains.
+    /// Between domains.
     Federation,
 }
 
@@ -53,8 +52,8 @@ impl Protocol {
     /// Returns the name for libp2p's negotiation.
     pub const fn name(self) -> &'static str {
         match self {
-            Self::Rear => "/tombolo/rear/1",
-            Self::Federation => "/tombolo/federation/1",
+            Self::Rear => protocol!("rear"),
+            Self::Federation => protocol!("federation"),
         }
     }
 }
@@ -76,7 +75,15 @@ pub enum OpenError {
     /// Too many streams to this peer are open or waiting.
     #[error("too many streams to {0} are open")]
     Busy(NodeId),
-    /// The peer doesn't support the protocol.
+    /// The peer speaks another protocol of Tombolo.
+    #[error("{peer} {other}")]
+    Incompatible {
+        /// The peer.
+        peer: NodeId,
+        /// What it runs.
+        other: Incompatible,
+    },
+    /// The peer doesn't accept this kind of stream.
     #[error("{0} does not support this protocol")]
     Unsupported(NodeId),
     /// Opening took too long.
@@ -118,39 +125,9 @@ impl StreamKind {
         Self::Relay,
     ];
 
-    /// Returns its version with credit, if it is a kind of tunnel.
-    const fn with_credit(self) -> Option<Version> {
-        match self {
-            Self::Tunnel | Self::Library => Some(Version { kind: self, has_credit: true }),
-            Self::Request(_) | Self::Session | Self::Instance | Self::Reach | Self::Relay => None,
-        }
-    }
-
     /// Returns whether a relayed connection can't carry it. A test of addresses must see where the peer is.
     const fn needs_direct(self) -> bool {
         matches!(self, Self::Reach | Self::Relay)
-    }
-
-    /// Returns its first version.
-    const fn plain(self) -> Version {
-        Version { kind: self, has_credit: matches!(self, Self::Relay) }
-    }
-}
-
-/// One version of the protocol of a stream.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Version {
-    kind: StreamKind,
-    has_credit: bool,
-}
-
-impl AsRef<str> for Version {
-    fn as_ref(&self) -> &str {
-        match self {
-            Self { kind: StreamKind::Tunnel, has_credit: true } => "/tombolo/tunnel/2",
-            Self { kind: StreamKind::Library, has_credit: true } => "/tombolo/library/2",
-            Self { kind, .. } => kind.as_ref(),
-        }
     }
 }
 
@@ -158,12 +135,12 @@ impl AsRef<str> for StreamKind {
     fn as_ref(&self) -> &str {
         match self {
             Self::Request(protocol) => protocol.name(),
-            Self::Session => "/tombolo/requests/1",
-            Self::Tunnel => "/tombolo/tunnel/1",
-            Self::Library => "/tombolo/library/1",
-            Self::Instance => "/tombolo/life/1",
-            Self::Reach => "/tombolo/reach/1",
-            Self::Relay => "/tombolo/relay/1",
+            Self::Session => protocol!("requests"),
+            Self::Tunnel => protocol!("tunnel"),
+            Self::Library => protocol!("library"),
+            Self::Instance => protocol!("life"),
+            Self::Reach => protocol!("reach"),
+            Self::Relay => protocol!("relay"),
         }
     }
 }
@@ -172,7 +149,8 @@ impl AsRef<str> for StreamKind {
 #[derive(Debug)]
 pub(crate) struct Outgoing {
     pub(crate) stream: PeerStream,
-    pub(crate) link: Link,
+    /// The queues of its connection, if that needs them.
+    pub(crate) turns: Option<Arc<SendQueues>>,
     pub(crate) permit: OwnedSemaphorePermit,
 }
 
@@ -191,7 +169,8 @@ pub(crate) struct Incoming {
     pub(crate) peer: NodeId,
     pub(crate) kind: StreamKind,
     pub(crate) stream: PeerStream,
-    pub(crate) link: Link,
+    /// The queues of its connection, if that needs them.
+    pub(crate) turns: Option<Arc<SendQueues>>,
 }
 
 /// A message from the behaviour to the handler of one connection.
@@ -276,8 +255,6 @@ impl Behaviour {
             peer: node,
             is_circuit,
             is_relayed: Route::of(address).is_some(),
-            plain_flow: if is_quic(address) { Flow::Quic } else { Flow::Yamux },
-            has_credit: None,
             turns: is_quic(address).then(Arc::default),
             kept: !is_circuit && self.kept.contains(peer),
             orders: VecDeque::new(),
@@ -350,29 +327,10 @@ pub(crate) struct Handler {
     /// A circuit through a relay accepts no streams, and the behaviour opens none over it.
     is_circuit: bool,
     is_relayed: bool,
-    /// The flow control of streams without credit.
-    plain_flow: Flow,
-    /// Whether the peer's tunnels have credit; `None` until it has listed its protocols.
-    has_credit: Option<bool>,
     turns: Option<Arc<SendQueues>>,
     kept: bool,
     orders: VecDeque<OpenRequest>,
     incoming: VecDeque<Incoming>,
-}
-
-impl Handler {
-    /// Returns the versions to offer. A choice between two costs a round trip.
-    fn offer(&self, kind: StreamKind) -> Vec<Version> {
-        match (kind.with_credit(), self.has_credit) {
-            (Some(version), Some(true)) => vec![version],
-            (Some(version), None) => vec![version, kind.plain()],
-            (Some(_), Some(false)) | (None, _) => vec![kind.plain()],
-        }
-    }
-
-    fn link(&self, version: Version) -> Link {
-        Link { flow: if version.has_credit { Flow::Credit } else { self.plain_flow }, turns: self.turns.clone() }
-    }
 }
 
 impl ConnectionHandler for Handler {
@@ -386,8 +344,7 @@ impl ConnectionHandler for Handler {
     fn listen_protocol(&self) -> SubstreamProtocol<StreamProtocols> {
         let kinds = StreamKind::ALL.into_iter().filter(|_| !self.is_circuit);
         let kinds = kinds.filter(|kind| !(self.is_relayed && kind.needs_direct()));
-        let versions = kinds.flat_map(|kind| kind.with_credit().into_iter().chain([kind.plain()]));
-        SubstreamProtocol::new(StreamProtocols(versions.collect()), ())
+        SubstreamProtocol::new(StreamProtocols(kinds.collect()), ())
     }
 
     fn connection_keep_alive(&self) -> bool {
@@ -407,7 +364,7 @@ impl ConnectionHandler for Handler {
         }
         while let Some(opening) = self.orders.pop_front() {
             if !opening.response.is_closed() {
-                let protocol = SubstreamProtocol::new(StreamProtocols(self.offer(opening.kind)), opening);
+                let protocol = SubstreamProtocol::new(StreamProtocols(vec![opening.kind]), opening);
                 return Poll::Ready(ConnectionHandlerEvent::OutboundSubstreamRequest { protocol });
             }
         }
@@ -417,22 +374,16 @@ impl ConnectionHandler for Handler {
     fn on_connection_event(&mut self, event: ConnectionEvent<'_, StreamProtocols, StreamProtocols, (), OpenRequest>) {
         match event {
             ConnectionEvent::FullyNegotiatedInbound(FullyNegotiatedInbound { protocol, .. }) => {
-                let (stream, version) = protocol;
-                let kind = version.kind;
-                let link = self.link(version);
+                let (stream, kind) = protocol;
+                let turns = self.turns.clone();
                 if self.incoming.len() < WAITING {
-                    self.incoming.push_back(Incoming { peer: self.peer, kind, stream: stream.into(), link });
+                    self.incoming.push_back(Incoming { peer: self.peer, kind, stream: stream.into(), turns });
                 }
             }
             ConnectionEvent::FullyNegotiatedOutbound(FullyNegotiatedOutbound { protocol, info }) => {
                 let stream = protocol.0.into();
-                let link = self.link(protocol.1);
-                let _ = info.response.send(Ok(Outgoing { stream, link, permit: info.permit }));
-            }
-            ConnectionEvent::RemoteProtocolsChange(ProtocolsChange::Added(mut names)) => {
-                let tunnel = Version { kind: StreamKind::Tunnel, has_credit: true };
-                self.has_credit =
-                    Some(self.has_credit == Some(true) || names.any(|name| name.as_ref() == tunnel.as_ref()));
+                let turns = self.turns.clone();
+                let _ = info.response.send(Ok(Outgoing { stream, turns, permit: info.permit }));
             }
             ConnectionEvent::DialUpgradeError(DialUpgradeError { info, error }) => {
                 let error = match error {
@@ -450,11 +401,11 @@ impl ConnectionHandler for Handler {
 
 /// Protocols to offer in the negotiation of a stream.
 #[derive(Debug)]
-pub(crate) struct StreamProtocols(Vec<Version>);
+pub(crate) struct StreamProtocols(Vec<StreamKind>);
 
 impl UpgradeInfo for StreamProtocols {
-    type Info = Version;
-    type InfoIter = std::vec::IntoIter<Version>;
+    type Info = StreamKind;
+    type InfoIter = std::vec::IntoIter<StreamKind>;
 
     fn protocol_info(&self) -> Self::InfoIter {
         self.0.clone().into_iter()
@@ -462,22 +413,22 @@ impl UpgradeInfo for StreamProtocols {
 }
 
 impl InboundUpgrade<Stream> for StreamProtocols {
-    type Output = (Stream, Version);
+    type Output = (Stream, StreamKind);
     type Error = Infallible;
     type Future = Ready<Result<Self::Output, Infallible>>;
 
-    fn upgrade_inbound(self, stream: Stream, version: Version) -> Self::Future {
-        ready(Ok((stream, version)))
+    fn upgrade_inbound(self, stream: Stream, kind: StreamKind) -> Self::Future {
+        ready(Ok((stream, kind)))
     }
 }
 
 impl OutboundUpgrade<Stream> for StreamProtocols {
-    type Output = (Stream, Version);
+    type Output = (Stream, StreamKind);
     type Error = Infallible;
     type Future = Ready<Result<Self::Output, Infallible>>;
 
-    fn upgrade_outbound(self, stream: Stream, version: Version) -> Self::Future {
-        ready(Ok((stream, version)))
+    fn upgrade_outbound(self, stream: Stream, kind: StreamKind) -> Self::Future {
+        ready(Ok((stream, kind)))
     }
 }
 

@@ -29,6 +29,7 @@ use crate::{
     quic::{Endpoints, Quic},
     relay::Ends,
     streams,
+    version::PROTOCOL,
 };
 
 /// Maximum number of tunnels with one peer, in both directions together. Yamux closes a connection with more than
@@ -123,7 +124,7 @@ fn behaviour(config: &Config, key: &Keypair) -> io::Result<Behaviour> {
         .with_max_established_per_peer(Some(limits.connections_per_peer))
         .with_max_pending_outgoing(Some(limits.pending_out));
 
-    let identify = identify::Config::new("/tombolo/1".to_owned(), key.public())
+    let identify = identify::Config::new(format!("/tombolo/{PROTOCOL}"), key.public())
         .with_agent_version(format!("tombolo/{}", config.version))
         // The application sends this node's addresses to trusted peers only.
         .with_hide_listen_addrs(true)

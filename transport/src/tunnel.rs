@@ -9,14 +9,12 @@
 //! | `inbound.rs`, `outbound.rs`, `frames.rs` | its two directions, and their format |
 //! | `window.rs`, `budget.rs` | the credit of one tunnel; the sum for a group, and for the node |
 //! | `turns.rs` | the order in which the tunnels of a group send |
-//! | `stalls.rs` | the limit for peers of earlier versions, which know no credit |
 
 mod budget;
 mod frames;
 mod inbound;
 mod outbound;
 mod pump;
-mod stalls;
 #[cfg(test)]
 mod tests;
 mod turns;
@@ -26,7 +24,6 @@ use std::{
     fmt,
     future::poll_fn,
     io,
-    panic::{RefUnwindSafe, UnwindSafe},
     pin::Pin,
     sync::{Arc, Weak},
     task::{Context, Poll},
@@ -40,22 +37,13 @@ use tokio::{
 };
 
 pub(crate) use self::turns::SendQueues;
-use self::{
-    budget::Budget,
-    inbound::{Inbound, Limit},
-    outbound::Outbound,
-    pump::Pump,
-    stalls::{Lag, Stalls},
-    turns::SendTurn,
-    window::Window,
-};
+use self::{budget::Budget, inbound::Inbound, outbound::Outbound, pump::Pump, turns::SendTurn, window::Window};
 use crate::carrier::ByteStream;
 
 /// One tunnel, in both directions.
 ///
 /// If the remote reader is slow, the writer has to wait. A tunnel holds at most 4 MiB of unread data. The tunnels of one
-/// [group](Self::grouping) hold at most 32 MiB together, beyond 16 KiB for each. A peer of an earlier version can't be slowed down in
-/// this way: if too many of its tunnels have no reader, some fail.
+/// [group](Self::grouping) hold at most 32 MiB together, beyond 16 KiB for each.
 ///
 /// A shutdown closes the writing side only. Dropping a tunnel before its shutdown resets it. After a shutdown, remaining inbound data
 /// is discarded for a while, so that the remote party isn't blocked.
@@ -65,36 +53,10 @@ pub struct Tunnel(Arc<Mutex<Pump>>);
 #[derive(Debug, Default)]
 pub struct Grouping(Weak<Mutex<Pump>>);
 
-// Unwind safety is part of the public API, and parking_lot's locks don't provide it.
-impl UnwindSafe for Tunnel {}
-impl RefUnwindSafe for Tunnel {}
-impl UnwindSafe for Grouping {}
-impl RefUnwindSafe for Grouping {}
-
-/// How a peer's data is slowed down.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Flow {
-    /// By the tunnel's credit.
-    Credit,
-    /// Only by the window of QUIC.
-    Quic,
-    /// Only by the window of Yamux.
-    Yamux,
-}
-
-/// The connection of a tunnel.
-#[derive(Debug)]
-pub(crate) struct Link {
-    pub(crate) flow: Flow,
-    /// `None` if it needs none.
-    pub(crate) turns: Option<Arc<SendQueues>>,
-}
-
-/// The limits on unread data in all tunnels of a node.
+/// The limit on unread data in all tunnels of a node.
 #[derive(Default)]
 pub(crate) struct Unread {
     budget: Arc<Budget>,
-    stalls: Arc<Stalls>,
 }
 
 /// Tunnels with one peer that share a budget.
@@ -105,20 +67,12 @@ impl Tunnel {
         stream: impl ByteStream + 'static,
         permit: OwnedSemaphorePermit,
         peer: NodeId,
-        Link { flow, turns }: Link,
+        turns: Option<Arc<SendQueues>>,
         unread: &Unread,
     ) -> Self {
-        let (limit, outbound) = match flow {
-            Flow::Credit => (
-                Limit::Window(Window::new(unread.budget.account(peer))),
-                Outbound::with_credit(turns.map(SendTurn::new)),
-            ),
-            // A tunnel without a reader would keep its turn for ever.
-            Flow::Quic | Flow::Yamux => {
-                (Limit::Lag(Lag::new(Arc::clone(&unread.stalls), peer, flow)), Outbound::default())
-            }
-        };
-        let pump = Arc::new(Mutex::new(Pump::new(Box::new(stream), permit, Inbound::new(limit), outbound)));
+        let inbound = Inbound::new(Window::new(unread.budget.account(peer)));
+        let outbound = Outbound::new(turns.map(SendTurn::new));
+        let pump = Arc::new(Mutex::new(Pump::new(Box::new(stream), permit, inbound, outbound)));
         let tunnel = Self(Arc::clone(&pump));
         tokio::spawn(poll_fn(move |cx| pump.lock().poll(cx)));
         tunnel

@@ -11,3 +11,4 @@ mod sessions;
 mod strangers;
 mod tunnels;
 mod twins;
+mod versions;

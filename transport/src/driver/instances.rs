@@ -195,7 +195,7 @@ impl Driver {
     }
 
     /// Closes probe connections that aren't needed, because another connection leads to the same instance, or because
-    /// the peer can't identify its instance. Keeps one if no other connection responds, since the older ones may be
+    /// the peer speaks another protocol. Keeps one if no other connection responds, since the older ones may be
     /// dead.
     fn close_probes(&mut self, answers: &[(ConnectionId, Answer)]) {
         let answer = |(_, answer): &(ConnectionId, Answer)| *answer != Answer::Silence;
@@ -235,7 +235,7 @@ impl Driver {
         let Some(state) = self.peers.get_mut(&peer) else { return };
         state.query = None;
         let held = std::mem::take(&mut state.held);
-        let waiting = std::mem::take(&mut state.waiting);
+        let waiting = if state.is_hidden { Vec::new() } else { std::mem::take(&mut state.waiting) };
         for link in self.links.values_mut().filter(|link| link.peer == peer) {
             link.is_settled = true;
             // A probe beside a late connection (`moves.rs`) carries the new streams from now on, so it must stay.

@@ -17,7 +17,7 @@ use libp2p::{
 use places::Origin;
 use tokio_util::{compat::FuturesAsyncReadCompatExt as _, sync::CancellationToken};
 
-use super::{Connection, Driver, Peer, check::Check, duplicate_self::duplicate_error};
+use super::{Connection, Driver, Peer, check::Check, duplicate_self::duplicate_error, versions::Speaks};
 use crate::{
     address_book::{self, Source},
     behaviour::BehaviourEvent,
@@ -29,6 +29,7 @@ use crate::{
     session::{self, Admission},
     streams::{Incoming, StreamKind},
     tunnel::Tunnel,
+    version::Incompatible,
 };
 
 /// Concurrent refusals beyond which streams are reset without a reason.
@@ -81,13 +82,24 @@ impl Driver {
 
     fn handle_behaviour(&mut self, event: BehaviourEvent) {
         match event {
-            BehaviourEvent::Streams((_, incoming)) if incoming.kind == StreamKind::Instance => {
-                self.answer_instance_message(incoming)
+            BehaviourEvent::Streams((connection, incoming)) => {
+                // A stream may overtake the identify message.
+                self.note_protocol(incoming.peer, connection, None);
+                if incoming.kind == StreamKind::Instance {
+                    self.answer_instance_message(incoming);
+                } else {
+                    self.handle_stream(connection, incoming);
+                }
             }
-            BehaviourEvent::Streams((connection, incoming)) => self.handle_stream(connection, incoming),
             BehaviourEvent::Ping(ping) => self.handle_ping(&ping),
-            BehaviourEvent::Identify(identify::Event::Received { connection_id, info, .. }) => {
-                self.handle_identified(connection_id, info);
+            BehaviourEvent::Identify(identify::Event::Received { connection_id, peer_id, info }) => {
+                let Some(peer) = id::node(&peer_id) else { return };
+                let other = Incompatible::from_identify(&info.protocol_version, &info.agent_version);
+                let is_compatible = other.is_none();
+                self.note_protocol(peer, connection_id, other);
+                if is_compatible {
+                    self.handle_identified(connection_id, info);
+                }
             }
             BehaviourEvent::Circuits(relay::client::Event::ReservationReqAccepted { relay_peer_id, .. }) => {
                 id::node(&relay_peer_id).into_iter().for_each(|supernode| self.handle_reserved(&supernode));
@@ -173,6 +185,8 @@ impl Driver {
         let state = self.peers.entry(peer).or_insert_with(|| Peer::new(&self.shared.config.limits));
         let is_first = state.connections == 0;
         state.connections = number;
+        state.is_hidden = self.shared.incompatible.borrow().contains_key(&peer);
+        let is_hidden = state.is_hidden;
         state.is_trusted.store(self.trusted.contains(&peer), Ordering::Relaxed);
         // New streams use the newest connection.
         self.shared.sessions.forget(&peer);
@@ -184,6 +198,7 @@ impl Driver {
             relay,
             seen_at: None,
             has_relay: false,
+            speaks: Speaks::Unknown,
             check: Check::FIRST,
             is_settled: is_first,
             has_answered: false,
@@ -197,17 +212,17 @@ impl Driver {
         self.path_opened(peer, relay.is_some(), dialled);
         self.make_room(peer);
         self.limit_untrusted();
-        if is_first {
+        if !is_first {
+            self.query_instances(peer);
+        } else if !is_hidden {
             self.release_streams(peer);
             self.outbox.send_event(Event::Connected {
                 peer,
                 address: address.to_string(),
                 dialled: has_dialled_address,
             });
-        } else {
-            self.query_instances(peer);
         }
-        if is_punched && (is_first || was_relayed) {
+        if is_punched && !is_hidden && (is_first || was_relayed) {
             self.outbox.send_event(Event::Punched { peer });
         }
         if let Some(dial) = dial {
@@ -270,14 +285,18 @@ impl Driver {
             if let Some(state) = self.peers.get_mut(&peer) {
                 state.connections = left;
             }
+            self.review_protocol(peer);
             if left == 1 {
                 // No other connection is left to compare it with.
                 self.release_streams(peer);
             }
             return;
         }
-        let waiting = self.peers.remove(&peer).map(|state| state.waiting).unwrap_or_default();
-        self.outbox.send_event(Event::Disconnected { peer });
+        let (waiting, is_hidden) =
+            self.peers.remove(&peer).map(|state| (state.waiting, state.is_hidden)).unwrap_or_default();
+        if !is_hidden {
+            self.outbox.send_event(Event::Disconnected { peer });
+        }
         self.redials.failed(&Target::Peer(peer));
         if !waiting.is_empty() {
             let state = self.peers.entry(peer).or_insert_with(|| Peer::new(&self.shared.config.limits));
@@ -301,7 +320,9 @@ impl Driver {
                 if let Some(link) = self.links.get_mut(&event.connection) {
                     link.check.responded(*round_trip);
                 }
-                if let Some(peer) = id::node(&event.peer) {
+                if let Some(peer) = id::node(&event.peer)
+                    && self.peers.get(&peer).is_some_and(|state| !state.is_hidden)
+                {
                     self.requery(peer, event.connection);
                     let millis = round_trip.as_micros().div_ceil(1000);
                     let span = Span::millis(u64::try_from(millis).unwrap_or(u64::MAX));
@@ -342,7 +363,7 @@ impl Driver {
 
     /// Accepts a stream that a peer has opened, or refuses it immediately.
     pub(super) fn handle_stream(&mut self, connection: ConnectionId, incoming: Incoming) {
-        let Some(Incoming { peer, kind, stream, link }) = self.admit(connection, incoming) else { return };
+        let Some(Incoming { peer, kind, stream, turns }) = self.admit(connection, incoming) else { return };
         let Some(state) = self.peers.get(&peer) else { return };
         match kind {
             StreamKind::Instance => {}
@@ -391,7 +412,7 @@ impl Driver {
                 let Some(Ok(permit)) = permit else {
                     return tracing::debug!(%peer, "refused a tunnel: too many are open");
                 };
-                let tunnel = Tunnel::new(stream.compat(), permit, peer, link, &self.shared.unread);
+                let tunnel = Tunnel::new(stream.compat(), permit, peer, turns, &self.shared.unread);
                 if kind == StreamKind::Relay {
                     let serving = self.relays.relaying.clone().serve(peer, tunnel, self.relays.arrivals.clone());
                     self.sessions.spawn(async move { drop(serving.await) });

@@ -215,7 +215,7 @@ impl Driver {
         // Members that this node could dial come first, as the peer probably can too. Chance spreads the load among them.
         let mut ranks = BTreeMap::new();
         for Connection { peer: relay, dialled, .. } in self.links.values().filter(|link| link.relay.is_none()) {
-            if self.relays.is_member(relay) {
+            if self.relays.is_member(relay) && self.incompatible(relay).is_none() {
                 ranks.entry(*relay).or_insert((false, self.relays.chance.number())).0 |= dialled;
             }
         }

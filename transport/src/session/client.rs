@@ -22,7 +22,6 @@ use super::{CANCEL, HEADER, Header, MAX_PART, PROBE, kind, number_of, read_body}
 use crate::{
     config::Config,
     frame::{FrameError, Marker, Reply},
-    peer_stream::is_unsupported,
     request::{RequestError, result_of},
     streams::{OpenError, Outgoing, Protocol},
 };
@@ -43,8 +42,6 @@ enum State {
     /// A session is being opened. Its number.
     Opening(u64),
     Open(Session),
-    /// The peer has an earlier version.
-    Unsupported,
 }
 
 #[derive(Clone)]
@@ -136,7 +133,7 @@ impl Sessions {
                 peers.insert(peer, State::Opening(number));
                 return Some(number);
             }
-            Some(State::Opening(_) | State::Open(_) | State::Unsupported) => {}
+            Some(State::Opening(_) | State::Open(_)) => {}
         }
         None
     }
@@ -152,7 +149,7 @@ impl Sessions {
         let is_current = match peers.get(&peer) {
             Some(State::Opening(current)) => *current == number,
             Some(State::Open(session)) => session.number == number,
-            Some(State::Used | State::Unsupported) | None => false,
+            Some(State::Used) | None => false,
         };
         match state {
             Some(state) if is_current => drop(peers.insert(peer, state)),
@@ -171,12 +168,8 @@ impl Sessions {
             write(&mut writer, &encode(0, PROBE, &[]), within).await?;
             Header::read(&mut reader).await
         };
-        match timeout(within, probing).await {
-            Ok(Ok(_)) => {}
-            Ok(Err(error)) if is_unsupported(&error) => {
-                return self.replace(peer, number, Some(State::Unsupported));
-            }
-            Ok(Err(_)) | Err(_) => return self.replace(peer, number, None),
+        if !matches!(timeout(within, probing).await, Ok(Ok(_))) {
+            return self.replace(peer, number, None);
         }
         let pending = Arc::<Pending>::default();
         let (requests, mut queue) = mpsc::channel(config.limits.outgoing_per_peer);
@@ -262,7 +255,7 @@ async fn receive(
         }
         kind::BUSY => pending.respond(id, Reply::Marker(Marker::Busy(Span::millis(number.into())))),
         kind::TOO_LARGE => pending.respond(id, Reply::Marker(Marker::TooLarge { limit: number as usize })),
-        // Also for kinds of later versions.
+        // Also for unknown kinds.
         _ => pending.respond(id, Reply::Marker(Marker::NoAnswer)),
     }
     Ok(())

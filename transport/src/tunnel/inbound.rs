@@ -7,24 +7,15 @@ use tokio::io::ReadBuf;
 use super::{
     frames::{Frame, Part, Splitter},
     outbound::Outbound,
-    stalls::Lag,
     window::Window,
 };
 
-/// The most unread bytes that a tunnel without credit takes from the stream below: two records of a contract.
-const WITHOUT_CREDIT: usize = 32 << 10;
 /// A piece below this size is extended, so that tiny frames don't cost more memory than their data.
 const SMALL_PIECE: usize = 1024;
 
-/// The limit on a tunnel's unread data.
-pub(super) enum Limit {
-    Window(Window),
-    Lag(Lag),
-}
-
 /// The receiving direction.
 pub(super) struct Inbound {
-    pub(super) limit: Limit,
+    pub(super) window: Window,
     splitter: Splitter,
     pieces: VecDeque<Vec<u8>>,
     /// Bytes of the first piece that were read.
@@ -37,30 +28,19 @@ pub(super) struct Inbound {
 }
 
 impl Inbound {
-    pub(super) fn new(limit: Limit) -> Self {
+    pub(super) fn new(window: Window) -> Self {
         let splitter = Splitter::default();
         let pieces = VecDeque::new();
-        Self { limit, splitter, pieces, start: 0, unread: 0, has_ended: false, error: None }
+        Self { window, splitter, pieces, start: 0, unread: 0, has_ended: false, error: None }
     }
 
     pub(super) const fn is_empty(&self) -> bool {
         self.unread == 0
     }
 
-    /// Returns how many bytes it takes from the stream below.
-    pub(super) const fn room(&self) -> usize {
-        match self.limit {
-            Limit::Window(_) => usize::MAX,
-            Limit::Lag(_) => WITHOUT_CREDIT - self.unread,
-        }
-    }
-
     /// Takes bytes of the stream below.
     pub(super) fn receive(&mut self, mut bytes: &[u8], outbound: &mut Outbound) -> io::Result<()> {
-        let Limit::Window(window) = &mut self.limit else {
-            self.unread += keep(&mut self.pieces, bytes);
-            return Ok(());
-        };
+        let window = &mut self.window;
         while let Some(part) = self.splitter.next(&mut bytes)? {
             match part {
                 Part::Data(data) => self.unread += keep(&mut self.pieces, data),
@@ -81,10 +61,7 @@ impl Inbound {
         if !std::mem::replace(&mut self.has_ended, true) {
             self.error = error;
         }
-        match &mut self.limit {
-            Limit::Window(window) => drop(window.end()),
-            Limit::Lag(lag) => lag.clear(),
-        }
+        self.window.end();
     }
 
     /// Returns the result of a read after the last data.
@@ -118,13 +95,7 @@ impl Inbound {
 
     fn note_read(&mut self, bytes: usize) -> usize {
         self.unread -= bytes;
-        match &mut self.limit {
-            Limit::Window(window) => window.note_read(bytes),
-            Limit::Lag(lag) => {
-                lag.note_read(bytes);
-                0
-            }
-        }
+        self.window.note_read(bytes)
     }
 }
 

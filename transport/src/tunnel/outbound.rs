@@ -25,8 +25,7 @@ pub(super) const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 /// The sending direction.
 #[derive(Default)]
 pub(super) struct Outbound {
-    /// `None` with a peer that knows no credit.
-    credit: Option<usize>,
+    credit: usize,
     turn: Option<SendTurn>,
     /// Bytes for the stream below, and how many of them it has taken.
     bytes: Vec<u8>,
@@ -57,8 +56,8 @@ enum State {
 }
 
 impl Outbound {
-    pub(super) fn with_credit(turn: Option<SendTurn>) -> Self {
-        Self { credit: Some(LEAST_WINDOW), turn, ..Self::default() }
+    pub(super) fn new(turn: Option<SendTurn>) -> Self {
+        Self { credit: LEAST_WINDOW, turn, ..Self::default() }
     }
 
     pub(super) const fn join(&mut self, group: Group) {
@@ -81,8 +80,8 @@ impl Outbound {
         self.failure.filter(|_| self.has_data).map_or(Ok(()), |kind| Err(kind.into()))
     }
 
-    pub(super) fn add_credit(&mut self, bytes: usize) {
-        self.credit = self.credit.map(|credit| credit.saturating_add(bytes));
+    pub(super) const fn add_credit(&mut self, bytes: usize) {
+        self.credit = self.credit.saturating_add(bytes);
     }
 
     pub(super) fn grant(&mut self, bytes: usize) {
@@ -107,15 +106,13 @@ impl Outbound {
         if let Some(kind) = self.failure.or((!self.is_open()).then_some(io::ErrorKind::BrokenPipe)) {
             return Err(kind.into());
         }
-        let length = data.len().min(LARGEST_WRITE).min(self.credit.unwrap_or(usize::MAX));
+        let length = data.len().min(LARGEST_WRITE).min(self.credit);
         if length == 0 || !self.bytes.is_empty() {
             return Ok(data.is_empty().then_some(0));
         }
         self.queue_frames();
-        if let Some(credit) = &mut self.credit {
-            *credit -= length;
-            self.bytes.extend(Frame::Data(length).encode());
-        }
+        self.credit -= length;
+        self.bytes.extend(Frame::Data(length).encode());
         self.bytes.extend_from_slice(&data[..length]);
         self.written = self.written.saturating_add(length);
         self.has_data = true;
@@ -161,7 +158,7 @@ impl Outbound {
             ready!(Pin::new(&mut *stream).poll_flush(cx))?;
             (self.is_unflushed, self.has_data) = (false, false);
         }
-        if !self.is_open() && (has_peer_ended || self.credit.is_none()) {
+        if !self.is_open() && has_peer_ended {
             ready!(Pin::new(stream).poll_shutdown(cx))?;
             self.state = State::Closed;
         }
@@ -175,7 +172,7 @@ impl Outbound {
         if self.returned > 0 {
             self.bytes.extend(Frame::Returned(take(&mut self.returned).min(Frame::MOST)).encode());
         }
-        if self.state == State::Ending && self.credit.is_some() {
+        if self.state == State::Ending {
             self.bytes.extend(Frame::End.encode());
             self.state = State::Ended;
         }
@@ -183,18 +180,15 @@ impl Outbound {
 
     /// Returns the credit of a tunnel that has become idle. Little data has not enlarged its window.
     fn watch_idleness(&mut self, cx: &mut Context<'_>) {
-        while let Some(credit) = self.credit.filter(|credit| *credit > LEAST_WINDOW)
-            && self.written >= LEAST_WINDOW / 2
-            && self.is_open()
-        {
+        while self.credit > LEAST_WINDOW && self.written >= LEAST_WINDOW / 2 && self.is_open() {
             let written = self.written;
             let (before, timer) = self.idle.get_or_insert_with(|| (written, Box::pin(sleep(IDLE_INTERVAL))));
             if timer.as_mut().poll(cx).is_pending() {
                 return;
             }
             if *before == written {
-                self.returned += credit - LEAST_WINDOW;
-                (self.credit, self.written) = (Some(LEAST_WINDOW), 0);
+                self.returned += self.credit - LEAST_WINDOW;
+                (self.credit, self.written) = (LEAST_WINDOW, 0);
             }
             self.idle = None;
         }

@@ -16,11 +16,7 @@ use tokio::{
     time::{Sleep, sleep},
 };
 
-use super::{
-    Group,
-    inbound::{Inbound, Limit},
-    outbound::Outbound,
-};
+use super::{Group, inbound::Inbound, outbound::Outbound};
 use crate::carrier::ByteStream;
 
 /// How long a dropped tunnel goes on: it sends its last data, and after a shutdown discards that of the peer.
@@ -68,10 +64,7 @@ impl Pump {
 
     pub(super) const fn join(&mut self, group: Group) {
         self.outbound.join(group);
-        match &mut self.inbound.limit {
-            Limit::Window(window) => window.join(group),
-            Limit::Lag(lag) => lag.group = group,
-        }
+        self.inbound.window.join(group);
     }
 
     /// Does the work of the task, which ends with the stream below.
@@ -107,34 +100,19 @@ impl Pump {
             if self.is_abandoned {
                 self.outbound.grant(self.inbound.discard());
             }
-            let mut buf = ReadBuf::new(&mut bytes[..self.inbound.room().min(READ)]);
-            if let (Limit::Lag(lag), 0) = (&mut self.inbound.limit, buf.remaining()) {
-                if lag.poll_reset(cx).is_pending() {
-                    return Ok(());
-                }
-                let why = "too many connections are stalled in tunnels to a node that runs an earlier version: upgrade \
-                    Tombolo on that node";
-                return Err(io::Error::new(io::ErrorKind::ConnectionReset, why));
-            }
+            let mut buf = ReadBuf::new(&mut bytes);
             match Pin::new(&mut *stream).poll_read(cx, &mut buf) {
                 Poll::Ready(Ok(())) if !buf.filled().is_empty() => {
                     self.inbound.receive(buf.filled(), &mut self.outbound)?
                 }
                 Poll::Ready(ended) => {
-                    if let Limit::Window(_) = self.inbound.limit {
-                        // The peer has left, and sends no more credit.
-                        self.outbound.fail(io::ErrorKind::BrokenPipe);
-                    }
+                    // The peer has left, and sends no more credit.
+                    self.outbound.fail(io::ErrorKind::BrokenPipe);
                     self.inbound.end(ended.err());
                     self.is_exhausted = true;
                     return Ok(());
                 }
-                Poll::Pending => {
-                    if let Limit::Lag(lag) = &mut self.inbound.limit {
-                        lag.clear();
-                    }
-                    return Ok(());
-                }
+                Poll::Pending => return Ok(()),
             }
         }
         cx.waker().wake_by_ref();
@@ -167,13 +145,10 @@ impl Pump {
             if self.inbound.has_ended {
                 return Poll::Ready(self.inbound.outcome());
             }
-            if let Limit::Window(window) = &mut self.inbound.limit {
-                window.note_wait();
-            }
+            self.inbound.window.note_wait();
             self.reader = Some(cx.waker().clone());
             return Poll::Pending;
         }
-        let was_full = self.inbound.room() == 0;
         let granted = self.inbound.read(buf);
         if granted > 0 {
             self.outbound.grant(granted);
@@ -181,16 +156,11 @@ impl Pump {
             // This may also have sent the data that the writer waits for.
             self.writer.take().into_iter().for_each(Waker::wake);
         }
-        if was_full {
-            self.task.wake_by_ref();
-        }
         Poll::Ready(Ok(()))
     }
 
     pub(super) fn poll_write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
-        if let Limit::Window(window) = &mut self.inbound.limit {
-            self.outbound.grant(window.open());
-        }
+        self.outbound.grant(self.inbound.window.open());
         let Some(written) = self.outbound.write(data)? else {
             self.writer = Some(cx.waker().clone());
             return Poll::Pending;

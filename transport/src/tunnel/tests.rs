@@ -15,7 +15,6 @@ use super::{
     budget::{GROUP_BUDGET, NODE_BUDGET, Need},
     frames::{Frame, LEAST_WINDOW},
     outbound::IDLE_INTERVAL,
-    stalls::{QUIC_STALLS, YAMUX_STALLS},
     turns::SENDERS,
     *,
 };
@@ -24,19 +23,20 @@ const PEER: NodeId = NodeId([1; 32]);
 const MOMENT: Duration = Duration::from_millis(500);
 const ROUND_TRIP: Duration = Duration::from_millis(80);
 
-fn tunnel(stream: DuplexStream, flow: Flow, unread: &Unread, group: u8) -> Tunnel {
-    tunnel_over(stream, Link { flow, turns: Some(Arc::default()) }, unread, group)
+fn tunnel(stream: DuplexStream, unread: &Unread, group: u8) -> Tunnel {
+    tunnel_over(stream, Arc::default(), unread, group)
 }
 
-fn tunnel_over(stream: DuplexStream, link: Link, unread: &Unread, group: u8) -> Tunnel {
-    let tunnel = Tunnel::new(stream, Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap(), PEER, link, unread);
+fn tunnel_over(stream: DuplexStream, turns: Arc<SendQueues>, unread: &Unread, group: u8) -> Tunnel {
+    let tunnel =
+        Tunnel::new(stream, Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap(), PEER, Some(turns), unread);
     tunnel.grouping().join([group; 16]);
     tunnel
 }
 
 /// Returns a tunnel of another node, and its end at the node with these limits.
 fn pair((far, near): (DuplexStream, DuplexStream), unread: &Unread, group: u8) -> (Tunnel, Tunnel) {
-    (tunnel(far, Flow::Credit, &Unread::default(), 0), tunnel(near, Flow::Credit, unread, group))
+    (tunnel(far, &Unread::default(), 0), tunnel(near, unread, group))
 }
 
 /// Returns a pipe with a round trip of `ROUND_TRIP`, and no limit of speed.
@@ -113,7 +113,7 @@ async fn only_a_few_tunnels_of_a_group_wait_at_a_busy_connection() {
     // Nothing empties the pipes, so a tunnel that has begun to send a large piece keeps its turn.
     let send = async |group, bytes| {
         let (near, far) = duplex(1024);
-        let mut near = tunnel_over(near, Link { flow: Flow::Credit, turns: Some(Arc::clone(&turns)) }, &unread, group);
+        let mut near = tunnel_over(near, Arc::clone(&turns), &unread, group);
         near.write_all(&vec![0; bytes]).await.unwrap();
         (near, far)
     };
@@ -166,7 +166,7 @@ async fn a_window_grows_while_its_reader_keeps_up_and_returns_when_idle() {
 #[tokio::test(start_paused = true)]
 async fn a_peer_that_exceeds_its_credit_loses_the_tunnel() {
     let (mut far, near) = duplex(64 << 10);
-    let mut near = tunnel(near, Flow::Credit, &Unread::default(), 1);
+    let mut near = tunnel(near, &Unread::default(), 1);
     for bytes in [LEAST_WINDOW, 1] {
         far.write_all(&[&Frame::Data(bytes).encode()[..], &vec![0; bytes]].concat()).await.unwrap();
     }
@@ -174,42 +174,6 @@ async fn a_peer_that_exceeds_its_credit_loses_the_tunnel() {
     let mut read = Vec::new();
     assert_eq!(near.read_to_end(&mut read).await.unwrap_err().kind(), io::ErrorKind::InvalidData);
     assert_eq!(read.len(), LEAST_WINDOW);
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_earlier_version_loses_the_oldest_stalled_tunnels_of_its_largest_group() {
-    for (flow, most) in [(Flow::Quic, QUIC_STALLS), (Flow::Yamux, YAMUX_STALLS)] {
-        let unread = Unread::default();
-        let mut pairs = Vec::new();
-        for number in 0..most + 2 {
-            let (mut far, near) = duplex(1024);
-            let near = tunnel(near, flow, &unread, number.min(1) as u8);
-            fill(&mut far).await;
-            pairs.push((far, near));
-        }
-        let mut lost = Vec::new();
-        for (number, (far, mut near)) in pairs.into_iter().enumerate() {
-            drop(far);
-            lost.extend(near.read_to_end(&mut Vec::new()).await.is_err().then_some(number));
-        }
-        assert_eq!(lost, [1, 2], "{flow:?}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_earlier_version_keeps_all_tunnels_whose_readers_keep_up() {
-    let unread = Unread::default();
-    let transfers = (0..4 * QUIC_STALLS).map(|_| async {
-        let (mut far, near) = duplex(64 << 10);
-        let mut near = tunnel(near, Flow::Quic, &unread, 1);
-        let mut piece = vec![0; 16 << 10];
-        tokio::spawn(async move { fill(&mut far).await });
-        for _ in 0..64 {
-            sleep(Duration::from_millis(10)).await;
-            near.read_exact(&mut piece).await.unwrap();
-        }
-    });
-    join_all(transfers).await;
 }
 
 fn run(test: impl Future<Output = ()>) {
@@ -258,7 +222,7 @@ proptest! {
         run(async {
             let unread = Unread::default();
             let (mut far, near) = duplex(1 << 20);
-            let mut near = tunnel(near, Flow::Credit, &unread, 1);
+            let mut near = tunnel(near, &unread, 1);
             near.write_u8(0).await.unwrap();
             for (kind, high, [middle, low]) in frames {
                 far.write_all(&[kind, 0, high * middle, low]).await.unwrap();
