@@ -49,6 +49,9 @@ pub struct Allocation {
     /// For a virtual node, the machine of this domain or the supernode of another domain that has the capacity. The
     /// seller may be a supernode that only relays.
     pub provider: Option<NodeId>,
+    /// Whether this is a sale that version 0.5 or earlier has stored, and whose customer hasn't been back since. The
+    /// customer can't reach this node until it has upgraded too, so no timer deletes its data, whatever the terms say.
+    pub awaits_upgrade: bool,
 }
 
 /// A sale to another domain that this node may end after a notice.
@@ -202,6 +205,7 @@ impl Allocation {
             workload: None,
             tenure: None,
             provider: None,
+            awaits_upgrade: false,
         }
     }
 

@@ -88,8 +88,12 @@ impl Custodian {
         left: LeftData,
     ) {
         let LeftData { bytes, is_wanted } = left;
-        let Some(Allocation { kept, custody, contract, resources, .. }) = capacity.allocation(&id) else { return };
-        let expiry = if is_wanted && custody.becomes_overdue { Expiry::Overdue } else { Expiry::Deletion };
+        let Some(Allocation { kept, custody, contract, resources, awaits_upgrade, .. }) = capacity.allocation(&id)
+        else {
+            return;
+        };
+        let becomes_overdue = *awaits_upgrade || (is_wanted && custody.becomes_overdue);
+        let expiry = if becomes_overdue { Expiry::Overdue } else { Expiry::Deletion };
 
         // The owner may have come with an empty contract, only to say that it no longer wants the data. Data that would
         // otherwise become overdue and stay for ever then gets a new period, which ends in deletion.
@@ -160,9 +164,9 @@ impl Custodian {
 
 /// Returns whether the data of an allocation stays after its end.
 pub(crate) fn keeps_data(capacity: &Capacity, id: &AllocationId) -> bool {
-    capacity
-        .allocation(id)
-        .is_none_or(|allocation| allocation.custody.kept_for > Span::ZERO || allocation.kept.is_some())
+    capacity.allocation(id).is_none_or(|allocation| {
+        allocation.custody.kept_for > Span::ZERO || allocation.kept.is_some() || allocation.awaits_upgrade
+    })
 }
 
 /// Returns how long the data of an allocation stays after its end, and whether the data then becomes overdue.

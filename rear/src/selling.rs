@@ -153,6 +153,7 @@ impl Seller {
                 // If there is kept data, its owner is back, which ends the retention period. A sale without capacity is
                 // only a visit, and lets the period go on.
                 capacity.update(cx, &id, |sale| {
+                    sale.awaits_upgrade = false;
                     let has_period = sale.kept.is_some_and(|kept| kept.expiry != Expiry::Never);
                     let period_goes_on = has_period && sale.is_data_only();
                     if !period_goes_on {

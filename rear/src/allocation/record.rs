@@ -7,23 +7,41 @@ use serde::Deserialize;
 use super::{Allocation, Expiry, KeptData, Role, Status};
 
 impl Record for Allocation {
-    const VERSION: u16 = 8;
+    const VERSION: u16 = 9;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
+        let mut allocation = Self::read_earlier(version, bytes)?;
+        if matches!(allocation.role, Role::Node { .. }) {
+            allocation.awaits_upgrade = true;
+            if let Some(kept) = &mut allocation.kept {
+                kept.expiry = kept.expiry.max(Expiry::Overdue);
+            }
+        }
+        Ok(allocation)
+    }
+}
+
+impl Allocation {
+    fn read_earlier(version: u16, bytes: &[u8]) -> Result<Self, String> {
         // From version 5 on, each version only appends fields, so it is enough to append their defaults to the row.
         if version == 5 {
             // `is_slot` and `guest`: the allocation is firm.
             let missing = codec::encode(&(false, None::<()>));
-            return Self::migrate(6, &[bytes, &missing].concat());
+            return Self::read_earlier(6, &[bytes, &missing].concat());
         }
         if version == 6 {
             // `workload` and `tenure`.
             let missing = codec::encode(&(None::<Key>, None::<()>));
-            return Self::migrate(7, &[bytes, &missing].concat());
+            return Self::read_earlier(7, &[bytes, &missing].concat());
         }
         if version == 7 {
             // `provider`, which the first start takes from the contract.
             let missing = codec::encode(&None::<NodeId>);
+            return Self::read_earlier(8, &[bytes, &missing].concat());
+        }
+        if version == 8 {
+            // `awaits_upgrade`.
+            let missing = codec::encode(&false);
             return codec::decode(&[bytes, &missing].concat()).map_err(|error| error.to_string());
         }
 

@@ -343,6 +343,7 @@ fn inherit_data(allocation: &mut Allocation, kept: &Allocation) {
     // The data keeps its retention period until its customer is certainly back. A sale is inactive until it is peered.
     if allocation.status == Status::Inactive {
         allocation.kept = kept.kept;
+        allocation.awaits_upgrade = kept.awaits_upgrade;
     }
 }
 

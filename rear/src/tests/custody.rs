@@ -211,7 +211,7 @@ fn unknown_data_stays_until_its_owner_returns_or_the_administrator_deletes_it() 
 }
 
 #[test]
-fn a_sale_of_an_earlier_version_gets_a_name_and_the_same_terms() {
+fn a_sale_stored_without_custody_gets_a_name_and_the_same_terms() {
     let mut n = provider();
     let role =
         crate::Role::Node { flavour: n.edge(), buyer: node(7), price: rate("0EUR/h"), granted: Epoch::default() };
@@ -228,6 +228,59 @@ fn a_sale_of_an_earlier_version_gets_a_name_and_the_same_terms() {
     assert_eq!(clears(&close(&mut n, allocation(1), EndReason::Lost)), [(1, Keep::All)]);
     cleared(&mut n, allocation(1), 1, true);
     assert_eq!(expiry(&mut n, WEEK.times(2)), None);
+}
+
+/// Restarts a node with its allocations stored in version 8 of the record, which lacks the last byte.
+fn upgrade(n: &mut Node) {
+    for ((table, _), row) in &mut n.rows {
+        if *table == Table::Allocations {
+            row[..2].copy_from_slice(&8u16.to_le_bytes());
+            row.pop();
+        }
+    }
+    n.restart();
+}
+
+#[test]
+fn data_from_before_an_upgrade_outlasts_its_terms_until_its_owner_is_back() {
+    for keep_data in [WEEK, Span::ZERO] {
+        let mut n = Node::new(Config { keep_data, overdue: Some(false), ..provider().config });
+        sell(&mut n, allocation(1), &Customer::Foreign, "1Gi");
+        upgrade(&mut n);
+        assert_eq!(clears(&close(&mut n, allocation(1), EndReason::Expired)), [(1, Keep::All)]);
+        // The results of a job don't count as wanted, and stay all the same.
+        cleared(&mut n, allocation(1), 1, false);
+        n.restart();
+        assert_eq!(expiry(&mut n, WEEK.times(9)), None);
+        assert!(n.manager.kept().any(|allocation| allocation.kept.unwrap().is_overdue()));
+
+        // A contract that is never used doesn't show that the owner is back.
+        order(&mut n, allocation(1), &Customer::Foreign, Resources::default());
+        n.handle(Input::Manager(ToRear::Bind { allocation: allocation(1), contract: contract(2) }));
+        close(&mut n, allocation(1), EndReason::Expired);
+        cleared(&mut n, allocation(1), 1, false);
+        assert_eq!(expiry(&mut n, WEEK.times(9)), None);
+
+        assert_eq!(sell(&mut n, allocation(1), &Customer::Foreign, "1Gi"), (keep_data, false));
+        n.restart();
+        let closed = clears(&close(&mut n, allocation(1), EndReason::Released));
+        if keep_data == Span::ZERO {
+            assert_eq!(closed, [(1, EXPIRED)]);
+        } else {
+            cleared(&mut n, allocation(1), 1, true);
+            assert_eq!(expiry(&mut n, WEEK), Some(WEEK));
+        }
+    }
+}
+
+#[test]
+fn data_that_was_kept_before_an_upgrade_becomes_overdue() {
+    let mut n = provider();
+    leave_data(&mut n, allocation(1), &Customer::Foreign, "1Gi", 1);
+    assert_eq!(expiry(&mut n, DAY.times(6)), None);
+    upgrade(&mut n);
+    assert_eq!(expiry(&mut n, WEEK.times(9)), None);
+    assert!(n.manager.kept().any(|allocation| allocation.kept.unwrap().is_overdue()));
 }
 
 /// Sells an empty partition for the data of allocation 1, and returns the time that the customer is told.

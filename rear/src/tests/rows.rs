@@ -17,7 +17,7 @@ fn stay<R: Record>(table: Table, rows: &str) {
 
 #[test]
 fn rows_keep_their_encoding() {
-    stay::<Allocation>(Table::Allocations, include_str!("rows/allocations.v8.hex"));
+    stay::<Allocation>(Table::Allocations, include_str!("rows/allocations.v9.hex"));
     stay::<OwnFlavour>(Table::Flavours, include_str!("rows/flavours.v3.hex"));
     stay::<Rating>(Table::Ratings, include_str!("rows/ratings.v1.hex"));
 }
@@ -25,7 +25,7 @@ fn rows_keep_their_encoding() {
 #[test]
 fn allocations_of_version_2_have_no_kept_data() {
     let rows = include_str!("rows/allocations.v2.hex").lines();
-    for (row, next) in rows.zip(include_str!("rows/allocations.v8.hex").lines()) {
+    for (row, next) in rows.zip(include_str!("rows/allocations.v9.hex").lines()) {
         let old: Allocation = record::decode(Table::Allocations, &hex::decode(row).unwrap()).unwrap();
         assert_eq!((old.kept, hex::encode(record::encode(&old))), (None, next.to_owned()));
     }
@@ -52,7 +52,7 @@ fn flavours_of_version_2_have_no_price_for_gpus() {
 #[test]
 fn allocations_of_version_3_have_no_devices() {
     let rows = include_str!("rows/allocations.v3.hex").lines();
-    for (row, next) in rows.zip(include_str!("rows/allocations.v8.hex").lines()) {
+    for (row, next) in rows.zip(include_str!("rows/allocations.v9.hex").lines()) {
         let old: Allocation = record::decode(Table::Allocations, &hex::decode(row).unwrap()).unwrap();
         assert_eq!((old.devices.len(), hex::encode(record::encode(&old))), (0, next.to_owned()));
     }
@@ -61,7 +61,7 @@ fn allocations_of_version_3_have_no_devices() {
 #[test]
 fn allocations_of_version_4_have_no_terms_yet() {
     let rows = include_str!("rows/allocations.v4.hex").lines();
-    for (row, next) in rows.zip(include_str!("rows/allocations.v8.hex").lines()) {
+    for (row, next) in rows.zip(include_str!("rows/allocations.v9.hex").lines()) {
         let old: Allocation = record::decode(Table::Allocations, &hex::decode(row).unwrap()).unwrap();
         assert_eq!((&old.custody.customer, hex::encode(record::encode(&old))), (&None, next.to_owned()));
     }
@@ -70,7 +70,7 @@ fn allocations_of_version_4_have_no_terms_yet() {
 #[test]
 fn allocations_of_version_5_are_firm() {
     let rows = include_str!("rows/allocations.v5.hex").lines();
-    for (row, next) in rows.zip(include_str!("rows/allocations.v8.hex").lines()) {
+    for (row, next) in rows.zip(include_str!("rows/allocations.v9.hex").lines()) {
         let old: Allocation = record::decode(Table::Allocations, &hex::decode(row).unwrap()).unwrap();
         assert_eq!((old.guest, hex::encode(record::encode(&old))), (None, next.to_owned()));
     }
@@ -79,7 +79,7 @@ fn allocations_of_version_5_are_firm() {
 #[test]
 fn allocations_of_version_6_have_no_holder() {
     let rows = include_str!("rows/allocations.v6.hex").lines();
-    for (row, next) in rows.zip(include_str!("rows/allocations.v8.hex").lines()) {
+    for (row, next) in rows.zip(include_str!("rows/allocations.v9.hex").lines()) {
         let old: Allocation = record::decode(Table::Allocations, &hex::decode(row).unwrap()).unwrap();
         assert_eq!((old.tenure, hex::encode(record::encode(&old))), (None, next.to_owned()));
     }
@@ -88,8 +88,18 @@ fn allocations_of_version_6_have_no_holder() {
 #[test]
 fn allocations_of_version_7_have_no_provider() {
     let rows = include_str!("rows/allocations.v7.hex").lines();
-    for (row, next) in rows.zip(include_str!("rows/allocations.v8.hex").lines()) {
+    for (row, next) in rows.zip(include_str!("rows/allocations.v9.hex").lines()) {
         let old: Allocation = record::decode(Table::Allocations, &hex::decode(row).unwrap()).unwrap();
         assert_eq!((old.provider, hex::encode(record::encode(&old))), (None, next.to_owned()));
+    }
+}
+
+#[test]
+fn sales_of_version_8_await_their_customers() {
+    let rows = include_str!("rows/allocations.v8.hex").lines();
+    for (row, next) in rows.zip(include_str!("rows/allocations.v9.hex").lines()) {
+        let old: Allocation = record::decode(Table::Allocations, &hex::decode(row).unwrap()).unwrap();
+        let is_sale = old.role.buyer().is_some();
+        assert_eq!((old.awaits_upgrade, hex::encode(record::encode(&old))), (is_sale, next.to_owned()));
     }
 }

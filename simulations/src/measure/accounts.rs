@@ -87,6 +87,7 @@ mod tests {
             is_slot: false,
             tenure: None,
             provider: None,
+            awaits_upgrade: false,
             is_stateless: false,
             workload: None,
             devices: Vec::new(),
