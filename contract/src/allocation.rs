@@ -23,7 +23,7 @@ pub(crate) fn data_name(order: &Order) -> AllocationId {
 
 /// Returns the id of a new allocation at the seller. `away` is how long the contract may last without contact.
 ///
-/// Volumes are named after this id, so a contract without an away time keeps the id that every version gives it.
+/// Volumes are named after this id, so a stored contract without an away time must keep the id of its order.
 fn granted(order: &Order, away: Option<Span>) -> AllocationId {
     match away {
         Some(_) => data_name(order),

@@ -174,8 +174,6 @@ pub(crate) const USAGE_PREFIX: &[u8] = b"usage/";
 pub(crate) const LABEL_PREFIX: &[u8] = b"label/";
 
 /// Returns whether the Contract Manager restores the row with this key in the table `starts`.
-///
-/// Its rows are in that table because it is the only one in which earlier versions ignore unknown keys.
 pub fn is_own_start_row(key: &[u8]) -> bool {
     key == RETENTION_KEY || key.starts_with(USAGE_PREFIX) || key.starts_with(LABEL_PREFIX)
 }

@@ -12,7 +12,6 @@ use rear_proto::{
 };
 
 use crate::{
-    common,
     digests::{settle, world},
     net::{three::*, *},
 };
@@ -22,11 +21,12 @@ fn cores(number: u64) -> Resources {
 }
 
 fn with_guests(held: u64, youngest: u64) -> LendingTerms {
-    let mut terms = LendingTerms::default();
-    terms.notice = Some(Span::secs(120));
-    terms.preemptible = cores(held);
-    terms.youngest = Some(Time(youngest));
-    terms
+    LendingTerms {
+        notice: Some(Span::secs(120)),
+        preemptible: cores(held),
+        youngest: Some(Time(youngest)),
+        ..LendingTerms::default()
+    }
 }
 
 fn closed() -> LendingTerms {
@@ -98,16 +98,6 @@ fn closed_offer_is_empty_for_partners_but_free_for_owners() {
     assert!(found.without_guests().available.is_zero());
     assert_eq!(LendingTerms::read(&found.properties).closed, closed().closed);
     assert_eq!(search(&mut net, SP, "cpu>=1", 4, true)[0].available.cpu, Quantity::units(6));
-}
-
-#[test]
-fn borrower_applies_the_limit_that_an_older_supernode_passes_on() {
-    let mut world = common::supernode(Config::default());
-    let mut flavour = common::of(common::BETA, common::offer(20, 4, 4, 2));
-    closed().write(&mut flavour.properties);
-    world.up_partner(20, common::BETA);
-    world.receive_offers(20, vec![flavour]);
-    assert!(world.shown_to_member(1, "")[0].available.is_zero());
 }
 
 #[test]

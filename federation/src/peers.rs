@@ -14,12 +14,10 @@ use kernel::{NodeId, OutgoingRequestId, Time};
 use manager_messages::ToDiscovery;
 use rear_proto::{
     Refusal, Response,
-    extensions::{Extended as _, minutes::KNOWS_NETWORKS},
     flavour::Party,
     limits::{MAX_ADDRESSES, MAX_WORD},
     local::Realm,
     membership::Role,
-    message::GovernanceSync,
     signed::alike,
 };
 
@@ -70,9 +68,6 @@ pub(crate) struct Peer {
     last_hello: (Vec<u8>, Vec<u8>),
     /// Whether the peer has been sent the members that this node knows.
     sent_members: bool,
-    /// Whether the peer can read governance messages about networks, according to its last MINUTES; `None` before its
-    /// first.
-    pub(crate) knows_networks: Option<bool>,
     /// The number of PARTNERS messages in a row that the peer hasn't acknowledged.
     pub(crate) unacknowledged: u32,
     /// The difference between the peer's clock and this node's, at its last HELLO.
@@ -150,13 +145,6 @@ impl Peers {
     /// Returns the connected nodes that the other managers know of.
     pub(crate) fn announced(&self) -> impl Iterator<Item = NodeId> {
         self.by_node.iter().filter(|(_, peer)| peer.announced.is_some()).map(|(node, _)| *node)
-    }
-
-    /// Notes from a peer's MINUTES whether it runs a version that knows networks.
-    pub(crate) fn record_version(&mut self, node: &NodeId, sync: &GovernanceSync) {
-        if let Some(peer) = self.by_node.get_mut(node) {
-            peer.knows_networks = Some(sync.has(KNOWS_NETWORKS));
-        }
     }
 
     /// Notes a connection to a node. Returns whether the node wasn't connected before.

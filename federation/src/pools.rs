@@ -9,7 +9,7 @@
 //!   name (`manager/pool_commands.rs`).
 //!
 //! To lend to a pool is to share a zone with the pool's federation. The votes and the log are the same as in any
-//! federation, so the operator of a member that runs an earlier version can take part by hand.
+//! federation.
 
 mod meeting;
 mod peers;

@@ -1,17 +1,14 @@
-//! Networks of a federation: the votes on them, the rights in them, and members that know no networks.
+//! Networks of a federation: the votes on them, and the rights in them.
 
 use crate::{
     common::{Net, id, key},
     federations::{at, domain, founded, membership, partners, propose, row, statute, vote},
 };
-use federation::{
-    NetworkAccess, NetworkCaller, commands::FederationAction, governance::FederationStatus, messages::FederationRequest,
-};
+use federation::{NetworkAccess, NetworkCaller, commands::FederationAction, governance::FederationStatus};
 use kernel::{Digest, FederationId, Span};
 use rear_proto::{
-    Code, Extensions, Refusal, Response,
-    governance::{Change, GovernanceMessage, Policy},
-    message::GovernanceSync,
+    Code, Refusal,
+    governance::{Change, Policy},
 };
 
 const ALPHA: usize = 0;
@@ -46,16 +43,6 @@ fn refusal(net: &mut Net, by: usize, federation: FederationId, purpose: Change) 
 
 fn has_access(net: &Net, from: usize, to: usize) -> bool {
     net.nodes[&at(to)].manager.network_access(net.now, &id(at(from)), "lab").is_ok()
-}
-
-/// Sends alpha a MINUTES of gamma with these extensions, and returns the messages of the response.
-fn sync(net: &mut Net, federation: FederationId, extensions: Extensions) -> Vec<GovernanceMessage> {
-    let unknown = Digest([1; 32]);
-    let sync = GovernanceSync { federation, summary: unknown, have: vec![unknown], minutes: Vec::new(), extensions };
-    match net.send(at(GAMMA), at(ALPHA), FederationRequest::Minutes(Box::new(sync))) {
-        Response::Minutes(response) => response.minutes,
-        other => panic!("{other:?}"),
-    }
 }
 
 #[test]
@@ -151,20 +138,9 @@ fn federation_with_a_network_cannot_be_dissolved() {
 }
 
 #[test]
-fn earlier_versions_get_a_complete_record_without_networks() {
+fn network_leaves_the_epoch_of_its_federation_unchanged() {
     let (mut net, federation) = islands(Policy::Majority);
     let epoch = membership(&net, ALPHA, federation).epoch;
-    let network = lab(&mut net, federation, &[ALPHA, BETA]);
+    lab(&mut net, federation, &[ALPHA, BETA]);
     assert_eq!(membership(&net, ALPHA, federation).epoch, epoch);
-    let change = propose(&mut net, ALPHA, Some(federation), Change::ChangePolicy { statute: statute(Policy::All) });
-    vote(&mut net, BETA, change, true);
-    propose(&mut net, ALPHA, Some(federation), Change::DissolveNetwork { network });
-    assert_eq!(sync(&mut net, federation, [(2, Vec::new())].into()).len(), 5);
-
-    let mut earlier = federation::governance::GovernanceState::new(key("gamma"));
-    let messages = sync(&mut net, federation, Extensions::new());
-    assert_eq!(messages.len(), 2);
-    earlier.add_messages(net.now, messages, &mut Default::default());
-    assert_eq!(earlier.chronicle(&federation).unwrap().membership().epoch, membership(&net, ALPHA, federation).epoch);
-    assert_eq!(refusal(&mut net, ALPHA, federation, creation(&[ALPHA, GAMMA])).code(), Code::UnsupportedVersion);
 }

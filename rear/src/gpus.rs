@@ -142,7 +142,7 @@ impl Offer {
             several => return Some(GpuShortage::SeveralKinds { has: summary(several.iter().flatten().copied()) }),
         };
 
-        // An offer with the same name is this offer itself, or an earlier version that it replaces.
+        // An offer with the same name is this offer itself, or the one that it replaces.
         let mut offered_elsewhere: u64 = 0;
         for other in others.filter(|other| other.name != self.name) {
             if other.devices(devices).iter().any(|device| own.contains(device)) {

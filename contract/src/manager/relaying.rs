@@ -173,8 +173,6 @@ impl Manager {
     }
 
     /// Handles the response to a request to vacate, and ends the sale at once unless the next hop has agreed.
-    ///
-    /// The next hop may be unreachable, or may run an older version that doesn't wait for its workers.
     pub(super) fn handle_vacate_response(
         &mut self,
         cx: &mut Context<'_>,

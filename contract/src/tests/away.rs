@@ -152,9 +152,9 @@ fn a_relay_grants_less_than_the_next_hop() {
     assert!(world.nodes[C].manager.next_wake().is_some());
 }
 
-/// An earlier version grants no time without contact, and names allocations by their orders.
+/// The allocation of a stored contract without an away time is named after its order.
 #[test]
-fn an_allocation_keeps_its_id_when_its_seller_is_upgraded() {
+fn an_allocation_keeps_its_id_when_its_seller_begins_to_grant_away_times() {
     for mode in [Mode::Direct, Mode::Hold] {
         let mut world = World::new(Config::default());
         world.set_config(P, Config { max_away: Span::ZERO, ..Config::default() });

@@ -14,7 +14,6 @@ use rear_proto::{
 use super::Offers;
 use crate::{
     index::{Offer, OfferKey, OfferScope, Reception, ScanBudget},
-    lending,
     messages::{Context, Effect, Why},
     peers::Peers,
     publishing,
@@ -50,10 +49,6 @@ impl Offers {
     pub(crate) fn store_candidate(&mut self, cx: &mut Context<'_>, peers: &Peers, via: NodeId, mut flavour: Flavour) {
         let now = cx.now;
         flavour.domain.name = self.visibility.name_of(&flavour.domain);
-        if flavour.domain.key != self.visibility.own_domain() {
-            // A supernode of version 0.3 passes on its members' lending limits without applying them.
-            flavour.available = lending::lendable(&flavour);
-        }
 
         let provider = flavour.provider.node;
         let key = (provider, flavour.id);

@@ -38,16 +38,11 @@ impl Federations {
     pub(crate) fn act(
         &mut self,
         env: &mut Env,
-        peers: &Peers,
         own_domain: &OwnDomain,
-        partners: &Partners,
         now: Time,
         action: FederationAction,
     ) -> Result<ActionOutcome, Refusal> {
         let domain = own_domain.acting_domain()?.key;
-        if let FederationAction::Propose { purpose: Change::CreateNetwork { members, .. }, .. } = &action {
-            partners.check_versions(peers, members)?;
-        }
         let nonce = env.rng.bytes();
         let trust = own_domain.trust().ok_or_else(not_a_member)?;
         let governance = self.governance.as_mut().ok_or_else(not_a_member)?;

@@ -14,10 +14,7 @@ use std::collections::BTreeSet;
 use kernel::{Digest, DomainKey, FederationId, NodeId, Time, planted::Bug};
 use rear_proto::{
     Extensions, Refusal, Request, Response,
-    extensions::{
-        Extended as _,
-        minutes::{DELETED, KNOWS_NETWORKS},
-    },
+    extensions::{Extended as _, minutes::DELETED},
     governance::GovernanceMessage,
     limits::MAX_GOVERNANCE_IDS,
     membership::Role,
@@ -56,14 +53,6 @@ enum SyncContent {
     New(Vec<GovernanceMessage>),
     /// The messages that the peer lacks, with the ids of all known ones.
     Missing(Vec<GovernanceMessage>),
-}
-
-/// The ids of a federation's messages, divided by whether a particular peer gets them.
-struct PeerIds {
-    /// The messages that the peer may see and can read.
-    shared: BTreeSet<Digest>,
-    /// The messages about networks, unless the peer is known to run a version that can read them.
-    withheld: BTreeSet<Digest>,
 }
 
 impl Federations {
@@ -122,21 +111,6 @@ impl Federations {
         Some(foreign.domain)
     }
 
-    /// Returns which of a federation's messages the peer `node` of `domain` gets.
-    fn ids_for(
-        &self,
-        peers: &Peers,
-        governance: &GovernanceState,
-        node: &NodeId,
-        domain: &DomainKey,
-        federation: &FederationId,
-    ) -> PeerIds {
-        let knows_networks = peers.get(node).is_some_and(|peer| peer.knows_networks == Some(true));
-        let withheld = if knows_networks { BTreeSet::new() } else { governance.network_message_ids(federation) };
-        let shared = &governance.message_ids(federation, domain) - &withheld;
-        PeerIds { shared, withheld }
-    }
-
     /// Sends the new messages to all peers that may see them, and syncs again with the peers whose last exchange
     /// failed. This happens at most once per `spread_every`.
     pub(crate) fn send_new_messages(
@@ -156,14 +130,13 @@ impl Federations {
         for (node, domain) in self.sync_peers(peers, own_domain, partners, cx.now) {
             for (federation, ids) in &unsent {
                 let Some(governance) = &self.governance else { return };
-                let PeerIds { shared, withheld } = self.ids_for(peers, governance, &node, &domain, federation);
+                let shared = governance.message_ids(federation, &domain);
                 if ids.is_disjoint(&shared) {
                     continue;
                 }
 
                 // Assume that the peer has the older messages. If it doesn't, its summary will differ.
-                let mut skipped = withheld;
-                skipped.extend(shared.difference(ids));
+                let skipped = shared.difference(ids).copied().collect();
                 let messages = governance.missing_messages(federation, &domain, &skipped, MAX_BYTES);
                 self.send_sync(cx, env, peers, (node, domain), *federation, SyncContent::New(messages));
             }
@@ -213,7 +186,7 @@ impl Federations {
             return;
         }
 
-        let PeerIds { shared, .. } = self.ids_for(peers, governance, &node, &domain, &federation);
+        let shared = governance.message_ids(&federation, &domain);
         let sync = match content {
             SyncContent::Summary => sync_message(governance, federation, &shared, false, Vec::new()),
             SyncContent::New(messages) => sync_message(governance, federation, &shared, false, messages),
@@ -249,7 +222,7 @@ impl Federations {
             return;
         }
         let Some(governance) = &self.governance else { return };
-        let PeerIds { shared, withheld } = self.ids_for(peers, governance, &node, &domain, &federation);
+        let shared = governance.message_ids(&federation, &domain);
         if summary(&shared) == answer.summary && !is_outdated {
             return;
         }
@@ -261,7 +234,7 @@ impl Federations {
             return;
         }
 
-        let skipped = answer.have.into_iter().chain(withheld).collect();
+        let skipped = answer.have.into_iter().collect();
         let missing = governance.missing_messages(&federation, &domain, &skipped, MAX_BYTES);
         self.send_sync(cx, env, peers, (node, domain), federation, SyncContent::Missing(missing));
         if let Some(exchange) = self.exchanges.get_mut(&(node, federation)) {
@@ -270,23 +243,17 @@ impl Federations {
     }
 
     /// Returns the response to MINUTES, with the messages that the peer lacks.
-    pub(crate) fn sync_response(
-        &self,
-        peers: &Peers,
-        from: NodeId,
-        domain: DomainKey,
-        sync: GovernanceSync,
-    ) -> Result<Response, Refusal> {
+    pub(crate) fn sync_response(&self, domain: DomainKey, sync: GovernanceSync) -> Result<Response, Refusal> {
         let GovernanceSync { federation, summary: theirs, have, .. } = sync;
         let governance = self.governance().ok_or_else(not_a_member)?;
-        let PeerIds { shared, withheld } = self.ids_for(peers, governance, &from, &domain, &federation);
+        let shared = governance.message_ids(&federation, &domain);
         let is_in_sync = summary(&shared) == theirs;
 
         // If the request lists no ids, it isn't known yet what the peer lacks.
         let missing = if is_in_sync || have.is_empty() || Bug::MissMinutes.is_active() {
             Vec::new()
         } else {
-            let skipped = have.into_iter().chain(withheld).collect();
+            let skipped = have.into_iter().collect();
             governance.missing_messages(&federation, &domain, &skipped, MAX_BYTES)
         };
         Ok(Response::Minutes(sync_message(governance, federation, &shared, !is_in_sync, missing)))
@@ -311,7 +278,6 @@ fn sync_message(
     let have = if lists_ids { ids.iter().take(MAX_GOVERNANCE_IDS).copied().collect() } else { Vec::new() };
     let extensions = Extensions::new();
     let mut sync = GovernanceSync { federation, summary: summary(ids), have, minutes: messages, extensions };
-    sync.mark(KNOWS_NETWORKS);
     if governance.is_deleted(&federation) {
         sync.mark(DELETED);
     }

@@ -29,8 +29,7 @@ pub(super) struct Watch {
     /// The number of checks so far. Elapsed time would be misleading, because it also passes while a laptop sleeps.
     checks: u32,
     next_check: Time,
-    /// Whether the member has been connected. That prevents its removal, since its node may run a version that is too
-    /// old to object.
+    /// Whether the member has been connected. That prevents its removal, even if its objection hasn't arrived.
     has_seen_member: bool,
 }
 

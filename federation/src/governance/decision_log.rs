@@ -193,8 +193,8 @@ impl DecisionLog {
             return Err(GovernanceError::OtherFederation);
         }
 
-        // A decision about the federation itself mustn't build on a decision about a network. Members that run an
-        // earlier version know no networks, so they could never apply it.
+        // A decision about the federation itself mustn't build on a decision about a network, since the
+        // federation's epoch leaves those out.
         if !proposal.purpose.concerns_network() {
             let mut parents = proposal.parents.iter().filter_map(|parent| self.decided_proposal(parent));
             if parents.any(|parent| parent.purpose.concerns_network()) {

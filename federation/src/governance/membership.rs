@@ -64,8 +64,8 @@ pub struct Membership {
     pub former_members: BTreeMap<DomainKey, FormerMember>,
     /// The networks, each by the digest of the proposal that created it.
     pub networks: BTreeMap<Digest, Network>,
-    /// The number of decisions that have passed. Like the epoch, it leaves out decisions on networks, because members
-    /// that run an earlier version don't have those.
+    /// The number of decisions that have passed. Like the epoch, it leaves out decisions on networks, which don't
+    /// change the federation itself.
     pub count: u64,
     /// Identifies this membership: a digest of the previous epoch and the last proposal that passed.
     pub epoch: Digest,

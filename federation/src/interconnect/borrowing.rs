@@ -1,7 +1,7 @@
 //! Automatic registration of a lender's zones.
 //!
 //! A borrower *follows* the zones of its lender: it registers each shared zone once, and gives the zone up when the
-//! lender withdraws it. The lender needs no support for this, so it may run an earlier version.
+//! lender withdraws it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,7 @@
 //! The zones that a partner gets as a member of a federation, as they appear in the statements of both domains.
 //!
 //! The provider shares such a zone, and *marks* it in an extension of its statement. The consumer registers each marked
-//! zone once, and gives the zone up when the provider withdraws it. A consumer that runs an earlier version ignores the
-//! mark, so its operator has to register the zone.
+//! zone once, and gives the zone up when the provider withdraws it.
 
 use std::collections::BTreeMap;
 

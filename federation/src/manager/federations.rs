@@ -25,7 +25,7 @@ impl Manager {
     /// consequences.
     pub(super) fn execute_action(&mut self, cx: &mut Context<'_>, action: FederationAction) -> Result<Digest, Refusal> {
         let ActionOutcome { result, changed, deleted } =
-            self.federations.act(&mut self.env, &self.peers, &self.own_domain, &self.partners, cx.now, action)?;
+            self.federations.act(&mut self.env, &self.own_domain, cx.now, action)?;
         self.apply_changes(cx, changed);
         if let Some(deleted) = deleted {
             self.federations.report_deletion(cx, &mut self.env, &self.peers, &self.own_domain, &self.partners, deleted);
@@ -81,7 +81,6 @@ impl Manager {
                 return;
             }
         };
-        self.peers.record_version(&node, &answer);
         if answer.has(DELETED) {
             let changed = self.federations.handle_deletion(cx.now, &domain, &federation);
             self.apply_changes(cx, changed);
@@ -124,12 +123,11 @@ impl Manager {
             self.zones.check_message_rate(cx.now, &domain)?;
         }
 
-        self.peers.record_version(&from, &sync);
         if sync.has(DELETED) {
             let changed = self.federations.handle_deletion(cx.now, &domain, &sync.federation);
             self.apply_changes(cx, changed);
         }
         self.apply_messages(cx, std::mem::take(&mut sync.minutes));
-        self.federations.sync_response(&self.peers, from, domain, sync)
+        self.federations.sync_response(domain, sync)
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use kernel::{DomainKey, NodeId, Time};
 use rear_proto::{
-    Code, Refusal, Signed,
+    Signed,
     extensions::{Extended as _, hello::GRANTS_ACCESS},
     flavour::Party,
     limits::{MAX_ADDRESSES, MAX_SUPERNODES},
@@ -391,26 +391,6 @@ impl Partners {
             || own_domain.members().contains(node)
             || self.foreign.get(node).is_some_and(|foreign| foreign.domain != *domain)
             || own_domain.trust().is_some_and(|trust| trust.lists_supernode(node))
-    }
-
-    /// Refuses to propose a network if one of its members runs a version without networks, so that its connected
-    /// supernodes could never receive the proposal.
-    pub(crate) fn check_versions(&self, peers: &Peers, members: &[DomainKey]) -> Result<(), Refusal> {
-        for member in members {
-            let Some(partner) = self.get_live(member) else { continue };
-            let supernodes = self.connected_supernodes_of(peers, member);
-            // Supernodes whose version isn't known yet don't count.
-            let support: Vec<bool> = supernodes.filter_map(|node| peers.get(&node)?.knows_networks).collect();
-            if !support.is_empty() && !support.contains(&true) {
-                let text = format!(
-                    "partner {} runs an earlier version, which doesn't support networks: leave the partner out of the network, or \
-                     ask its operator to update Tombolo on the partner's supernodes",
-                    partner.name
-                );
-                return Err(Refusal::new(Code::UnsupportedVersion, text));
-            }
-        }
-        Ok(())
     }
 
     pub(crate) fn connected_supernodes_of(&self, peers: &Peers, domain: &DomainKey) -> impl Iterator<Item = NodeId> {

@@ -67,9 +67,6 @@ impl Pools {
             && let Ok(mut accept) = view.own_domain.accept_request(NO_SECRET)
         {
             accept.set(accept::POOL, &(id, pool.name.clone()));
-            // A member that runs an earlier version shows this message to its operator, who approves the request by
-            // hand.
-            accept.set(accept::MESSAGE, &format!("a member of pool {}", pool.name));
             let deadline = self.config.accept_deadline;
             env.send_request_within(cx, PendingRequest::Meet(key), to.clone(), Request::Accept(accept), deadline);
         } else {

@@ -28,9 +28,6 @@ pub(crate) struct Attempt {
     pub(crate) is_detour: bool,
     /// Whether the seller has not responded to the order.
     pub(crate) silent: bool,
-    /// Whether to order only the usual term, because a seller of an earlier version refuses a term beyond its own
-    /// limit.
-    pub(crate) is_plain: bool,
     /// Whether the offer's owner may take the capacity back.
     pub(crate) has_notice: bool,
     pub(crate) packing: PackingCost,
@@ -61,7 +58,6 @@ impl Attempt {
             detours: VecDeque::new(),
             is_detour: false,
             silent: false,
-            is_plain: false,
             epoch: flavour.epoch,
             partition,
             price,
@@ -101,7 +97,7 @@ impl Attempt {
     pub(crate) fn detour(mut self) -> Option<Self> {
         let seller = self.detours.pop_front()?;
         let direct = seller.node == self.owner();
-        Some(Self { direct, seller, is_detour: true, silent: false, is_plain: false, ..self })
+        Some(Self { direct, seller, is_detour: true, silent: false, ..self })
     }
 
     /// Returns the ceiling for the order: slightly above the price seen, but never above the buyer's maximum.

@@ -233,7 +233,7 @@ impl Buyer {
         });
         if exists {
             self.requests.add_local(id, origin, Trace::None, allocation);
-            // This report only matters after an upgrade from a version without usage sums. Such a version had no users
+            // This report only matters for a ledger that was stored without usage sums. Such a ledger has no users
             // either, so there is no user to name.
             report_local_use(cx, capacity, allocation, None);
             cx.emit(Effect::Orchestrator(ToOrchestrator::LookedUp { request: id, local: Some(allocation) }));

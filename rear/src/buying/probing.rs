@@ -5,7 +5,7 @@
 //! can't disturb the running contract. An owner needs no hold where only guests are in its way, because it will preempt
 //! them when it orders.
 
-use kernel::{AllocationId, Key, RequestId, Resources, Span};
+use kernel::{AllocationId, Key, RequestId, Span};
 use manager_messages::{DataPlace, ToOrchestrator};
 use rear_proto::{Code, Mode, Refusal, Selector, Trace, local::Placement, price::Rate};
 
@@ -63,7 +63,7 @@ impl Buyer {
             cx.emit(Effect::Orchestrator(ToOrchestrator::Held { request: id }));
         } else if let Some(DataPlace::Remote(data)) = place {
             let mut search = Search::new(selector, Mode::Hold, term, Span::ZERO, Some(data), ceiling);
-            search.probe = Some(Probe { present, available: Resources::default(), reclaimable: None });
+            search.probe = Some(Probe { present, reclaimable: None });
             let mut request = Request::new(Some(origin), Trace::None, Stage::Finding);
             request.search = Some(search);
             self.requests.insert(id, request);

@@ -151,9 +151,7 @@ kernel::rebase!(Search: outdated, queue, postponed, current);
 pub(crate) struct Probe {
     /// The partition of the present contract.
     pub(crate) present: Resources,
-    /// The capacity that the contract's offer shows as free.
-    pub(crate) available: Resources,
-    /// The capacity that an owner could get in that offer by preempting guests.
+    /// The capacity that an owner could get in the contract's offer by preempting guests.
     pub(crate) reclaimable: Option<Resources>,
 }
 
@@ -332,8 +330,8 @@ impl Search {
         if self.data.is_some() {
             return false;
         }
-        // An order that is only repeated by another path or with another term had already reached the front.
-        if attempt.is_plain || attempt.is_detour {
+        // An order that is only repeated by another path had already reached the front.
+        if attempt.is_detour {
             return false;
         }
         if setbacks.is_last(now, attempt.source) {
@@ -362,10 +360,6 @@ impl Search {
         let Some(attempt) = self.current.take() else { return self.note_refusal(me, refusal) };
         let code = refusal.code();
 
-        // A seller of an earlier version may have refused the extended term, so try again with the usual term.
-        if code == Code::TooLarge && self.away > Span::ZERO && !attempt.is_plain {
-            return self.queue.push_front(Attempt { is_plain: true, ..attempt });
-        }
         // The offer may have shown more than is left. A search that runs nothing needs no room, so it tries again with
         // an empty partition.
         let lacks_room = matches!(code, Code::Unavailable | Code::QuotaExceeded);
@@ -374,10 +368,7 @@ impl Search {
         }
 
         let refusal = if attempt.partition.is_zero() && code == Code::BelowMinimum {
-            Refusal::new(
-                code,
-                "the provider no longer has the data, or must upgrade Tombolo before you can access the data",
-            )
+            Refusal::new(code, "the provider no longer has the data")
         } else {
             explained(refusal, &self.selector.need(), &attempt.partition)
         };
@@ -407,7 +398,7 @@ impl Search {
         self.note_refusal(attempt.seller.node, refusal);
 
         // If the order hasn't reached the owner, try another path next. A supernode that doesn't find the offer has
-        // lost contact with the owner, or is of an earlier version.
+        // lost contact with the owner.
         let is_unknown_to_relay = !attempt.direct && code == Code::NotFound;
         let has_missed_owner = !responded || is_unknown_to_relay;
         if has_missed_owner && let Some(detour) = attempt.detour() {

@@ -159,13 +159,6 @@ impl Requests {
         let can_preempt = attempt.is_of_domain() && probe.reclaimable.is_some_and(|room| room.holds(&more).is_ok());
         match refusal.code() {
             Code::Unavailable if can_preempt && !attempt.silent => self.pass_probe(cx, id),
-            // Sellers of earlier versions only hold valid partitions, so go by what the offer shows as available.
-            Code::BelowMinimum | Code::NotAStep => match probe.available.holds(&more) {
-                Ok(()) => self.pass_probe(cx, id),
-                Err(shortage) => {
-                    self.fail(cx, id, lacking(&more, &Refusal::new(Code::Unavailable, shortage.to_string())))
-                }
-            },
             Code::Unavailable | Code::QuotaExceeded if !attempt.silent => self.fail(cx, id, lacking(&more, refusal)),
             _ => return false,
         }

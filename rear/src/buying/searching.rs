@@ -6,7 +6,7 @@
 
 use kernel::{Key, RequestId, Span, Time};
 use manager_messages::{OrderPlan, ToContract, ToDiscovery, ToOrchestrator};
-use rear_proto::{Refusal, Selector, Trace, limits::MAX_LIST, local::Candidate, price::Rate, story::Action};
+use rear_proto::{Refusal, Trace, local::Candidate, price::Rate, story::Action};
 
 use super::{
     Buyer,
@@ -153,16 +153,11 @@ impl Buyer {
         search.rounds += 1;
         search.has_tried = false;
 
-        // A probe needs to see its offer even if that is full, but nodes of earlier versions only list a full offer in
-        // response to a query without filters.
-        let selector = if search.probe.is_some() { Selector::default() } else { search.selector.clone() };
-        // Nodes of earlier versions ignore `with_data`, so the offer with the data may be the last in their response.
-        let most_offers = if search.data.is_some() { MAX_LIST as usize } else { self.config.candidates };
         let discovery = ToDiscovery::Discover {
             request: id,
-            selector,
+            selector: search.selector.clone(),
             ceiling: search.ceiling,
-            k: most_offers,
+            k: self.config.candidates,
             exclude: search.excluded(),
             with_data: search.data.map(|data| data.origin),
             standby: search.options.stands_by,
@@ -188,7 +183,7 @@ impl Buyer {
 
         // The term is extended by the time for which the contract should last without contact, as far as sellers
         // accept.
-        let away = if attempt.is_plain { Span::ZERO } else { search.away };
+        let away = search.away;
         let term = search.term.plus(away).min(LONGEST_TERM).max(search.term);
 
         // A probe must not disturb the running contract, so it names neither that contract's data nor its channel.

@@ -101,7 +101,7 @@ impl Capacity {
         }
     }
 
-    /// Assigns GPUs to allocations that have none, because an earlier version sold GPUs without choosing the devices.
+    /// Assigns GPUs to allocations that have none, because an earlier version stored them without their devices.
     fn supply_devices(&mut self, cx: &mut Context<'_>) {
         let lacking: Vec<_> =
             self.allocations.living().filter(|allocation| lacks_devices(allocation)).cloned().collect();

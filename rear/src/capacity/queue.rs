@@ -240,9 +240,11 @@ impl Queue {
     ) -> Flavour {
         // The offer shows the room for an owner that has no standby order.
         let available = self.room_for(offers, allocations, terms, &offered, None, None);
-        let mut shown = LendingTerms::default();
-        shown.notice = terms.notice_of(&offered);
-        shown.closed = terms.closure_of(&offered);
+        let mut shown = LendingTerms {
+            notice: terms.notice_of(&offered),
+            closed: terms.closure_of(&offered),
+            ..LendingTerms::default()
+        };
 
         // Without a standby order, it doesn't matter which domain borrows, so this node's own key stands in for any.
         let any_borrower = Some(offers.domain().key);

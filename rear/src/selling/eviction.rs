@@ -38,8 +38,8 @@ enum Subject {
     Unkeyed(Box<Unkeyed>),
 }
 
-/// A workload whose orders don't identify it, such as one from version 0.3. Unless the workload returns to its data,
-/// it can only be recognised when it is deployed, by its fingerprint.
+/// A workload whose orders don't identify it, such as one on a contract that an operator has made. Unless the workload
+/// returns to its data, it can only be recognised when it is deployed, by its fingerprint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Unkeyed {
     buyer: Option<NodeId>,

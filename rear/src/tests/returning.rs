@@ -53,16 +53,11 @@ fn a_probe_holds_only_the_difference_under_a_key_of_its_own() {
 }
 
 #[test]
-fn a_refused_probe_ends_nothing_and_the_offer_decides_for_earlier_versions() {
-    for (selector, code, expected) in [
-        ("memory>=2Gi", Code::QuotaExceeded, "Failed(QuotaExceeded)"),
-        ("memory>=2Gi", Code::BelowMinimum, "Holding"),
-        ("memory>=3Gi", Code::BelowMinimum, "Failed(Unavailable)"),
-    ] {
-        let (mut n, out) = probing(selector);
-        let key = placed_order(&out).key;
-        check(&send(&mut n, ToRear::Refused { request: request(2), key, refusal: code.into() }), expected);
-    }
+fn a_refused_probe_ends_nothing() {
+    let (mut n, out) = probing("memory>=2Gi");
+    let key = placed_order(&out).key;
+    let refused = ToRear::Refused { request: request(2), key, refusal: Code::QuotaExceeded.into() };
+    check(&send(&mut n, refused), "Failed(QuotaExceeded)");
 }
 
 #[test]

@@ -16,10 +16,12 @@ fn standby() -> SearchOptions {
 /// Returns a machine of this domain that guests have filled. Higher numbers have younger guests.
 fn own(number: u8) -> Candidate {
     let mut full = candidate(number);
-    let mut terms = LendingTerms::default();
-    terms.notice = Some(Span::secs(120));
-    terms.preemptible = std::mem::take(&mut full.flavour.available);
-    terms.youngest = Some(Time(number.into()));
+    let terms = LendingTerms {
+        notice: Some(Span::secs(120)),
+        preemptible: std::mem::take(&mut full.flavour.available),
+        youngest: Some(Time(number.into())),
+        ..LendingTerms::default()
+    };
     terms.write(&mut full.flavour.properties);
     full.flavour.price.amount = Money(0);
     full
@@ -190,8 +192,7 @@ fn a_workload_that_prefers_a_firm_contract_does_not_pay_for_one() {
 
 fn vacant(offer: Candidate) -> Candidate {
     let mut flavour = offer.flavour.without_guests();
-    let mut terms = LendingTerms::default();
-    terms.notice = Some(Span::secs(120));
+    let terms = LendingTerms { notice: Some(Span::secs(120)), ..LendingTerms::default() };
     terms.write(&mut flavour.properties);
     Candidate { flavour, ..offer }
 }

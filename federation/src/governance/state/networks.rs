@@ -1,11 +1,9 @@
-//! Networks in the governance state: the proposals that they forbid, and the messages about them.
+//! Networks in the governance state: the proposals that they forbid.
 
-use std::collections::BTreeSet;
-
-use kernel::{Digest, FederationId, Time};
+use kernel::Time;
 use rear_proto::{
-    Code, Refusal, Signed,
-    governance::{Change, GovernanceMessage, Proposal},
+    Code, Refusal,
+    governance::{Change, Proposal},
 };
 
 use super::GovernanceState;
@@ -33,8 +31,8 @@ impl GovernanceState {
 
     /// Checks that this domain may vote yes on a proposal, given the networks that exist or are proposed.
     ///
-    /// These rules only bind the voter, and don't affect the validity of a decision. Members that run an earlier
-    /// version know no networks, and all members must accept the same decisions.
+    /// These rules only bind the voter, and don't affect the validity of a decision. They depend on what the voter
+    /// knows, and all members must accept the same decisions.
     pub(super) fn check_consent(&self, now: Time, proposal: &Proposal) -> Result<(), Refusal> {
         let Some(id) = &proposal.federation else { return Ok(()) };
         if let Change::DissolveFederation = proposal.purpose
@@ -75,28 +73,4 @@ impl GovernanceState {
         }
         Ok(())
     }
-
-    /// Returns the ids of a federation's messages that concern networks, as [`Self::message_ids`] names them.
-    pub fn network_message_ids(&self, id: &FederationId) -> BTreeSet<Digest> {
-        let Some(entry) = self.federations.get(id) else { return BTreeSet::new() };
-
-        let mut ids = BTreeSet::new();
-        for decision in entry.all_decisions() {
-            if decision.claimed().is_some_and(|decision| concerns_network(&decision.proposal)) {
-                ids.insert(decision.digest());
-            }
-        }
-        for open_proposal in entry.open_proposals.values().filter(|open| concerns_network(&open.signed)) {
-            ids.extend(open_proposal.messages().map(|message| message.id()));
-        }
-        for votes in entry.conflicting_votes.values().filter(|votes| concerns_network(&votes.proposal)) {
-            let message = GovernanceMessage::Contradicted(Box::new(votes.clone()));
-            ids.extend([votes.first.digest(), votes.second.digest(), message.id()]);
-        }
-        ids
-    }
-}
-
-fn concerns_network(proposal: &Signed<Proposal>) -> bool {
-    proposal.claimed().is_some_and(|proposal| proposal.purpose.concerns_network())
 }

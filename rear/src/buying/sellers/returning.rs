@@ -71,7 +71,6 @@ impl Search {
         let Some(probe) = &mut self.probe else { return };
         let offers = candidates.iter().filter(|candidate| Stub::of(&candidate.flavour).is_none());
         let Some(Candidate { flavour: latest, .. }) = offers.max_by_key(|candidate| candidate.seen) else { return };
-        probe.available = latest.available;
         probe.reclaimable = Probe::reclaimable(latest);
 
         if let Err(shortage) = latest.base.holds(&self.need()) {
@@ -115,7 +114,7 @@ fn is_full_lender(flavour: &Flavour, need: &Resources) -> bool {
 fn partition_for(flavour: &Flavour, need: &Resources) -> Option<Resources> {
     if need.is_zero() {
         // An order without a need only wants to reach the data. An empty partition is the last resort for that, since
-        // it can't write, and providers of earlier versions refuse it.
+        // it can't write.
         return match partition::covering(flavour, &Resources { pods: Quantity::units(1), ..*need }) {
             Ok(smallest) if may_have_room_for(flavour, &smallest) => Some(smallest),
             Ok(_) | Err(_) => Some(Resources::default()),
