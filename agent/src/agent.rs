@@ -7,7 +7,7 @@ mod requests;
 
 use std::collections::BTreeMap;
 
-use kernel::{NodeId, OutgoingRequestId, Rng, Ticket, Time, Wake};
+use kernel::{NodeId, OutgoingRequestId, Rng, Time, Wake};
 use manager_messages::ToDiscovery;
 use rear_proto::{Code, RecordError, RequestMessage, Table, Trace, local::NodeIdentity};
 use vfabric::messages::RuntimeEvent;
@@ -117,6 +117,7 @@ impl Agent {
         });
         self.deliver(now, reconciled, &mut batch);
 
+        self.managers.link_contract_ends(now);
         let started = routed(route::orchestrator, |out| self.managers.orchestrator.start(now, starts, out));
         self.deliver(now, started, &mut batch);
         self.with_networks(now, |networks, tables| networks.start(tables, starts));
@@ -128,29 +129,6 @@ impl Agent {
         let mut batch = Batch::default();
         self.dispatch_event(now, event, &mut batch);
         self.finish_batch(now, batch)
-    }
-
-    /// Removes the contracts of an archive that is safely stored, given the archive's signed manifest. The batch
-    /// responds to `ticket` in the same way as to [`Command::Release`](crate::Command::Release).
-    pub fn remove_archived(&mut self, now: Time, ticket: Ticket, manifest: &[u8]) -> Batch {
-        self.changed = [true; ALL.len()];
-        let (rows, result) = match self.managers.contract.remove_archived(manifest) {
-            Ok(rows) => (rows, Ok(CommandResponse::Rear(rear::messages::CommandResponse::Released))),
-            Err(refusal) => (Vec::new(), Err(refusal)),
-        };
-        self.finish_batch(now, Batch { rows, outputs: vec![Output::Respond { ticket, result }], ..Batch::default() })
-    }
-
-    /// Changes the notice, the lending hours or the pause of this machine. The batch responds to `ticket`.
-    pub fn change_lending(&mut self, now: Time, ticket: Ticket, change: rear::LendingChange) -> Batch {
-        self.queue.push(ManagerInput::Rear(rear::Input::Lending { ticket, change }));
-        self.finish_batch(now, Batch::default())
-    }
-
-    /// Evicts a workload from this machine, or lets it return. The batch, or a later one, responds to `ticket`.
-    pub fn change_evictions(&mut self, now: Time, ticket: Ticket, command: rear::EvictionCommand) -> Batch {
-        self.queue.push(ManagerInput::Rear(rear::Input::Eviction { ticket, command: Box::new(command) }));
-        self.finish_batch(now, Batch::default())
     }
 
     /// Returns when the next timer is due, and why.
@@ -239,6 +217,9 @@ impl Agent {
             Event::Metered { contract, up, down, streams } => {
                 ManagerInput::Network(network::Input::Metered { contract, up, down, streams })
             }
+            Event::Network(input) => {
+                return self.with_networks(now, |networks, tables| networks.handle(tables, *input));
+            }
             // The runtime's events about capacity go to REAR, and those about instances to the Virtual Fabric.
             Event::Runtime(RuntimeEvent::EngineDisk { has_room }) => {
                 ManagerInput::Rear(rear::Input::EngineDisk { has_room })
@@ -262,13 +243,12 @@ impl Agent {
             Event::AccountFailed { request } => {
                 ManagerInput::Orchestrator(Box::new(orchestrator::Input::AccountFailed { request }))
             }
-            Event::Command { ticket, command } => match self.command_input(ticket, *command) {
-                Ok(input) => input,
-                Err(refusal) => {
+            Event::Command { ticket, command } => {
+                if let Err(refusal) = self.handle_command(ticket, *command, batch) {
                     batch.outputs.push(Output::Respond { ticket, result: Err(refusal) });
-                    return;
                 }
-            },
+                return;
+            }
             Event::Storage { ok } => {
                 self.queue.push(ManagerInput::Rear(rear::Input::Storage { ok }));
                 ManagerInput::Contract(contract::Input::Storage { ok })
@@ -376,6 +356,8 @@ impl Agent {
     fn finish_batch(&mut self, now: Time, mut batch: Batch) -> Batch {
         self.run(now, &mut batch);
         self.note_changed_intents(now, &batch);
+        let actions = self.managers.network.networks.take_actions();
+        batch.outputs.extend(actions.into_iter().map(|action| Output::Network(Box::new(action))));
         self.plan_wakes();
 
         // Only with an empty queue have all managers completed their steps for a request.
@@ -396,6 +378,7 @@ impl Agent {
                 | Output::SendContractRequest { .. }
                 | Output::SendComponent { .. }
                 | Output::FetchAccount(_)
+                | Output::Network(_)
                 | Output::AskLibrary(..)
                 | Output::NotifyPartner(_)
                 | Output::Runtime(_)

@@ -2,7 +2,7 @@
 
 use discovery::{messages::PullCommand, pulls::PullId};
 use federation::commands::{CommandResult, FederationAction, OperatorCommand};
-use kernel::{ContractId, Digest, FlavourId, IntentId, Key, NodeId, Resources, Span};
+use kernel::{AllocationId, ContractId, Digest, FlavourId, IntentId, Key, NodeId, Resources, Span};
 use orchestrator::intent::Intent;
 use rear::offer::Offer;
 use rear_proto::{
@@ -68,6 +68,23 @@ pub enum Command {
     Withdraw(FlavourId),
     /// Drain this node, or offer its flavours again.
     Drain(bool),
+    /// Change the notice, the lending hours or the pause of this machine.
+    Lending(rear::LendingChange),
+    /// Evict the workloads on an allocation from this machine.
+    Evict {
+        /// The allocation.
+        allocation: AllocationId,
+        /// The workload's owner, as the operator sees it.
+        owner: String,
+        /// The workload's name, as the operator sees it.
+        name: String,
+        /// The explanation that the owner gets.
+        reason: Option<String>,
+    },
+    /// Remove the eviction with this id, so that its workload may return.
+    UndoEviction(Key),
+    /// Remove the contracts of an archive that is safely stored, given the archive's signed manifest.
+    RemoveArchived(Vec<u8>),
     /// Reserve a candidate.
     Reserve {
         /// The candidate's flavour.

@@ -3,7 +3,10 @@
 use kernel::{
     ClockCorrection, ContractId, Digest, IntentId, NodeId, OutgoingRequestId, RequestId, Span, Ticket, planted::Bug,
 };
-use network::messages::{RelayRoute, Route};
+use network::{
+    messages::{RelayRoute, Route},
+    networks,
+};
 use rear_proto::{
     Refusal, Request, RequestMessage, Response, ResponseMessage, Row,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
@@ -101,6 +104,8 @@ pub enum Event {
         /// The number of open streams.
         streams: u32,
     },
+    /// An input about the networks of federations, or the links between workloads. It changes no rows.
+    Network(Box<networks::Input>),
     // -- from the runtime and the local ports -----------------------------------------------------------
     /// An event of the runtime.
     Runtime(RuntimeEvent),
@@ -243,6 +248,8 @@ pub enum Output {
     FetchAccount(orchestrator::messages::AccountRequest),
     /// Carry out an order for the tasks of a job, or for a copy of volumes. Reports return by [`Command::Control`].
     Job(Box<orchestrator::messages::Order>),
+    /// Carry out an action for the networks of federations, or the links between workloads.
+    Network(Box<networks::Action>),
     // -- to the library and the gateway -----------------------------------------------------------------
     /// Ask the partner of a subscription for the changes of its library, and report the end by [`Command::Library`].
     AskLibrary(library::SubscriptionId, Box<library::Subscription>),
@@ -389,6 +396,7 @@ impl Output {
             | Self::Remove { .. }
             | Self::SendComponent { .. }
             | Self::FetchAccount(_)
+            | Self::Network(_)
             | Self::AskLibrary(..)
             | Self::Expose { .. }
             | Self::ExposeUdp { .. }

@@ -119,6 +119,17 @@ impl Managers {
         }
     }
 
+    /// Tells the orchestrator when its stored contracts end if their providers stay out of reach. Call this after
+    /// Contract has started, and before the orchestrator does.
+    pub(crate) fn link_contract_ends(&mut self, now: Time) {
+        let Self { orchestrator, contract, .. } = self;
+        orchestrator.restore_contract_ends(|id| {
+            let view = contract.contract(id)?;
+            let term_end = contract.term_end(id)?;
+            Some(view.ended.unwrap_or(term_end.min(now + view.away.unwrap_or_default())))
+        });
+    }
+
     /// Creates all managers with empty state.
     pub(crate) fn new(mut config: Config, identity: NodeIdentity, mut rng: Rng) -> Self {
         let me = identity.signer.id();

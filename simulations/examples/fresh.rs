@@ -9,7 +9,7 @@ use kernel::Span;
 use simulations::{
     plan::Trim,
     regressions, run,
-    search::{Budget, Stopwatch, Watch, command, processors, search_with, shrink_failure},
+    search::{Budget, Stopwatch, Watch, command, processors, search, shrink_failure},
     shipped,
 };
 
@@ -29,18 +29,16 @@ fn main() -> ExitCode {
     let mut held = 0;
     let mut failed = 0;
     for round in (0..).take_while(|round| *round == 0 || stopwatch.elapsed() < time) {
-        for (scenario, options) in shipped::all_with_options() {
+        for scenario in shipped::all() {
             let trim = Trim {
                 nodes: (scenario.nodes() > NODES.into()).then_some(NODES),
                 length: (scenario.length > LENGTH).then_some(LENGTH),
                 ..Trim::default()
             };
             let seeds = first.saturating_add(round * at_once)..first.saturating_add((round + 1) * at_once);
-            let run = |seed, trim: &Trim, watch: &mut Watch<'_>| {
-                run::with_options(&scenario, &options, seed, trim, None, watch)
-            };
+            let run = |seed, trim: &Trim, watch: &mut Watch<'_>| run::run(&scenario, seed, trim, watch);
             let whole = |seed, watch: &mut Watch<'_>| run(seed, &trim, watch);
-            let found = match search_with(&whole, seeds, threads, &mut |_| ControlFlow::Continue(())) {
+            let found = match search(&whole, seeds, threads, &mut |_| ControlFlow::Continue(())) {
                 Ok(found) => found,
                 Err(error) => {
                     println!("{}: {error}", scenario.name);

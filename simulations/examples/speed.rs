@@ -17,8 +17,8 @@ fn main() {
     let name = args.next().unwrap_or_else(|| "ten-thousand-nodes".to_owned());
     let numbers: Vec<u64> = args.filter_map(|arg| arg.parse().ok()).collect();
     let number = |at: usize| numbers.get(at).copied().filter(|number| *number != 0);
-    let from_file = || Scenario::read_with_options(&name, &fs::read_to_string(&name).ok()?).ok();
-    let Some((scenario, options)) = shipped::with_options(&name).or_else(from_file) else {
+    let from_file = || Scenario::read(&name, &fs::read_to_string(&name).ok()?).ok();
+    let Some(scenario) = shipped::by_name(&name).or_else(from_file) else {
         println!("unknown scenario {name}{}", shipped::hint(&name));
         return;
     };
@@ -42,7 +42,7 @@ fn main() {
         }
         ControlFlow::Continue(())
     };
-    match run::with_options(&scenario, &options, number(0).unwrap_or(1), &trim, None, &mut watch) {
+    match run::run(&scenario, number(0).unwrap_or(1), &trim, &mut watch) {
         Ok(outcome) => {
             let took = processor();
             println!(

@@ -11,7 +11,7 @@ use crate::{
     outcome::Violation,
     plan::{PlanError, Trim},
     run,
-    search::search_with,
+    search::search,
     shipped,
 };
 
@@ -54,13 +54,12 @@ pub fn without(scenario: &str, seed: u64) -> Result<Option<FoundBug>, PlanError>
 }
 
 fn first(name: &str, bug: Option<Bug>, seeds: Range<u64>) -> Result<Option<FoundBug>, PlanError> {
-    let (scenario, options) =
-        shipped::with_options(name).ok_or_else(|| PlanError(format!("unknown scenario {name}")))?;
+    let scenario = shipped::by_name(name).ok_or_else(|| PlanError(format!("unknown scenario {name}")))?;
     // A bug is planted on a single thread, but a search runs on others; so each run plants it.
     let run = |seed, watch: &mut crate::search::Watch<'_>| {
         let _planted = bug.map(Bug::plant);
-        run::with_options(&scenario, &options, seed, &Trim::default(), None, watch)
+        run::run(&scenario, seed, &Trim::default(), watch)
     };
-    let found = search_with(&run, seeds, 1, &mut |_| ControlFlow::Continue(()))?;
+    let found = search(&run, seeds, 1, &mut |_| ControlFlow::Continue(()))?;
     Ok(found.failed.map(|failure| FoundBug { seed: failure.outcome.seed, violation: failure.violation }))
 }

@@ -20,7 +20,7 @@ use crate::{
     audit::Auditor,
     plan::{Plan, PlanError, Trim},
     run::Progress,
-    scenario::{Load, Partners, Pattern, Placement, Program, Range, Scenario, ScenarioOptions, TaskLoad},
+    scenario::{Load, Partners, Pattern, Placement, Program, Range, Scenario, TaskLoad},
     search::Watch,
     world::{Reader, World},
 };
@@ -35,7 +35,6 @@ const STEP: Span = Span::secs(60);
 /// stops the replay.
 pub fn replay(
     scenario: &Scenario,
-    options: &ScenarioOptions,
     jobs: &JobTrace,
     seed: u64,
     reader: Option<Reader>,
@@ -45,31 +44,30 @@ pub fn replay(
     scenario.load.push(no_tasks());
     let length = scenario.length;
     let of = length.times(2);
-    let shared = run(&scenario, options, jobs, seed, reader, &mut |progress| watch(Progress { of, ..progress }))?;
+    let shared = run(&scenario, jobs, seed, reader, &mut |progress| watch(Progress { of, ..progress }))?;
     scenario.partners = Partners::None;
     let mut watch = |progress: Progress| {
         watch(Progress { age: progress.age.plus(length), of, events: shared.events + progress.events })
     };
-    let alone = run(&scenario, options, jobs, seed, None, &mut watch)?;
+    let alone = run(&scenario, jobs, seed, None, &mut watch)?;
     Ok(Replay { shared, alone })
 }
 
 fn run(
     scenario: &Scenario,
-    options: &ScenarioOptions,
     jobs: &JobTrace,
     seed: u64,
     reader: Option<Reader>,
     watch: &mut Watch<'_>,
 ) -> Result<RunFigures, PlanError> {
-    let spec = options.replay.as_ref().ok_or_else(|| PlanError("the scenario has no [replay] table".to_owned()))?;
+    let spec = scenario.replay.as_ref().ok_or_else(|| PlanError("the scenario has no [replay] table".to_owned()))?;
     let mut plan = Plan::new(scenario, seed, &Trim::default())?;
     // A long lease is the way to make weeks affordable, so offers aren't repeated more often either.
     for offer in plan.nodes.iter_mut().flat_map(|node| &mut node.offers) {
         offer.expires_in = offer.expires_in.max(scenario.settings.contract.lease);
     }
     let mut users = Users::new(&plan, spec, jobs, seed)?;
-    let mut world = World::with_options(scenario, options, plan, seed)?;
+    let mut world = World::new(scenario, plan, seed)?;
     reader.into_iter().for_each(|reader| world.set_reader(reader));
     if spec.audit {
         world.add_observer(Box::new(Auditor::new(scenario, world.plan().nodes.len())));

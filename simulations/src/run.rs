@@ -12,7 +12,7 @@ use crate::{
     measure::Meter,
     outcome::Outcome,
     plan::{Plan, PlanError, Trim},
-    scenario::{Scenario, ScenarioOptions},
+    scenario::Scenario,
     world::{Reader, START, World},
 };
 
@@ -33,7 +33,8 @@ pub struct Progress {
 /// Runs a scenario with a seed. `watch` gets regular progress reports, and can stop the run.
 ///
 /// # Errors
-/// Fails if the scenario can't be planned or its domains can't be founded.
+/// Fails if the scenario can't be planned or its domains can't be founded, or if it names a job trace, which needs
+/// [`replay`](crate::replay::replay).
 pub fn run(
     scenario: &Scenario,
     seed: u64,
@@ -54,26 +55,11 @@ pub fn traced(
     reader: Option<Reader>,
     watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
 ) -> Result<Outcome, PlanError> {
-    with_options(scenario, &ScenarioOptions::default(), seed, trim, reader, watch)
-}
-
-/// Runs a scenario with its options, as [`traced`] does.
-///
-/// # Errors
-/// Fails as [`run`] does, or if the options name a job trace, which needs [`replay`](crate::replay::replay).
-pub fn with_options(
-    scenario: &Scenario,
-    options: &ScenarioOptions,
-    seed: u64,
-    trim: &Trim,
-    reader: Option<Reader>,
-    watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-) -> Result<Outcome, PlanError> {
-    if options.replay.is_some() {
+    if scenario.replay.is_some() {
         return Err(PlanError("[replay] is not supported here: run this scenario with `tombolo sim`".to_owned()));
     }
     let plan = Plan::new(scenario, seed, trim)?;
-    let mut world = World::with_options(scenario, options, plan, seed)?;
+    let mut world = World::new(scenario, plan, seed)?;
     if let Some(reader) = reader {
         world.set_reader(reader);
     }
@@ -90,8 +76,7 @@ pub fn with_options(
     let (intents, mut measures) = meter.borrow_mut().finish(&world);
     let mut violations = world.violations().to_vec();
     if let Some(victims) = victims.filter(|_| !stopped && violations.is_empty()) {
-        let (costs, violation) =
-            comparison::compare((scenario, options, seed, trim), &world, &victims.borrow(), watch)?;
+        let (costs, violation) = comparison::compare((scenario, seed, trim), &world, &victims.borrow(), watch)?;
         measures.misbehaviour = Some(costs);
         violations.extend(violation);
     }

@@ -25,7 +25,7 @@ pub use faults::{Fault, FaultKind, FaultTarget, Schedule};
 pub(crate) use invalid::hint;
 pub use load::{Load, Pattern, Placement, Program, TaskLoad};
 pub use misbehaviour::{Misbehaviour, MisbehaviourKind};
-pub use options::{LendingSpec, Periods, PoolSpec, ReplaySpec, ScenarioOptions};
+pub use options::{LendingSpec, Periods, PoolSpec, ReplaySpec};
 pub use read::ScenarioError;
 
 pub(crate) use names::{DomainName, ROLES, node_suffix};
@@ -78,6 +78,21 @@ pub struct Scenario {
     /// Conditions for the end of the run, in addition to the invariants.
     #[serde(default)]
     pub hold: Conditions,
+    /// How owners lend their machines. A machine follows the first entry that names it.
+    #[serde(default)]
+    pub lending: Vec<LendingSpec>,
+    /// The pool that the domains form.
+    pub pool: Option<PoolSpec>,
+    /// The job trace to replay.
+    pub replay: Option<ReplaySpec>,
+}
+
+impl Scenario {
+    /// Returns whether the scenario has `[[lending]]`, `[pool]` or `[replay]`, which only the deterministic simulator
+    /// supports.
+    pub const fn needs_simulator(&self) -> bool {
+        !self.lending.is_empty() || self.pool.is_some() || self.replay.is_some()
+    }
 }
 
 /// Skips the faults: [`Scenario::read`] parses them afterwards, when it knows the rest of the scenario.

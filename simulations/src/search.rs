@@ -30,7 +30,7 @@ use self::{catch_panic::catch_panic, first_failure::first_failure};
 use crate::{
     outcome::{Outcome, Violation},
     plan::{Plan, PlanError, Trim},
-    run::{self, Progress},
+    run::Progress,
     scenario::Scenario,
 };
 
@@ -82,25 +82,11 @@ impl Failure {
     }
 }
 
-/// Runs a scenario with many seeds, until one fails or `on_progress` breaks.
-///
-/// # Errors
-/// Fails if the scenario can't be planned.
-pub fn search(
-    scenario: &Scenario,
-    seeds: Range<u64>,
-    trim: &Trim,
-    threads: usize,
-    on_progress: &mut dyn FnMut(&SearchProgress) -> ControlFlow<()>,
-) -> Result<Found, PlanError> {
-    search_with(&|seed, watch| run::run(scenario, seed, trim, watch), seeds, threads, on_progress)
-}
-
 /// Calls `run` with many seeds, until one fails or `on_progress` breaks.
 ///
 /// # Errors
 /// Fails if the scenario can't be planned.
-pub fn search_with(
+pub fn search(
     run: &(impl Fn(u64, &mut Watch<'_>) -> Result<Outcome, PlanError> + Sync),
     seeds: Range<u64>,
     threads: usize,

@@ -1,6 +1,6 @@
 //! The shipped scenarios, read from the files in `scenarios/`.
 
-use crate::scenario::{Scenario, ScenarioOptions};
+use crate::scenario::Scenario;
 
 /// Names and texts in listing order: small worlds first, large ones last.
 const TEXTS: &[(&str, &str)] = &[
@@ -42,18 +42,13 @@ const TEXTS: &[(&str, &str)] = &[
 ];
 
 /// Returns all shipped scenarios; a test checks that each can be read.
-pub fn all_with_options() -> Vec<(Scenario, ScenarioOptions)> {
-    TEXTS.iter().filter_map(|(name, _)| with_options(name)).collect()
-}
-
-/// Returns the shipped scenarios that have no options.
 pub fn all() -> Vec<Scenario> {
     TEXTS.iter().filter_map(|(name, text)| Scenario::read(name, text).ok()).collect()
 }
 
-/// Returns the names of the shipped scenarios that have no options.
+/// Returns the names of the shipped scenarios.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    TEXTS.iter().map(|(name, _)| *name).filter(|name| by_name(name).is_some())
+    TEXTS.iter().map(|(name, _)| *name)
 }
 
 /// Returns the text of a shipped scenario, for example as a template for another.
@@ -62,18 +57,13 @@ pub fn text(name: &str) -> Option<&'static str> {
 }
 
 /// Returns the shipped scenario with this name, if there is one.
-pub fn with_options(name: &str) -> Option<(Scenario, ScenarioOptions)> {
-    text(name).and_then(|text| Scenario::read_with_options(name, text).ok())
-}
-
-/// Returns the shipped scenario with this name, if there is one and it has no options.
 pub fn by_name(name: &str) -> Option<Scenario> {
     text(name).and_then(|text| Scenario::read(name, text).ok())
 }
 
 /// Returns a hint for an unknown name: similar names, or all names.
 pub fn hint(word: &str) -> String {
-    crate::scenario::hint(word, &TEXTS.iter().map(|(name, _)| *name).collect::<Vec<_>>())
+    crate::scenario::hint(word, &names().collect::<Vec<_>>())
 }
 
 #[cfg(test)]
@@ -85,13 +75,12 @@ mod tests {
     #[test]
     fn shipped_scenarios_are_valid_and_described() {
         for (name, text) in TEXTS {
-            let (scenario, _) = Scenario::read_with_options(name, text).unwrap();
+            let scenario = Scenario::read(name, text).unwrap();
             assert_eq!(scenario.name, *name);
             assert!(scenario.about.ends_with('.'), "{name}: {}", scenario.about);
             assert!(!scenario.load.is_empty(), "{name} must have a load");
         }
-        assert_eq!(all_with_options().len(), TEXTS.len());
-        assert_eq!(all().len(), names().count());
+        assert_eq!(all().len(), TEXTS.len());
     }
 
     #[test]
@@ -107,7 +96,7 @@ mod tests {
 
     #[test]
     fn shipped_scenarios_trigger_all_their_faults() {
-        for (scenario, _) in all_with_options() {
+        for scenario in all() {
             let plan = Plan::new(&scenario, 1, &Trim::default()).unwrap();
             for fault in 0..scenario.faults.len() {
                 assert!(plan.acts.iter().any(|planned| planned.fault == fault), "{}: fault {fault}", scenario.name);

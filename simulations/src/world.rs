@@ -60,7 +60,7 @@ use crate::{
     misbehaviour::Misbehaving,
     outcome::Violation,
     plan::{DomainNo, NodeNo, Plan, PlanError},
-    scenario::{Disks, LinkSpec, Links, Scenario, ScenarioOptions, Signing, Wire},
+    scenario::{Disks, LinkSpec, Links, Scenario, Signing, Wire},
 };
 
 pub use self::{control::OutputFilter, rows::Rows, trace::Reader};
@@ -243,23 +243,8 @@ impl World {
             _cheap: cheap,
         };
         world.schedule_plan();
-        Ok(world)
-    }
-
-    /// Creates a world as [`new`](Self::new) does, with the owners and the pool that the options describe.
-    ///
-    /// # Errors
-    /// Fails as that does, or if the options are invalid.
-    pub fn with_options(
-        scenario: &Scenario,
-        options: &ScenarioOptions,
-        plan: Plan,
-        seed: u64,
-    ) -> Result<Self, PlanError> {
-        scenario.check_options(options).map_err(|invalid| PlanError(invalid.to_string()))?;
-        let mut world = Self::new(scenario, plan, seed)?;
-        world.plan_lending(scenario, &options.lending, seed);
-        if let Some(pool) = options.pool {
+        world.plan_lending(scenario, &scenario.lending, seed);
+        if let Some(pool) = scenario.pool {
             world.plan_pool(pool, scenario.quiet, seed);
         }
         Ok(world)

@@ -33,10 +33,9 @@ lives = "1d"
 
 /// Replays jobs that are separated by spaces.
 fn run(length: &str, more: &str, jobs: &str) -> Replay {
-    let (scenario, options) =
-        Scenario::read_with_options("test", &format!("length = '{length}'{WORLD}{more}")).unwrap();
+    let scenario = Scenario::read("test", &format!("length = '{length}'{WORLD}{more}")).unwrap();
     let jobs = format!("submitted,group,gpus,seconds {jobs}").replace(' ', "\n").parse().unwrap();
-    let replay = replay(&scenario, &options, &jobs, 1, None, &mut |_| ControlFlow::Continue(())).unwrap();
+    let replay = replay(&scenario, &jobs, 1, None, &mut |_| ControlFlow::Continue(())).unwrap();
     assert_eq!(replay.shared.violations, []);
     assert_eq!(replay.alone.violations, []);
     replay
@@ -112,7 +111,7 @@ fn large_jobs_are_split_and_times_are_divided_by_the_speed() {
 #[test]
 fn invalid_options_are_refused_with_their_line() {
     let text = format!("length = '1m'{WORLD}");
-    assert!(Scenario::read("test", &text).unwrap_err().what.contains("`tombolo sim`"));
+    assert!(Scenario::read("test", &text).unwrap().needs_simulator());
     for (from, to, error) in [
         ("\"2m\"", "'2h'", "line 5, lending[0].notice: 2h exceeds"),
         ("notice", "notise", "line 5, lending[0]: unknown key 'notise': did you mean 'notice'?"),
@@ -122,7 +121,7 @@ fn invalid_options_are_refused_with_their_line() {
         ("price = 0", "price = 1", "line 5, lending[0].notice: paying borrowers"),
         ("file", "speed = 0\nfile", "line 7, replay.speed: "),
     ] {
-        let what = Scenario::read_with_options("test", &text.replace(from, to)).unwrap_err().what;
+        let what = Scenario::read("test", &text.replace(from, to)).unwrap_err().what;
         assert!(what.starts_with(error), "{what}");
     }
 }

@@ -8,17 +8,17 @@ use std::{collections::BTreeSet, ops::ControlFlow};
 use simulations::{
     regressions::{self, Regression},
     run,
-    search::{Watch, command, processors, search_with},
+    search::{Watch, command, processors, search},
     shipped,
 };
 
 /// Runs a row; returns a description of the failure, if any.
 fn run(row: &Regression) -> Option<String> {
     let Regression { scenario: name, seed, .. } = row;
-    let (scenario, options) = shipped::with_options(name).unwrap_or_else(|| panic!("unknown scenario {name}"));
+    let scenario = shipped::by_name(name).unwrap_or_else(|| panic!("unknown scenario {name}"));
     let trim = row.trim();
-    let once = |seed, watch: &mut Watch<'_>| run::with_options(&scenario, &options, seed, &trim, None, watch);
-    let found = search_with(&once, *seed..seed + 1, 1, &mut |_| ControlFlow::Continue(())).unwrap();
+    let once = |seed, watch: &mut Watch<'_>| run::run(&scenario, seed, &trim, watch);
+    let found = search(&once, *seed..seed + 1, 1, &mut |_| ControlFlow::Continue(())).unwrap();
     let violation = found.failed?.violation;
     let repeat = command(name, *seed, &trim);
     Some(format!("{}: {}\nformer failure: {}\nrepeat: {repeat}", violation.what, violation.detail, row.found))

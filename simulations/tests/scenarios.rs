@@ -9,7 +9,7 @@ use kernel::Span;
 use simulations::{
     plan::Trim,
     run,
-    search::{Watch, command, search_with},
+    search::{Watch, command, search},
     shipped,
 };
 
@@ -17,7 +17,7 @@ const QUICK: bool = !cfg!(feature = "thorough");
 
 /// Runs a shipped scenario with at most this many nodes and minutes, for this many seeds from 1.
 fn all_holds(name: &str, nodes: u32, minutes: u64, seeds: u64) {
-    let (scenario, options) = shipped::with_options(name).expect("the scenario must be shipped");
+    let scenario = shipped::by_name(name).expect("the scenario must be shipped");
     let (nodes, minutes, seeds) = if QUICK { (nodes.min(24), minutes.min(2), 1) } else { (nodes, minutes, seeds) };
     let length = Span::secs(60 * minutes);
     let trim = Trim {
@@ -25,8 +25,8 @@ fn all_holds(name: &str, nodes: u32, minutes: u64, seeds: u64) {
         length: (scenario.length > length).then_some(length),
         ..Trim::default()
     };
-    let once = |seed, watch: &mut Watch<'_>| run::with_options(&scenario, &options, seed, &trim, None, watch);
-    let run = |seeds| search_with(&once, seeds, 1, &mut |_| ControlFlow::Continue(())).unwrap();
+    let once = |seed, watch: &mut Watch<'_>| run::run(&scenario, seed, &trim, watch);
+    let run = |seeds| search(&once, seeds, 1, &mut |_| ControlFlow::Continue(())).unwrap();
     let found = run(1..seeds + 1);
     if let Some(failure) = found.failed {
         let seed = failure.outcome.seed;
@@ -46,8 +46,8 @@ fn all_holds(name: &str, nodes: u32, minutes: u64, seeds: u64) {
 #[test]
 #[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
 fn all_holds_in_a_pool_of_32_labs() {
-    let (scenario, options) = shipped::with_options("pool").expect("the scenario must be shipped");
-    let outcome = run::with_options(&scenario, &options, 1, &Trim::default(), None, &mut |_| ControlFlow::Continue(()));
+    let scenario = shipped::by_name("pool").expect("the scenario must be shipped");
+    let outcome = run::run(&scenario, 1, &Trim::default(), &mut |_| ControlFlow::Continue(()));
     assert_eq!(outcome.unwrap().violations, [], "repeat: tombolo sim pool --seed 1");
 }
 
@@ -60,7 +60,7 @@ macro_rules! scenarios {
 
         #[test]
         fn all_shipped_scenarios_are_tested() {
-            let shipped: Vec<_> = shipped::all_with_options().into_iter().map(|(scenario, _)| scenario.name).collect();
+            let shipped: Vec<_> = shipped::all().into_iter().map(|scenario| scenario.name).collect();
             assert_eq!(shipped, [$($name),*]);
         }
     };

@@ -36,7 +36,8 @@ fn search_is_deterministic_on_any_number_of_threads() {
     // With this limit some seeds pass and others fail.
     let scenario = city("60ms");
     let trim = Trim::default();
-    let found = |threads| search(&scenario, 1..13, &trim, threads, &mut going).unwrap();
+    let once = |seed, watch: &mut Watch<'_>| run(&scenario, seed, &trim, watch);
+    let found = |threads| search(&once, 1..13, threads, &mut going).unwrap();
     let one = found(1);
     let many = found(4);
     assert_eq!(one.passed, many.passed);
@@ -55,7 +56,8 @@ fn failing_run_shrinks_reproducibly() {
     // No node has that much, so each intent waits for longer than the limit, with or without faults.
     let mut scenario = city("10s");
     scenario.load[0].cpu = Range::just(Quantity::units(64));
-    let failure = search(&scenario, 7..9, &Trim::default(), 2, &mut going).unwrap().failed.unwrap();
+    let once = |seed, watch: &mut Watch<'_>| run(&scenario, seed, &Trim::default(), watch);
+    let failure = search(&once, 7..9, 2, &mut going).unwrap().failed.unwrap();
     assert_eq!((failure.outcome.seed, failure.violation.what.as_str()), (7, "liveness"));
     let budget = Budget { runs: 200, time: Duration::MAX, threads: 2 };
     let run_one = |seed, trim: &Trim, watch: &mut Watch<'_>| run(&scenario, seed, trim, watch);

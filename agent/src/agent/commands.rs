@@ -3,10 +3,16 @@
 use federation::commands::{CommandContext, OperatorCommand, UsedContract};
 use kernel::{IntentId, Ticket};
 use orchestrator::view::{Condition, LaterLines, LogPlace};
+use rear::{EvictionCommand, EvictionOrder};
 use rear_proto::{Code, Refusal, local::Side, workload::LogLine};
 
 use super::Agent;
-use crate::{command::Command, route::ManagerInput};
+use crate::{
+    command::{Command, CommandResponse},
+    event::{Batch, Output},
+    managers::ManagerId,
+    route::ManagerInput,
+};
 
 impl Agent {
     /// Returns the log lines that the operator requests, and the number of the next line, if the replica has ended and
@@ -25,11 +31,16 @@ impl Agent {
         Some(Refusal::new(Code::NotAMember, removal.to_string()))
     }
 
-    /// Returns the input for a command.
+    /// Queues the input for a command, or carries the command out at once.
     ///
     /// # Errors
     /// When this node can't carry out the command now.
-    pub(super) fn command_input(&self, ticket: Ticket, command: Command) -> Result<ManagerInput, Refusal> {
+    pub(super) fn handle_command(
+        &mut self,
+        ticket: Ticket,
+        command: Command,
+        batch: &mut Batch,
+    ) -> Result<(), Refusal> {
         if matches!(command, Command::Submit { .. } | Command::Reserve { .. })
             && let Some(refusal) = self.removal()
         {
@@ -61,6 +72,22 @@ impl Agent {
             Command::Offer(offer) => ManagerInput::Rear(rear::Input::Offer { ticket, offer }),
             Command::Withdraw(flavour) => ManagerInput::Rear(rear::Input::Withdraw { ticket, flavour }),
             Command::Drain(on) => ManagerInput::Rear(rear::Input::Drain { ticket, on }),
+            Command::Lending(change) => ManagerInput::Rear(rear::Input::Lending { ticket, change }),
+            Command::Evict { allocation, owner, name, reason } => {
+                let fingerprints = self.managers.vfabric.provider().fingerprints(allocation);
+                let command = EvictionCommand::Evict(EvictionOrder { allocation, owner, name, fingerprints, reason });
+                ManagerInput::Rear(rear::Input::Eviction { ticket, command: Box::new(command) })
+            }
+            Command::UndoEviction(id) => {
+                ManagerInput::Rear(rear::Input::Eviction { ticket, command: Box::new(EvictionCommand::Undo(id)) })
+            }
+            Command::RemoveArchived(manifest) => {
+                self.changed[ManagerId::Contract as usize] = true;
+                batch.rows.extend(self.managers.contract.remove_archived(&manifest)?);
+                let result = Ok(CommandResponse::Rear(rear::messages::CommandResponse::Released));
+                batch.outputs.push(Output::Respond { ticket, result });
+                return Ok(());
+            }
             Command::Reserve { flavour, provider, need, exactly, mode, term, activate_within, key } => {
                 ManagerInput::Rear(rear::Input::OperatorReserve {
                     ticket,
@@ -121,7 +148,8 @@ impl Agent {
                 ManagerInput::Federation(federation::Input::FederationAction { ticket, act: Box::new(act) })
             }
         };
-        Ok(input)
+        self.queue.push(input);
+        Ok(())
     }
 
     /// Returns the reason why an intent, or the named workload of it, has no replica whose log could be read.

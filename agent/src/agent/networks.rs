@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use federation::NetworkAccess;
 use kernel::{ContractId, NodeId, Time};
-use network::networks::{Action, Input, Members, Networks, Replica, SharedPorts, Tables, wire};
+use network::networks::{Members, Networks, Replica, SharedPorts, Tables, wire};
 use orchestrator::services::{Backend, PortView};
 use rear_proto::{Refusal, membership::Role};
 
@@ -19,20 +19,6 @@ use crate::{
 const _: () = assert!(orchestrator::intent::MAX_SHARED_PORTS <= wire::MAX_SHARED_PORTS);
 
 impl Agent {
-    /// Handles an input about the networks of federations. It changes no rows, but may change
-    /// [`next_wake`](Self::next_wake).
-    pub fn handle_network_input(&mut self, now: Time, input: Input) {
-        self.with_networks(now, |networks, tables| networks.handle(tables, input));
-        self.plan_wakes();
-    }
-
-    /// Returns the work for networks that has come up since the last call.
-    ///
-    /// A host that supports networks calls this after each batch and each network input. Other hosts can ignore it.
-    pub fn take_network_actions(&mut self) -> Vec<Action> {
-        self.managers.network.networks.take_actions()
-    }
-
     /// Tells the networks about the intents that a batch has changed.
     pub(super) fn note_changed_intents(&mut self, now: Time, batch: &Batch) {
         for output in &batch.outputs {

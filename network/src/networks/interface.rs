@@ -1,6 +1,6 @@
 //! The types through which networks meet the host and the other managers.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
 use kernel::{ContractId, Key, NodeId, Span, Ticket, Time};
 use manager_messages::ServedPort;
@@ -62,6 +62,7 @@ pub struct Guest {
 }
 
 /// A message from the host.
+#[derive(Clone)]
 pub enum Input {
     /// Starts a call, under a ticket that no other call of this run has.
     Call(Ticket, Call),
@@ -74,6 +75,7 @@ pub enum Input {
 }
 
 /// A question that gets one [`Reply`] or several.
+#[derive(Clone)]
 pub enum Call {
     /// The request of an authenticated node, which may be this one.
     Peer(NodeId, Request),
@@ -90,6 +92,7 @@ pub enum Call {
 }
 
 /// Work for the host. No action has to wait for rows to be stored.
+#[derive(Clone)]
 pub enum Action {
     /// Send a request, and report the response.
     Send(Hop),
@@ -97,6 +100,19 @@ pub enum Action {
     Reply(Ticket, Reply),
     /// Log that workloads can't get the names of a network.
     Warn { network: String, refusal: Refusal },
+}
+
+// Inputs and actions may hold secret keys, which must stay out of logs.
+impl fmt::Debug for Input {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Input").finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Action").finish_non_exhaustive()
+    }
 }
 
 /// A reply to a [`Call`].

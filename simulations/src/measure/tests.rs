@@ -154,7 +154,7 @@ fn faults_are_named_as_in_scenarios() {
     let faults = run(3, RENAMED).2.faults;
     let names: Vec<_> = faults.iter().map(|fault| fault.name).collect();
     assert_eq!(names, ["skewed-clock", "narrow", "slow", "lossy"]);
-    // The words of the data are those of older versions.
+    // The JSON field `kind` has words of its own.
     let kinds: Vec<_> = faults.iter().map(|fault| fault.kind).collect();
     assert_eq!(kinds, ["skew", "lossy", "lossy", "lossy"]);
 }

@@ -8,7 +8,7 @@ use crate::{
     misbehaviour::Costs,
     outcome::Violation,
     plan::{Plan, PlanError, Trim},
-    scenario::{Scenario, ScenarioOptions},
+    scenario::Scenario,
     world::World,
 };
 
@@ -22,13 +22,13 @@ pub(super) fn observe(world: &mut World) -> Option<Rc<RefCell<Victims>>> {
 
 /// Repeats a finished run without its misbehaviour; returns the costs of that, and the first violation.
 pub(super) fn compare(
-    (scenario, options, seed, trim): (&Scenario, &ScenarioOptions, u64, &Trim),
+    (scenario, seed, trim): (&Scenario, u64, &Trim),
     finished: &World,
     victims: &Victims,
     watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
 ) -> Result<(Costs, Option<Violation>), PlanError> {
     let honest = Scenario { misbehaviour: Vec::new(), ..scenario.clone() };
-    let mut world = World::with_options(&honest, options, Plan::new(&honest, seed, trim)?, seed)?;
+    let mut world = World::new(&honest, Plan::new(&honest, seed, trim)?, seed)?;
     let usual = Rc::new(RefCell::new(Victims::new(finished.misbehaving().clone(), &world)));
     world.add_observer(Box::new(Rc::clone(&usual)));
     let length = world.plan().length;

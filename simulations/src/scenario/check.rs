@@ -12,7 +12,7 @@ use rear_proto::{
 
 use super::{
     DomainSpec, Fault, FaultKind, FaultTarget, LendingSpec, LinkSpec, Load, Misbehaviour, Partners, Pattern, PoolSpec,
-    Program, Range, Scenario, ScenarioOptions, Schedule, TaskLoad,
+    Program, Range, Scenario, Schedule, TaskLoad,
     invalid::{Invalid, hint},
     names::ROLES,
 };
@@ -111,17 +111,14 @@ impl Scenario {
         for (at, misbehaviour) in self.misbehaviour.iter().enumerate() {
             self.check_misbehaviour(misbehaviour).map_err(|invalid| invalid.within(&format!("misbehaviour[{at}]")))?;
         }
-        share("hold.running", self.hold.running)
-    }
-
-    pub(crate) fn check_options(&self, options: &ScenarioOptions) -> Checked {
-        at_most("lending", options.lending.len(), MAX_ENTRIES)?;
-        for (at, lending) in options.lending.iter().enumerate() {
+        share("hold.running", self.hold.running)?;
+        at_most("lending", self.lending.len(), MAX_ENTRIES)?;
+        for (at, lending) in self.lending.iter().enumerate() {
             self.check_lending(lending).map_err(|invalid| invalid.within(&format!("lending[{at}]")))?;
         }
-        options.pool.as_ref().map_or(Ok(()), |pool| self.check_pool(pool))?;
-        let Some(replay) = &options.replay else { return Ok(()) };
-        ensure(options.pool.is_none(), "pool", || "doesn't work with [replay]: use 'partners' instead".to_owned())?;
+        self.pool.as_ref().map_or(Ok(()), |pool| self.check_pool(pool))?;
+        let Some(replay) = &self.replay else { return Ok(()) };
+        ensure(self.pool.is_none(), "pool", || "doesn't work with [replay]: use 'partners' instead".to_owned())?;
         at_least("replay.speed", replay.speed, 1)?;
         at_most("replay.resume", replay.resume, MAX_LENGTH)?;
         at_most("replay.warm-up", replay.warm_up, self.length)?;

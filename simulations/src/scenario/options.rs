@@ -1,4 +1,4 @@
-//! The tables that [`Scenario`](super::Scenario) has no fields for: `[[lending]]`, `[pool]` and `[replay]`.
+//! The tables that only the deterministic simulator supports: `[[lending]]`, `[pool]` and `[replay]`.
 
 use std::path::PathBuf;
 
@@ -6,27 +6,6 @@ use kernel::Span;
 use serde::Deserialize;
 
 use super::{FaultTarget, Range, misbehaviour::target, yes};
-
-/// The rest of a scenario. Only the deterministic simulator supports these tables.
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-pub struct ScenarioOptions {
-    /// How owners lend their machines. A machine follows the first entry that names it.
-    pub lending: Vec<LendingSpec>,
-    /// The pool that the domains form.
-    pub pool: Option<PoolSpec>,
-    /// The job trace to replay.
-    pub replay: Option<ReplaySpec>,
-}
-
-impl ScenarioOptions {
-    pub(super) const KEYS: [&'static str; 3] = ["lending", "pool", "replay"];
-
-    /// Returns whether the scenario is complete without these options.
-    pub const fn is_empty(&self) -> bool {
-        self.lending.is_empty() && self.pool.is_none() && self.replay.is_none()
-    }
-}
 
 /// The terms on which some machines are lent, and the habits of their owners.
 #[derive(Debug, Clone, Deserialize)]

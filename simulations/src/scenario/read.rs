@@ -4,7 +4,7 @@ use serde::de::DeserializeOwned;
 use toml::de::{DeTable, DeValue};
 
 use super::{
-    Scenario, ScenarioOptions,
+    Scenario,
     fault_table::FaultTable,
     invalid::{Invalid, hint},
 };
@@ -35,27 +35,13 @@ impl Scenario {
     /// Parses a scenario from a file's text; `name` is the file name without its extension.
     ///
     /// # Errors
-    /// Returns the first syntax error or invalid value, with its line and key. Refuses a scenario with [`ScenarioOptions`].
-    pub fn read(name: &str, text: &str) -> Result<Self, ScenarioError> {
-        let (scenario, options) = Self::read_with_options(name, text)?;
-        let what = "[[lending]], [pool] and [replay] are not supported here: run this scenario with `tombolo sim`";
-        options
-            .is_empty()
-            .then_some(scenario)
-            .ok_or_else(|| ScenarioError { name: single_line(name), what: what.to_owned() })
-    }
-
-    /// Parses a scenario as [`read`](Self::read) does, together with its options.
-    ///
-    /// # Errors
     /// Returns the first syntax error or invalid value, with its line and key.
-    pub fn read_with_options(name: &str, text: &str) -> Result<(Self, ScenarioOptions), ScenarioError> {
-        let read = read(name, text);
-        read.map_err(|what| ScenarioError { name: single_line(name), what: single_line(&what) })
+    pub fn read(name: &str, text: &str) -> Result<Self, ScenarioError> {
+        read(name, text).map_err(|what| ScenarioError { name: single_line(name), what: single_line(&what) })
     }
 }
 
-fn read(name: &str, text: &str) -> Result<(Scenario, ScenarioOptions), String> {
+fn read(name: &str, text: &str) -> Result<Scenario, String> {
     if text.len() > MAX_TEXT {
         return Err(format!("the file has {} bytes, which exceeds the maximum of {MAX_TEXT}", text.len()));
     }
@@ -63,28 +49,25 @@ fn read(name: &str, text: &str) -> Result<(Scenario, ScenarioOptions), String> {
         let line = line_of_path(text, &invalid.path);
         line.map_or_else(|| invalid.to_string(), |line| format!("line {line}, {invalid}"))
     };
-    let mut scenario: Scenario = parse(text, &ScenarioOptions::KEYS)?;
+    let mut scenario: Scenario = parse(text)?;
     name.clone_into(&mut scenario.name);
     // The first comment describes the scenario.
     let about = text.lines().find_map(|line| line.strip_prefix('#')).map(str::trim);
     about.filter(|about| !about.is_empty()).unwrap_or(name).clone_into(&mut scenario.about);
     let link = scenario.links.usual(scenario.domain_count());
     let nodes = u32::try_from(scenario.nodes()).unwrap_or(u32::MAX);
-    let Faults { faults } = parse(text, &[])?;
+    let Faults { faults } = parse(text)?;
     for (at, table) in faults.into_iter().enumerate() {
         let fault = table.read(link, nodes).map_err(|invalid| placed(invalid.within(&format!("faults[{at}]"))))?;
         scenario.faults.push(fault);
     }
     scenario.check().map_err(placed)?;
-    let options = parse(text, &[])?;
-    scenario.check_options(&options).map_err(placed)?;
-    Ok((scenario, options))
+    Ok(scenario)
 }
 
-/// Parses a value without some top-level keys; errors have the line and the key.
-fn parse<T: DeserializeOwned>(text: &str, skipped: &[&str]) -> Result<T, String> {
-    let mut table = DeTable::parse(text).map_err(|error| message_with_place(text, "", &error))?;
-    skipped.iter().for_each(|key| drop(table.get_mut().remove(*key)));
+/// Parses a value; errors have the line and the key.
+fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    let table = DeTable::parse(text).map_err(|error| message_with_place(text, "", &error))?;
     serde_path_to_error::deserialize(toml::de::Deserializer::from(table)).map_err(|error| {
         let path = error.path().to_string();
         message_with_place(text, if path == "." { "" } else { &path }, error.inner())

@@ -20,7 +20,7 @@ fn search_returns_the_lowest_failing_seed() {
             let violated: &[&str] = if seed >= 130 { &["liveness", "invariant 1"] } else { &[] };
             Ok(outcome(seed, violated))
         };
-        let found = search_with(&run, 100..1000, threads, &mut going).unwrap();
+        let found = search(&run, 100..1000, threads, &mut going).unwrap();
         let failed = found.failed.unwrap();
         assert_eq!((found.passed, failed.outcome.seed, failed.violation.what.as_str()), (30, 130, "liveness"));
         let seeds: Vec<u64> = found.outcomes.iter().map(|outcome| outcome.seed).collect();
@@ -30,9 +30,9 @@ fn search_returns_the_lowest_failing_seed() {
 
 #[test]
 fn search_without_failures_runs_all_seeds() {
-    let found = search_with(&|seed, _: &mut Watch<'_>| Ok(outcome(seed, &[])), 5..60, 3, &mut going).unwrap();
+    let found = search(&|seed, _: &mut Watch<'_>| Ok(outcome(seed, &[])), 5..60, 3, &mut going).unwrap();
     assert_eq!((found.passed, found.outcomes.len(), found.failed.is_none()), (55, 16, true));
-    let none = search_with(&|seed, _: &mut Watch<'_>| Ok(outcome(seed, &[])), 5..5, 3, &mut going).unwrap();
+    let none = search(&|seed, _: &mut Watch<'_>| Ok(outcome(seed, &[])), 5..5, 3, &mut going).unwrap();
     assert_eq!((none.passed, none.failed.is_none()), (0, true));
 }
 
@@ -43,7 +43,7 @@ fn panic_is_reported_as_a_violation() {
         assert_ne!(seed, 4, "the fourth");
         Ok(outcome(seed, &[]))
     };
-    let failed = search_with(&run, 0..9, 2, &mut going).unwrap().failed.unwrap();
+    let failed = search(&run, 0..9, 2, &mut going).unwrap().failed.unwrap();
     assert!(failed.violation.what.starts_with("panic at "));
     assert!(failed.violation.what.contains("search/tests.rs:"));
     assert!(failed.violation.detail.contains("the fourth"), "{}", failed.violation.detail);
@@ -53,7 +53,7 @@ fn panic_is_reported_as_a_violation() {
 #[test]
 fn impossible_plan_is_an_error() {
     let run = |_: u64, _: &mut Watch<'_>| Err(PlanError("no such node".to_owned()));
-    assert_eq!(search_with(&run, 0..9, 2, &mut going).unwrap_err().to_string(), "no such node");
+    assert_eq!(search(&run, 0..9, 2, &mut going).unwrap_err().to_string(), "no such node");
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn stopped_search_returns_the_partial_outcome() {
         Ok(outcome(seed, &[]))
     };
     let mut seen = Vec::new();
-    let found = search_with(&run, 3..4, 1, &mut |progress| {
+    let found = search(&run, 3..4, 1, &mut |progress| {
         seen.push(*progress);
         if progress.share > 0.4 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });

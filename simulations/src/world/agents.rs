@@ -212,6 +212,7 @@ const fn name(event: &Event) -> &'static str {
         Event::ContractRequest { .. } => "heard",
         Event::ContractResponse { .. } => "far end answered",
         Event::Metered { .. } => "metered",
+        Event::Network(_) => "network",
         Event::Runtime(RuntimeEvent::Status { .. }) => "instance status",
         Event::Runtime(RuntimeEvent::Missing { .. }) => "instance missing",
         Event::Runtime(RuntimeEvent::Gone { .. }) => "instance gone",

@@ -197,13 +197,10 @@ impl World {
     /// Passes inputs about networks to a node's agent, and returns all its actions since the last call. The world carries out
     /// none of them: the test plays the streams.
     pub fn drive_networks(&mut self, node: NodeNo, inputs: Vec<networks::Input>) -> Vec<networks::Action> {
-        let now = self.now;
-        let state = self.node_mut(node);
-        let Some(agent) = &mut state.agent else { return Vec::new() };
-        inputs.into_iter().for_each(|input| agent.handle_network_input(state.clock.read_and_store(now), input));
-        let actions = agent.take_network_actions();
-        self.plan_wake(node);
-        actions
+        for input in inputs {
+            self.handle_event(node, Event::Network(Box::new(input)));
+        }
+        std::mem::take(&mut self.node_mut(node).running.network_actions)
     }
 
     /// Returns an unused ticket of a node.

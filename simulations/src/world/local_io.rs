@@ -98,6 +98,7 @@ impl World {
             }
             Output::AskLibrary(id, subscription) => self.schedule_call(node, Call::Library(id, subscription)),
             Output::NotifyPartner(news) => self.schedule_call(node, Call::Gateway(news)),
+            Output::Network(action) => self.node_mut(node).running.network_actions.push(*action),
             Output::Block(other) => self.block(node, &other),
             Output::KeepConnected(party) => self.keep_connected(node, &party),
             // All simulated addresses are private, so no test is due.

@@ -88,6 +88,8 @@ pub(crate) struct RunState {
     pub(crate) routes: BTreeMap<ContractId, Route>,
     /// Each junction under both of its contracts.
     pub(crate) junctions: BTreeMap<ContractId, RelayRoute>,
+    /// Its actions for networks, which only tests carry out.
+    pub(crate) network_actions: Vec<network::networks::Action>,
     /// Running instances.
     pub(crate) instances: BTreeSet<Instance>,
     /// Those of them that can't start because their volume is missing.

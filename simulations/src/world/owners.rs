@@ -2,7 +2,7 @@
 //!
 //! Each habit has its own random generator, so it keeps its times in a trimmed run.
 
-use agent::Event;
+use agent::{Command, Event};
 use kernel::{Key, Resources, Rng, Span};
 use rear::{Lending, LendingChange};
 use vfabric::messages::{OutsideUse, RuntimeEvent};
@@ -112,7 +112,8 @@ impl World {
         let ticket = state.ticket();
         let Some(agent) = state.agent.as_mut().filter(|_| state.sleep.is_none()) else { return };
         state.running.commands.insert(ticket, None);
-        let batch = agent.change_lending(state.clock.read_and_store(self.now), ticket, change);
+        let event = Event::Command { ticket, command: Box::new(Command::Lending(change)) };
+        let batch = agent.handle(state.clock.read_and_store(self.now), event);
         self.apply_batch(node, "lending", batch);
     }
 

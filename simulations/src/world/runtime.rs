@@ -144,8 +144,8 @@ impl World {
 
     /// Returns the report on an instance that has a volume, or misses it.
     fn data_report(&self, node: NodeNo, instance: &Instance) -> Option<DataReport> {
-        let mut report = DataReport::default();
-        report.is_missing = self.node(node).running.without_volume.contains_key(instance);
+        let is_missing = self.node(node).running.without_volume.contains_key(instance);
+        let mut report = DataReport { is_missing, ..DataReport::default() };
         if self.volume(node, instance).is_some() {
             (report.volumes, report.bytes) = ([VOLUME.to_owned()].into(), VOLUME_BYTES);
             report.usage.entry(VOLUME.to_owned()).or_default().bytes = VOLUME_BYTES;

@@ -59,9 +59,9 @@ fn the_largest_pool_forms_within_a_minute() {
 /// Lets all labs but one join at the same moment, and the last one later.
 fn form_pool(count: usize) {
     let text = LABS.replace("32", &count.to_string()).replace("join-count = 1", &format!("join-count = {}", count - 2));
-    let (scenario, options) = Scenario::read_with_options("labs", &text).unwrap();
+    let scenario = Scenario::read("labs", &text).unwrap();
     let plan = Plan::new(&scenario, 1, &Trim::default()).unwrap();
-    let mut world = World::with_options(&scenario, &options, plan, 1).unwrap();
+    let mut world = World::new(&scenario, plan, 1).unwrap();
     let traffic = Rc::new(RefCell::new(Traffic::default()));
     world.add_observer(Box::new(Counter(Rc::clone(&traffic))));
     for labs in [count - 1, count] {
@@ -82,7 +82,7 @@ fn form_pool(count: usize) {
 
 #[test]
 fn invalid_pools_are_refused_with_their_line() {
-    assert!(Scenario::read("test", LABS).unwrap_err().what.contains("[pool]"));
+    assert!(Scenario::read("test", LABS).unwrap().needs_simulator());
     for (from, to, error) in [
         ("32", "33", "line 4, domains: 33 exceeds"),
         ("false", "true", "line 4, domains[0].exposes: "),
@@ -93,7 +93,7 @@ fn invalid_pools_are_refused_with_their_line() {
         ("join-count = 1", "join-count = 0", "line 5, pool.join-count: "),
         ("join-count = 1", "crashes = 2", "line 5, pool.crashes: "),
     ] {
-        let what = Scenario::read_with_options("test", &LABS.replace(from, to)).unwrap_err().what;
+        let what = Scenario::read("test", &LABS.replace(from, to)).unwrap_err().what;
         assert!(what.starts_with(error), "{what}");
     }
 }

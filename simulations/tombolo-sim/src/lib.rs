@@ -39,7 +39,7 @@ use simulations::{
     outcome::{Outcome, Violation},
     plan::{PlanError, Trim},
     regressions, report, run,
-    scenario::{Scenario, ScenarioOptions},
+    scenario::Scenario,
     search::{self, Budget, Failure, Found, Indices, Shrunk, Watch},
     shipped,
 };
@@ -92,10 +92,10 @@ async fn simulate(cli: Cli) -> anyhow::Result<()> {
     if args.text {
         return select::print_text(&name);
     }
-    let (scenario, options) = select::scenario(&name, &args)?;
+    let scenario = select::scenario(&name, &args)?;
     let trim = trim(&args)?;
     if args.on == On::Processes {
-        if !options.is_empty() {
+        if scenario.needs_simulator() {
             bail!(WrongUsage(
                 "[[lending]], [pool] and [replay] don't work with real daemons: leave out --on".to_owned()
             ));
@@ -107,7 +107,6 @@ async fn simulate(cli: Cli) -> anyhow::Result<()> {
     let sim = Sim {
         scenario_name: name,
         scenario,
-        options,
         args,
         trim,
         json,
@@ -130,7 +129,6 @@ struct Sim {
     /// The scenario's name or path, as the user typed it.
     scenario_name: String,
     scenario: Scenario,
-    options: ScenarioOptions,
     args: SimArgs,
     trim: Trim,
     json: bool,
@@ -167,7 +165,7 @@ impl Sim {
         if !self.json {
             show::begin(&self.scenario, &seeds, &self.trim)?;
         }
-        if let Some(replay) = &self.options.replay {
+        if let Some(replay) = &self.scenario.replay {
             return self.replay(&replay.file);
         }
         let trace = self.args.trace.as_deref().map(Trace::create).transpose()?;
@@ -202,7 +200,7 @@ impl Sim {
     ) -> Result<Outcome, PlanError> {
         #[cfg(feature = "planted")]
         let _planted = self.plant.map(kernel::planted::Bug::plant);
-        run::with_options(&self.scenario, &self.options, seed, trim, trace.map(Trace::reader), watch)
+        run::traced(&self.scenario, seed, trim, trace.map(Trace::reader), watch)
     }
 
     fn check_interrupted(&self) -> ControlFlow<()> {
@@ -211,7 +209,7 @@ impl Sim {
 
     fn search(&self, seeds: Range<u64>, trace: Option<&Trace>) -> anyhow::Result<Found> {
         let bar = Bar::searching(seeds.end - seeds.start);
-        let found = search::search_with(
+        let found = search::search(
             &|seed, watch: &mut Watch<'_>| self.run_seed(seed, &self.trim, trace, watch),
             seeds,
             self.threads(),
@@ -245,7 +243,7 @@ impl Sim {
             &mut || self.check_interrupted(),
         );
         bar.clear();
-        let repeated = search::search_with(
+        let repeated = search::search(
             &|seed, watch: &mut Watch<'_>| self.run_seed(seed, &shrunk.trim, None, watch),
             seed..seed + 1,
             1,
@@ -277,9 +275,8 @@ impl Sim {
         let mut scenario = self.scenario.clone();
         scenario.settings.discovery.digests = false;
         let bar = Bar::comparing();
-        let run =
-            |seed, watch: &mut Watch<'_>| run::with_options(&scenario, &self.options, seed, &self.trim, None, watch);
-        let found = search::search_with(&run, seed..seed + 1, 1, &mut |progress| {
+        let run = |seed, watch: &mut Watch<'_>| run::run(&scenario, seed, &self.trim, watch);
+        let found = search::search(&run, seed..seed + 1, 1, &mut |progress| {
             bar.show(progress);
             self.check_interrupted()
         });

@@ -40,7 +40,7 @@ impl Sim {
             bar.show(&SearchProgress { passed: 0, of: 1, events, share: age.to_std().div_duration_f64(of.to_std()) });
             self.check_interrupted()
         };
-        let result = replay(&scenario, &self.options, &jobs, seed, trace.as_ref().map(Trace::reader), &mut watch);
+        let result = replay(&scenario, &jobs, seed, trace.as_ref().map(Trace::reader), &mut watch);
         bar.clear();
         trace.as_ref().map(Trace::end).transpose()?;
         if self.check_interrupted().is_break() {

@@ -20,7 +20,7 @@ const MOST: usize = 8;
 
 /// Lists the shipped scenarios with their descriptions.
 pub(super) fn list(json: bool) -> anyhow::Result<()> {
-    let all: Vec<_> = shipped::all_with_options().into_iter().map(|(scenario, _)| scenario).collect();
+    let all = shipped::all();
     if json {
         let rows: Vec<_> = all
             .iter()

@@ -376,7 +376,7 @@ async fn end_and_audit(observer: &Observer<'_>, nodes: &mut [Node]) -> anyhow::R
 async fn audited(observer: &Observer<'_>, node: usize, ledger: &Path, against: Option<&PathBuf>) -> anyhow::Result<()> {
     let ledger = ledger.to_owned();
     let other = against.cloned();
-    let report = tokio::task::spawn_blocking(move || audit::audit(&ledger, other.as_deref())).await?;
+    let report = tokio::task::spawn_blocking(move || audit::audit(&ledger, other.as_deref(), &[])).await?;
     let against = against.map(|other| format!("when compared with {}: ", other.display())).unwrap_or_default();
     match report {
         Ok(report) if report.ok => {}
