@@ -64,18 +64,11 @@ pub struct IncompleteWrite {
 }
 
 /// Audits a ledger, and compares it with another party's if `against` names one.
-///
-/// # Errors
-/// When a file can't be read at all.
-pub fn audit(path: &Path, against: Option<&Path>) -> anyhow::Result<Report> {
-    audit_with(path, against, &[])
-}
-
-/// Does the same, and looks for archives in these folders, too. It always looks in `archives` beside each ledger.
+/// It looks for archives in `folders`, and in `archives` beside each ledger.
 ///
 /// # Errors
 /// When a ledger can't be read at all.
-pub fn audit_with(path: &Path, against: Option<&Path>, folders: &[PathBuf]) -> anyhow::Result<Report> {
+pub fn audit(path: &Path, against: Option<&Path>, folders: &[PathBuf]) -> anyhow::Result<Report> {
     let report = verify(path).with_context(|| format!("cannot audit {}", path.display()))?;
     let own = WithArchives::read(path, folders)?;
     let mut problems = [report.problems, own.problems].concat();

@@ -58,8 +58,9 @@ const SERVE_NETWORK_TEST: &str = "serve-network-test";
 /// If there is none, or it doesn't respond.
 pub(crate) async fn check() -> Result<(), ClusterError> {
     let (events, _) = mpsc::channel(1);
-    let settings = config::Runtime::default();
-    containers::connect_cluster(&settings, String::new(), None, Arc::new(Isolated), events).await.map(drop)
+    let environment =
+        containers::Environment { network: Arc::new(Isolated), library: Arc::new(driver::library::NoLibrary) };
+    containers::connect_cluster(&config::Config::default(), String::new(), None, environment, events).await.map(drop)
 }
 
 /// Returns the configured addresses for other networks, and those of this node's Service as soon as it has some.

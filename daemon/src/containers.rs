@@ -10,7 +10,7 @@ use daemon_files::{
 };
 use daemon_host::{clock::Clock, host::AgentHandle};
 use driver::{Event, backend::Backend, library::Library, network::Network};
-use kubernetes::{ClusterError, Kubernetes, KubernetesConfig, RelayConfig};
+use kubernetes::{ClusterError, Kubernetes, KubernetesConfig, PriorityClasses, RelayConfig};
 use orchestrator::intent::Ability;
 use rear_proto::{Signer, gpu::Device};
 use tokio::sync::{mpsc, watch};
@@ -49,7 +49,7 @@ pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernete
         // The offer of a node on a login machine stands for machines with Apptainer, although the node has no containers itself.
         None if config.runtime.containers == ContainerEngine::Apptainer => Ability::OF_APPTAINER.to_vec(),
         None if has_containers => Ability::OF_ENGINES.to_vec(),
-        None => vec![Ability::LibraryFiles, Ability::PackedFolders],
+        None => vec![Ability::LibraryFiles],
     };
     config.vfabric.runtimes.extend(abilities.iter().map(|ability| ability.word().to_owned()));
     let data_sets = config.runtime.data_set_folders().unwrap_or_default();
@@ -80,8 +80,7 @@ fn abilities_of(cluster: &Kubernetes, serves_images: bool) -> Vec<Ability> {
         if serves_images {
             abilities.push(Ability::LibraryImages);
         }
-        abilities.extend([Ability::LibraryFiles, Ability::PackedFolders]);
-        abilities.extend([Ability::Workers, Ability::TableWorkers, Ability::Shells, Ability::Compose]);
+        abilities.extend([Ability::LibraryFiles, Ability::Workers, Ability::Compose]);
     }
     abilities.push(Ability::ClusterPorts);
     if cluster.carries_udp() {
@@ -178,7 +177,7 @@ pub(crate) async fn open(
     signer: &Signer,
     clock: &Arc<Clock>,
     events: mpsc::Sender<Event>,
-    Environment { network, library }: Environment,
+    environment: Environment,
 ) -> anyhow::Result<PodRuntime> {
     if !config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME) {
         return Ok(PodRuntime::default());
@@ -190,15 +189,13 @@ pub(crate) async fn open(
     if !::system::IS_LINUX {
         return Err(anyhow::anyhow!(::system::NEEDS_LINUX).context(unusable));
     }
-    let grace = config.vfabric.grace.to_std();
     if config.runtime.containers == ContainerEngine::Kubernetes {
-        let containers = connect_cluster(&config.runtime, owner, Some(clock), network, events);
-        let images = Some(config.runtime.kube_image_port).filter(|port| *port > 0);
-        let containers = containers.await.context(unusable)?.with_longest_grace(grace);
-        let containers = Arc::new(containers.with_library(library).with_images(images));
+        let containers = connect_cluster(config, owner, Some(clock), environment, events);
+        let containers = Arc::new(containers.await.context(unusable)?);
         let driver = Some(Arc::clone(&containers) as _);
         return Ok(PodRuntime { driver, cluster: Some(containers), gpus: None, engine: None });
     }
+    let Environment { network, library } = environment;
     if config.runtime.containers == ContainerEngine::Apptainer {
         let folder = std::path::absolute(data.apptainer())?;
         let program = ApptainerProgram::try_in(&folder).await.context(unusable)?;
@@ -217,15 +214,18 @@ pub(crate) async fn open(
         well_after: Duration::from_secs(60),
         clock: Some(clock),
         network,
+        library,
+        image_bytes: config.runtime.max_image_gib.saturating_mul(1 << 30),
+        wants_statistics: config.runtime.docker_stats,
+        allows_sudo: config.runtime.sudo,
+        longest_grace: config.vfabric.grace.to_std(),
+        disk_floor: engine_floor(config),
     };
-    let containers = Containers::disconnected(settings, events).await.context(unusable)?.with_library(library);
-    let config::Runtime { max_image_gib, docker_stats, cdi_dirs, check_gpus_every, .. } = &config.runtime;
-    let containers = containers.with_image_limit(max_image_gib.saturating_mul(1 << 30)).with_statistics(*docker_stats);
-    let containers = containers.with_longest_grace(grace).with_disk_floor(engine_floor(config));
-    let containers = containers.with_sudo(config.runtime.sudo);
+    let containers = Containers::new(settings, events).await.context(unusable)?;
+    let config::Runtime { cdi_dirs, check_gpus_every, .. } = &config.runtime;
     let mut verdict = containers.watch_engine(oci_runtime(config));
     drop(tokio::time::timeout(FIRST_TRIAL_GRACE, verdict.wait_for(Option::is_some)).await);
-    let containers = containers.with_gpus(cdi_dirs.clone(), check_gpus_every.to_std().max(LEAST_GPU_INTERVAL)).await;
+    let containers = containers.watch_gpus(cdi_dirs.clone(), check_gpus_every.to_std().max(LEAST_GPU_INTERVAL)).await;
     let gpus = Some(containers.gpus());
     let engine = Some(EngineReports { has_room: containers.has_room(), verdict, meter: containers.outside_meter() });
     Ok(PodRuntime { driver: Some(Arc::new(containers)), cluster: None, gpus, engine })
@@ -233,12 +233,14 @@ pub(crate) async fn open(
 
 /// Connects to a Kubernetes cluster.
 pub(crate) async fn connect_cluster(
-    config: &config::Runtime,
+    config: &Config,
     owner: String,
     clock: Option<driver::logs::Clock>,
-    network: Arc<dyn Network>,
+    Environment { network, library }: Environment,
     events: mpsc::Sender<Event>,
 ) -> Result<Kubernetes, ClusterError> {
+    let longest_grace = config.vfabric.grace.to_std();
+    let config = &config.runtime;
     let some = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
     let settings = KubernetesConfig {
         owner,
@@ -253,13 +255,18 @@ pub(crate) async fn connect_cluster(
         backoff_longest: Duration::from_secs(60),
         clock,
         network,
+        library,
+        image_port: Some(config.kube_image_port).filter(|port| *port > 0),
+        longest_grace,
+        priority_classes: PriorityClasses {
+            guest: some(&config.kube_guest_class),
+            firm: some(&config.kube_firm_class),
+            reclaim: some(&config.kube_reclaim_class),
+        },
+        storage_class: some(&config.kube_storage_class),
+        gpu_class: some(&config.kube_gpu_class),
+        allows_sudo: config.sudo,
+        max_services: usize::try_from(config.kube_services).unwrap_or(usize::MAX),
     };
-    let mut classes = kubernetes::PriorityClasses::default();
-    classes.guest = some(&config.kube_guest_class);
-    classes.firm = some(&config.kube_firm_class);
-    classes.reclaim = some(&config.kube_reclaim_class);
-    let cluster = Kubernetes::connect(settings, events).await?.with_priority_classes(classes).with_sudo(config.sudo);
-    let cluster = cluster.with_storage_class(&config.kube_storage_class).with_gpu_class(&config.kube_gpu_class);
-    cluster.limit_services(usize::try_from(config.kube_services).unwrap_or(usize::MAX));
-    Ok(cluster)
+    Kubernetes::connect(settings, events).await
 }

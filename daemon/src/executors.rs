@@ -56,10 +56,6 @@ impl Executors {
 }
 
 impl Executor for Executors {
-    fn perform_network_action(&mut self, action: daemon_channels::tunnel::NetworkAction) {
-        self.tunnels.perform_network_action(action);
-    }
-
     fn set_pool_peers(&mut self, peers: &std::collections::BTreeSet<kernel::NodeId>) {
         self.net.set_pool_peers(peers.clone());
     }
@@ -73,6 +69,7 @@ impl Executor for Executors {
     fn perform(&mut self, output: Output) {
         match output {
             Output::SendRequest { request_id, to, body, deadline } => self.net.request(request_id, to, *body, deadline),
+            Output::Network(action) => self.tunnels.perform_network_action(*action),
             Output::KeepConnected(party) => self.net.keep_connected(party),
             Output::ProbeDuplicate(party) => self.net.check_duplicate(party),
             Output::TestAddresses(member) => self.spawn(self.net.test_member(member)),

@@ -75,11 +75,10 @@ pub(crate) async fn open(
     let (events, reports) = mpsc::channel(DRIVER_QUEUE);
     let network = WorkloadNetwork::default();
     let workload_library = WorkloadLibrary::default();
-    let (cache, components) = open_components(data, config, &run.clock, events.clone())?;
     let buyers = Buyers::default();
-    let components = components.with_network(Arc::new(network.clone())).with_customers(Arc::new(buyers.clone()));
-    let components = Arc::new(components.with_library(Arc::new(workload_library.clone())));
     let environment = Environment { network: Arc::new(network.clone()), library: Arc::new(workload_library.clone()) };
+    let (cache, components) = open_components(data, config, &run.clock, events.clone(), &environment, &buyers)?;
+    let components = Arc::new(components);
     let containers::PodRuntime { driver: pods, cluster, gpus, engine } =
         containers::open(config, data, &signer, &run.clock, events, environment).await?;
     config.rear.gpus = Some(gpus.as_ref().map(|gpus| gpus.borrow().clone()).unwrap_or_default());
@@ -151,6 +150,8 @@ fn open_components(
     config: &Config,
     clock: &Arc<Clock>,
     events: mpsc::Sender<driver::Event>,
+    environment: &Environment,
+    buyers: &Buyers,
 ) -> anyhow::Result<(Arc<Cache>, Wasm)> {
     let limits = CacheLimits {
         module_bytes: config.runtime.max_module_mib.saturating_mul(MIB),
@@ -161,13 +162,17 @@ fn open_components(
     let settings = wasm_driver::Config {
         scratch: config.runtime.scratch.then(|| data.scratch()),
         clock: Some(Arc::new(move || clock.read().0)),
+        network: Arc::clone(&environment.network),
+        library: Arc::clone(&environment.library),
+        customers: Some(Arc::new(buyers.clone())),
         ..wasm_driver::Config::default()
     };
     let mut compiler = CompilerProcess::new([COMPILE_COMMAND], data.compiled());
     compiler.directory_bytes = config.runtime.compiled_mib.saturating_mul(MIB);
     compiler.memory_bytes = config.runtime.compile_memory_mib.saturating_mul(MIB);
     compiler.time = config.runtime.compile_time.to_std();
-    let driver = match Wasm::with_compiler(settings.clone(), Arc::clone(&cache), events.clone(), compiler) {
+    let with_compiler = wasm_driver::Config { compiler: Some(compiler), ..settings.clone() };
+    let driver = match Wasm::new(with_compiler, Arc::clone(&cache), events.clone()) {
         // A node also starts if its disk has no room for the compiler's folders.
         Err(error) if measure::free_space(data.path()).is_ok_and(|free| free < MIB) => {
             tracing::warn!(%error, "the disk is too full to set up the separate compiler process: until the node is \

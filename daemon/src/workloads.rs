@@ -143,7 +143,7 @@ impl WorkloadExecutor {
         mut workload: Deployment,
         within: Resources,
         abroad: bool,
-        mut options: PodOptions,
+        options: PodOptions,
     ) {
         let host_name = if abroad { self.names.domain.clone() } else { self.names.node.to_string() };
         let needed = workload.needs();
@@ -176,8 +176,8 @@ impl WorkloadExecutor {
                                 pod.place.devices = devices.await.map_err(|_| StartError::ShuttingDown)?;
                             }
                             let owner = line.owner().await;
-                            options.owner.clone_from(&owner);
-                            start_pod(&backends, pod, options, &bundles).await?;
+                            pod.options = PodOptions { owner: owner.clone(), ..options };
+                            start_pod(&backends, pod, &bundles).await?;
                             line.write(owner.as_deref());
                             Ok(())
                         });
@@ -228,7 +228,7 @@ impl WorkloadExecutor {
         let within = workload.resources;
         if let Ok(pod) = pod::pod(&instance, workload, within, true, &self.policy, self.names.domain.clone()) {
             self.start_with(instance, None, async move |backends| {
-                backends.start(Start::Pod { spec: pod, options }).await
+                backends.start(Start::Pod(PodSpec { options, ..pod })).await
             });
         }
     }
@@ -409,18 +409,13 @@ async fn keep_local_builds(backends: &Backends, agent: &AgentHandle) {
 }
 
 /// Starts a pod with the bundle that it needs.
-async fn start_pod(
-    backends: &Backends,
-    mut pod: PodSpec,
-    options: PodOptions,
-    bundles: &Bundles,
-) -> Result<(), StartError> {
+async fn start_pod(backends: &Backends, mut pod: PodSpec, bundles: &Bundles) -> Result<(), StartError> {
     if let Some(digest) = pod.pod.bundle {
         let bytes = bundles.load(&digest).ok_or(StartError::UnknownModule(digest))?;
         let bundle = Bundle::decode(&bytes).map_err(|refusal| StartError::Invalid(refusal.text()))?;
         pod.bundle = Some(Arc::new(bundle));
     }
-    backends.start(Start::Pod { spec: pod, options }).await
+    backends.start(Start::Pod(pod)).await
 }
 
 fn line_of(line: driver::logs::LogLine) -> LogLine {

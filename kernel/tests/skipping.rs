@@ -11,7 +11,7 @@ const IGNORED: &[(&str, usize)] = &[
     // The stage `build` runs it.
     ("kernel/tests/build.rs", 1),
     // The stage `kubernetes` runs them.
-    ("runtime/tests/kubernetes.rs", 3),
+    ("runtime/kubernetes/tests/real_cluster.rs", 3),
     // The child process of other tests.
     ("runtime/wasm/src/compiled/tests.rs", 1),
     // Measurements: `just simulated-tasks`.

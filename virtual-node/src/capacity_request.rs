@@ -171,7 +171,7 @@ pub(crate) fn capacity_request(pod: &Pod) -> Result<CapacityRequest, String> {
 /// A sentence for the pod's owner.
 pub(crate) fn check(pod: &Pod, place: &Constraints) -> Result<(), String> {
     let request = capacity_request(pod)?;
-    // Earlier versions bought GPUs without conditions.
+    // A stored intent of an earlier version has GPUs without conditions.
     if request.can_run(place) || !request.is_annotated || place.gpu.is_empty() && request.is_at(place) {
         return Ok(());
     }

@@ -8,8 +8,8 @@ use k8s_openapi::api::{
 };
 use kernel::ContractId;
 use kube::{
-    Api, Client, Error, ResourceExt as _,
-    api::{ApiResource, DynamicObject, WatchParams},
+    Api, Client, ResourceExt as _,
+    api::{ApiResource, DynamicObject},
     runtime::watcher,
 };
 use kubernetes::{Stream, Watched};
@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use tokio::{
     net::TcpStream,
     sync::{Notify, watch},
-    time::{sleep, timeout},
+    time::timeout,
 };
 
 use crate::{
@@ -33,8 +33,6 @@ pub(crate) const API_SERVER: &str = "kubernetes.default.svc";
 const HEADLESS: &str = "service.kubernetes.io/headless";
 /// Label of an EndpointSlice with the name of its Service.
 const SERVICE: &str = "kubernetes.io/service-name";
-/// Interval at which EndpointSlices are listed again if this program can't watch them.
-const LIST_INTERVAL: Duration = Duration::from_secs(10);
 /// Time limit for connecting to a Service.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -82,15 +80,8 @@ impl ClusterServices {
         let services = Watched::new(services, watcher::Config::default(), Arc::clone(&changed));
         let headless = watcher::Config::default().labels(HEADLESS);
         let all = Api::<DynamicObject>::all_with(self.client.clone(), &self.slices);
-        let follow = || Watched::of(all.clone(), headless.clone(), Arc::clone(&changed), self.slices.clone());
-        let mut slices = follow();
+        let slices = Watched::of(all, headless, Arc::clone(&changed), self.slices.clone());
         tokio::join!(services.ready(), slices.ready());
-        // With the rights that earlier versions needed, this program can only list them.
-        let first = WatchParams::default().timeout(1);
-        let can_watch = !matches!(all.watch(&first, "0").await, Err(Error::Api(status)) if status.code == 403);
-        if !can_watch {
-            tracing::warn!("cannot watch EndpointSlices: apply the current ClusterRoles from deploy/kubernetes");
-        }
         let mut pods = self.pods.changes();
         loop {
             pods.mark_unchanged();
@@ -103,10 +94,6 @@ impl ClusterServices {
             tokio::select! {
                 () = changed.notified() => {}
                 Ok(()) = pods.changed() => {}
-                () = sleep(LIST_INTERVAL), if !can_watch => {
-                    slices = follow();
-                    slices.ready().await;
-                }
             }
         }
     }

@@ -10,14 +10,19 @@ use kube::{
 pub(crate) async fn evict(client: &Client, pod: &Pod) -> Result<(), Error> {
     let this = Preconditions { uid: pod.uid(), resource_version: None };
     let options = DeleteParams { preconditions: Some(this), ..DeleteParams::default() };
-    let parameters = EvictParams { delete_options: Some(options.clone()), ..EvictParams::default() };
+    let parameters = EvictParams { delete_options: Some(options), ..EvictParams::default() };
     let pods = Api::<Pod>::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
-    let result = match pods.evict(&pod.name_any(), &parameters).await.map(drop) {
-        // The account has the rights that earlier versions needed.
-        Err(Error::Api(status)) if status.code == 403 => pods.delete(&pod.name_any(), &options).await.map(drop),
-        result => result,
-    };
-    match result {
+    match pods.evict(&pod.name_any(), &parameters).await.map(drop) {
+        // Such a namespace accepts no evictions, and deletes its pods itself.
+        Err(Error::Api(status))
+            if status
+                .details
+                .iter()
+                .flat_map(|details| &details.causes)
+                .any(|cause| cause.reason == "NamespaceTerminating") =>
+        {
+            Ok(())
+        }
         Err(Error::Api(status)) if matches!(status.code, 404 | 409 | 429) => Ok(()),
         result => result,
     }

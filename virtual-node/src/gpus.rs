@@ -61,7 +61,7 @@ impl NodeGpus {
             return Self::default();
         }
         let kind = claim.gpus.clone().unwrap_or_default();
-        // Offers of released providers state no vendor.
+        // An offer may state no vendor.
         let is_possible = |vendor: &Vendor| {
             let example = Description { vendor: Some(*vendor), ..kind.clone() };
             let mut filters = claim.place.gpu.0.iter().filter(|filter| filter.field() == rear_proto::gpu::VENDOR);

@@ -80,7 +80,7 @@ fn object(domain: &DomainKey, federation: Federation) -> (String, Value) {
 
 /// Returns a condition for each state: `True` for the present one, `Unknown` for those to which an open vote can lead.
 ///
-/// The true one comes first, where earlier versions had their only condition.
+/// The true one comes first, for scripts that only read the first.
 fn conditions(federation: &Federation) -> Vec<Value> {
     let is_in = |state: State| federation.state == FederationPhase::from(state);
     let votes_on_end = federation.proposals.iter().any(|proposal| proposal.purpose == ProposalKind::DissolveFederation);
@@ -113,7 +113,7 @@ mod tests {
         let proposals: Vec<_> = purposes.iter().map(proposal).collect();
         let known = json!({
             "id": "0b".repeat(32), "name": "islands", "description": null, "state": state, "policy": "All",
-            "closed": false, "leastTerm": null, "parted": [], "proposals": proposals, "epoch": null, "decisions": 1,
+            "closed": false, "leastTerm": null, "proposals": proposals, "epoch": null, "decisions": 1,
             "contradictions": 0,
             "networks": [{"id": "0d".repeat(32), "name": "lab", "members": ["alpha"], "createdAt": 2}],
             "members": [{"domain": "alpha", "key": KEY, "initiator": true, "joinedBy": "0c".repeat(32), "joinedAt": 1}],

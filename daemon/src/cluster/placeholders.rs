@@ -117,7 +117,7 @@ impl Seller {
                     place: Place { gpus: resources.gpu.to_units(), ..place },
                 }
             });
-            if let Err(error) = self.provider.cluster.hold_with(placeholders.collect(), guests).await {
+            if let Err(error) = self.provider.cluster.hold(placeholders.collect(), guests).await {
                 tracing::warn!(%error, "cannot reserve cluster capacity for the contracts that this node has sold (will retry)");
             }
             tokio::select! {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use driver::{
+    data::PodOptions,
     image::registry_of,
     pod::{Place, PodSpec, Pull},
 };
@@ -140,6 +141,7 @@ pub(crate) fn pod(
         reach,
         oci_runtime: policy.oci_runtime.clone().filter(|_| abroad),
         place: Place { gpus, ..Place::default() },
+        options: PodOptions::default(),
     })
 }
 
@@ -162,12 +164,7 @@ fn check_image(image: &str, abroad: bool, policy: &Policy) -> Result<(), String>
     // The library checks that the customer has it.
     if Reference::is_one(image) {
         let reference: Reference = image.parse().map_err(|refusal: Refusal| refusal.text())?;
-        let missing = || {
-            format!(
-                "{image} needs a digest: submit the workload with a newer version of Tombolo, which looks the \
-                 digest up in the library"
-            )
-        };
+        let missing = || format!("{image} needs a digest: add it to the reference, as in NAME@sha256:DIGEST");
         return reference.manifest().map(drop).ok_or_else(missing);
     }
     if let Some(build) = LocalBuild::parse(image).filter(|_| abroad) {

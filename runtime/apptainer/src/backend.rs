@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use driver::{
     CallError, ConnectError, StartError, Status, Stream,
-    backend::{Backend, Connection, Description, Start},
+    backend::{Backend, Connection, Start},
     data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted},
     lifecycle::stop_all,
     logs::Logs,
@@ -20,20 +20,16 @@ use crate::{Apptainer, slot::Slot, slot_folder::SlotFolder};
 
 #[async_trait]
 impl Backend for Apptainer {
-    fn description(&self) -> Description {
-        Description { name: "apptainer", runs_pods: true }
-    }
-
     async fn start(&self, start: Start) -> Result<(), StartError> {
-        let Start::Pod { spec, options } = start else {
+        let Start::Pod(spec) = start else {
             return Err(StartError::Invalid("Apptainer cannot run WebAssembly components".to_owned()));
         };
         let container = worker_of(&spec.pod).map_err(|reason| StartError::Invalid(reason.to_owned()))?.clone();
-        if options.only_reconnects {
+        if spec.options.only_reconnects {
             return Err(StartError::Invalid("no container has outlived the node's previous run".to_owned()));
         }
         let id = spec.id.clone();
-        let slot = Arc::new(Slot::new(Arc::clone(&self.machine), spec, container, options, self.reports.clone()));
+        let slot = Arc::new(Slot::new(Arc::clone(&self.machine), spec, container, self.reports.clone()));
         self.slots.insert(&id, &slot)?;
 
         let slots = Arc::clone(&self.slots);

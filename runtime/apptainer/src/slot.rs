@@ -12,7 +12,6 @@ use std::{
 use driver::{
     Cause, Reason, Status,
     clock::now,
-    data::PodOptions,
     lifecycle::{Backoff, Ended, Lifecycle, Reports, Restarts, backing_off},
     logs::{Lines, LogStream, Logs},
     pod::{PodSpec, Pull},
@@ -58,19 +57,13 @@ pub(crate) struct Slot {
 }
 
 impl Slot {
-    pub(crate) fn new(
-        machine: Arc<Machine>,
-        spec: PodSpec,
-        container: Container,
-        options: PodOptions,
-        reports: Reports,
-    ) -> Self {
+    pub(crate) fn new(machine: Arc<Machine>, spec: PodSpec, container: Container, reports: Reports) -> Self {
         Self {
             folder: SlotFolder::new(&machine.slots, &spec.id),
             lifecycle: Lifecycle::new(spec.id.clone(), reports),
-            logs: Arc::new(Logs::new(LOG_BYTES, Some(Arc::clone(&machine.clock))).after(&options.earlier_log)),
+            logs: Arc::new(Logs::new(LOG_BYTES, Some(Arc::clone(&machine.clock))).after(&spec.options.earlier_log)),
             shares_network: gets_network(&spec),
-            data: PodData::new(options),
+            data: PodData::new(&spec.options),
             worker: Mutex::default(),
             machine,
             spec,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bollard::errors::Error;
-use driver::backend::{Backend, Connection, Description, IsGone, Start};
+use driver::backend::{Backend, Connection, IsGone, Start};
 use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, VolumeAccess};
 use driver::lifecycle::{Backoff, Lifecycle, stop_all};
 use driver::logs::Logs;
@@ -33,29 +33,24 @@ use crate::{Containers, disk};
 
 #[async_trait]
 impl Backend for Containers {
-    fn description(&self) -> Description {
-        Description { name: "containers", runs_pods: true }
-    }
-
     async fn start(&self, start: Start) -> Result<(), StartError> {
-        let Start::Pod { spec: pod, options } = start else {
+        let Start::Pod(pod) = start else {
             return Err(StartError::Invalid("the container runtime cannot run WebAssembly components".to_owned()));
         };
         let id = pod.id.clone();
         self.dismiss_survivor(&id).await;
-        let only_reconnects = options.only_reconnects;
         let workload = Arc::new(Workload {
             lifecycle: Lifecycle::new(id.clone(), self.reports.clone()),
-            logs: Arc::new(Logs::new(self.config.log_bytes, self.config.clock.clone()).after(&options.earlier_log)),
+            logs: Arc::new(Logs::new(self.config.log_bytes, self.config.clock.clone()).after(&pod.options.earlier_log)),
             log_positions: parking_lot::Mutex::default(),
-            is_guest: options.is_guest,
+            is_guest: pod.options.is_guest,
             leaving: CancellationToken::new(),
             resists_pause: watch::Sender::new(false),
-            data: PodData::new(options),
+            data: PodData::new(&pod.options),
             folder: self.engine.pod_folder(&id),
             engine: Arc::clone(&self.engine),
             program: Arc::clone(&self.program),
-            grace: pod.grace().min(self.longest_grace),
+            grace: pod.grace().min(self.config.longest_grace),
             copying: self.copy_turn(&pod),
             numbering: Numbering::read(&self.engine.pod_folder(&id), &pod.pod),
             spec: Arc::new(pod),
@@ -79,8 +74,7 @@ impl Backend for Containers {
             workload: Arc::clone(&workload),
             serve_args: self.config.serve_args.clone(),
             network: Arc::clone(&self.config.network),
-            library: Arc::clone(&self.library),
-            only_reconnects,
+            library: Arc::clone(&self.config.library),
             connections: None.into(),
             current: Arc::clone(&self.current),
             backoff: Backoff {
@@ -259,7 +253,8 @@ impl Containers {
             (Some(workload), None) => workload.parts().await?,
             (None, None) => self.engine.parts(id).await?,
         };
-        let mut left = self.engine.release(id, parts, grace.min(self.longest_grace), ContainerFiles::Keep).await?;
+        let mut left =
+            self.engine.release(id, parts, grace.min(self.config.longest_grace), ContainerFiles::Keep).await?;
         Box::pin(self.engine.keep_changed_files(id, &mut left, &self.program, &self.config.serve_args)).await;
         let left = self.engine.release(id, left, Duration::ZERO, files).await?;
         if !left.has_data() {

@@ -23,7 +23,6 @@ pub(crate) mod responses;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -75,11 +74,11 @@ pub(super) struct Engine {
     profile: Mutex<Arc<Profile>>,
     pub(super) admission: watch::Sender<Admission>,
     /// Whether the operator wants the engine's statistics of all pods.
-    pub(super) wants_statistics: AtomicBool,
+    pub(super) wants_statistics: bool,
     /// The configured folders with CDI files.
     pub(super) cdi_dirs: OnceLock<Vec<PathBuf>>,
     /// Whether set-user-ID programs work in the containers that want them.
-    pub(super) allows_sudo: AtomicBool,
+    pub(super) allows_sudo: bool,
     /// The latest reason why a part of a pod didn't start. It may describe this machine, so customers must not see it.
     last_failure: Mutex<Option<String>>,
 }
@@ -113,7 +112,6 @@ impl Engine {
     /// Returns the same engine as another owner uses it.
     pub(super) fn for_owner(&self, owner: String, folder: &Path) -> Self {
         let engine = Self::with_client(self.docker.clone(), Arc::clone(&self.socket), owner, folder);
-        engine.wants_statistics.store(self.wants_statistics.load(Ordering::Relaxed), Ordering::Relaxed);
         engine.learn(self.profile().info.clone());
         engine
     }
@@ -133,10 +131,10 @@ impl Engine {
             folder: folder.canonicalize().unwrap_or_else(|_| folder.to_owned()),
             socket,
             profile: Mutex::new(Arc::new(Profile::new(SystemInfo::default()))),
-            wants_statistics: AtomicBool::new(false),
+            wants_statistics: false,
             admission: watch::Sender::new(Admission::None),
             cdi_dirs: OnceLock::new(),
-            allows_sudo: AtomicBool::new(false),
+            allows_sudo: false,
             last_failure: Mutex::default(),
         }
     }
@@ -181,7 +179,7 @@ impl Engine {
 
     /// Returns whether namespaces start without the engine's network.
     pub(super) fn skips_network(&self) -> bool {
-        self.profile().can_skip_network && !self.wants_statistics.load(Ordering::Relaxed)
+        self.profile().can_skip_network && !self.wants_statistics
     }
 
     pub(super) fn last_failure(&self) -> Option<String> {

@@ -23,7 +23,7 @@ mod retention;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bollard::Docker;
@@ -52,8 +52,6 @@ use crate::disk::{Disk, LOOK_INTERVAL};
 use crate::engine::errors::{NO_ROOM, OVER_BUDGET, PullFailure, TOO_LARGE, is_missing};
 use crate::engine::finding::{client, find_engine};
 
-/// Three times the largest usual images, those for CUDA and servers of models.
-const DEFAULT_LIMIT: u64 = 64 << 30;
 /// How long the engine may take to begin a pull. Podman retries for over two minutes before it reports a rate limit.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(600);
 /// Name of the file with the pulled images.
@@ -64,7 +62,7 @@ pub(super) struct Images {
     docker: Docker,
     disk: Arc<Disk>,
     /// Most bytes of a pulled or loaded image, compressed.
-    pub(super) limit: AtomicU64,
+    pub(super) limit: u64,
     /// The images that this node has pulled, by reference. A file has them, too, so that they are also removed after a
     /// crash.
     pulled: Mutex<List>,
@@ -130,7 +128,7 @@ impl Images {
         let stored = file.read(retention::parse).ok().flatten().unwrap_or_default();
         disk.budgets().charges = retention::charges(&stored);
         let pulled = Mutex::new(stored.into_iter().map(|(image, known)| (listed_name(&image), known)).collect());
-        let limit = AtomicU64::new(DEFAULT_LIMIT);
+        let limit = u64::MAX;
         let is_unsaved = AtomicBool::new(false);
         let (turns, recent, claims, sizes, work) = Default::default();
         Self { docker, disk, limit, pulled, file, is_unsaved, turns, recent, claims, sizes, work }
@@ -342,7 +340,7 @@ impl Images {
             return Ok(found);
         }
         let bytes = image.bytes();
-        if bytes > self.limit.load(Ordering::Relaxed) {
+        if bytes > self.limit {
             return Err(refused(TOO_LARGE));
         }
         // The engine stores the archive before it unpacks it.
@@ -466,7 +464,7 @@ impl Images {
             let sum = |of: fn(&(i64, i64)) -> i64| layers.values().map(of).fold(0_i64, i64::saturating_add);
             let current = sum(|layer| layer.0);
             let total = sum(|layer| layer.1);
-            if total.unsigned_abs() > self.limit.load(Ordering::Relaxed) {
+            if total.unsigned_abs() > self.limit {
                 return Err(refused(TOO_LARGE));
             }
             if total.unsigned_abs() > budget {

@@ -40,11 +40,10 @@ mod volumes;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use driver::Event;
-use driver::library::{Library, NoLibrary};
+use driver::library::Library;
 use driver::lifecycle::{Registry, Reports};
 use driver::logs::Clock;
 use driver::network::Network;
@@ -55,7 +54,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
-use self::engine::{Admission, Engine};
+use self::engine::Engine;
 use self::gpu::assignment::Claims;
 use self::gpu::checks::GpuWatch;
 use self::namespace::program::Program;
@@ -97,6 +96,19 @@ pub struct ContainersConfig {
     pub clock: Option<Clock>,
     /// Connects pods to other workloads.
     pub network: Arc<dyn Network>,
+    /// Provides images and files from the libraries of customers.
+    pub library: Arc<dyn Library>,
+    /// The most bytes of an image to pull, compressed.
+    pub image_bytes: u64,
+    /// Whether the engine has statistics of all pods, even if these then start more slowly.
+    pub wants_statistics: bool,
+    /// Whether set-user-ID programs such as `sudo` work in new containers that want them.
+    pub allows_sudo: bool,
+    /// The longest time that any pod gets to stop, even if a limit or a probe stops it.
+    pub longest_grace: Duration,
+    /// The space to keep free on the engine's disk. Below it, the driver removes unused images, and then stops the pods that fill the
+    /// disk, one after the other. It never removes their kept volumes.
+    pub disk_floor: DiskFloor,
 }
 
 /// Why the driver could not start.
@@ -127,12 +139,9 @@ pub struct Containers {
     config: ContainersConfig,
     engine: Arc<Engine>,
     program: Arc<Program>,
-    library: Arc<dyn Library>,
     /// The GPUs of this machine, with their latest readings.
     gpus: watch::Receiver<Vec<Device>>,
     claims: Arc<Claims>,
-    /// The longest time that any pod gets to stop.
-    longest_grace: Duration,
     workloads: Arc<Registry<Workload>>,
     survivors: Registry<network::survivors::Survivor>,
     current: Arc<CurrentRuns>,
@@ -142,35 +151,11 @@ pub struct Containers {
 }
 
 impl Containers {
-    /// Connects to the engine at `DOCKER_HOST` or at the usual places, and reports to `events`; see [`driver::Driver`] for a full
-    /// queue.
-    ///
-    /// # Errors
-    /// If there is no engine on this machine, or it doesn't respond.
-    pub fn connect(
-        config: ContainersConfig,
-        events: mpsc::Sender<Event>,
-    ) -> BoxFuture<'static, Result<Self, EngineError>> {
-        Box::pin(async move {
-            let path = find_engine()?;
-            let unusable = |reason| EngineError::Unusable { path: path.clone(), reason };
-            open_engine(&path).map_err(|problem| unusable(problem.to_string()))?;
-            let driver = Self::disconnected(config, events).await?;
-            driver.engine.connect(&path).await.map_err(|error| unusable(engine::errors::message(&error)))?;
-            if let Some(problem) = engine::finding::judge(&driver.engine.profile().info) {
-                return Err(unusable(problem.to_string()));
-            }
-            driver.engine.prepare().await;
-            driver.engine.admission.send_replace(Admission::All);
-            Ok(driver)
-        })
-    }
-
-    /// Creates a driver without an engine. Its pods wait until [`watch_engine`](Self::watch_engine) has found one.
+    /// Creates a driver that reports to `events`. Its pods wait until [`watch_engine`](Self::watch_engine) has found one.
     ///
     /// # Errors
     /// If the files of this program can't be found.
-    pub async fn disconnected(config: ContainersConfig, events: mpsc::Sender<Event>) -> Result<Self, EngineError> {
+    pub async fn new(config: ContainersConfig, events: mpsc::Sender<Event>) -> Result<Self, EngineError> {
         let folder = config.folder.clone();
         let program = tokio::task::spawn_blocking(move || Program::install(&folder)).await;
         let program = program.map_err(io::Error::other).flatten().map_err(EngineError::Program)?;
@@ -178,7 +163,16 @@ impl Containers {
         Ok(Self::assemble(config, engine, Arc::new(program), events))
     }
 
-    fn assemble(config: ContainersConfig, engine: Engine, program: Arc<Program>, events: mpsc::Sender<Event>) -> Self {
+    fn assemble(
+        config: ContainersConfig,
+        mut engine: Engine,
+        program: Arc<Program>,
+        events: mpsc::Sender<Event>,
+    ) -> Self {
+        engine.images.limit = config.image_bytes;
+        engine.wants_statistics = config.wants_statistics;
+        engine.allows_sudo = config.allows_sudo;
+        engine.disk.keep_free(config.disk_floor);
         let engine = Arc::new(engine);
         driver::tasks::spawn(trial::engine_watch::watch_disk(Arc::downgrade(&engine)));
         let current = Arc::default();
@@ -187,10 +181,8 @@ impl Containers {
             config,
             engine,
             program,
-            library: Arc::new(NoLibrary),
             gpus: watch::channel(Vec::new()).1,
             claims: Arc::default(),
-            longest_grace: Duration::MAX,
             workloads: Arc::default(),
             survivors: Registry::default(),
             current,
@@ -200,47 +192,6 @@ impl Containers {
         }
     }
 
-    /// Lets pods use images and files from the libraries of their customers.
-    #[must_use]
-    pub fn with_library(self, library: Arc<dyn Library>) -> Self {
-        Self { library, ..self }
-    }
-
-    /// Refuses to pull images with more bytes, compressed.
-    #[must_use]
-    pub fn with_image_limit(self, bytes: u64) -> Self {
-        self.engine.images.limit.store(bytes, Ordering::Relaxed);
-        self
-    }
-
-    /// With `true`, the engine has statistics of all pods, also if these then start more slowly.
-    #[must_use]
-    pub fn with_statistics(self, is_wanted: bool) -> Self {
-        self.engine.wants_statistics.fetch_or(is_wanted, Ordering::Relaxed);
-        self
-    }
-
-    /// With `true`, set-user-ID programs such as `sudo` work in new containers that want them.
-    #[must_use]
-    pub fn with_sudo(self, is_allowed: bool) -> Self {
-        self.engine.allows_sudo.store(is_allowed, Ordering::Relaxed);
-        self
-    }
-
-    /// Caps the grace period of every pod, even if a limit or a probe stops it.
-    #[must_use]
-    pub fn with_longest_grace(self, longest_grace: Duration) -> Self {
-        Self { longest_grace, ..self }
-    }
-
-    /// Keeps space free on the engine's disk: below the floor, the driver removes unused images, and then stops the pods that fill
-    /// the disk, one after the other. It never removes their kept volumes.
-    #[must_use]
-    pub fn with_disk_floor(self, floor: DiskFloor) -> Self {
-        self.engine.disk.keep_free(floor);
-        self
-    }
-
     /// Returns whether the engine's disk has room above its floor, with each later change.
     pub fn has_room(&self) -> watch::Receiver<bool> {
         self.engine.disk.has_room.subscribe()
@@ -248,7 +199,7 @@ impl Containers {
 
     /// Checks the GPUs of this machine now, and again after each `interval`. `folders` have the CDI files, unless the engine names
     /// its own.
-    pub fn with_gpus(self, folders: Vec<PathBuf>, interval: Duration) -> BoxFuture<'static, Self> {
+    pub fn watch_gpus(self, folders: Vec<PathBuf>, interval: Duration) -> BoxFuture<'static, Self> {
         Box::pin(async move {
             self.engine.cdi_dirs.get_or_init(|| folders.clone());
             let mut checks = GpuWatch::new(self.engine.docker.clone(), folders);

@@ -24,6 +24,7 @@ use std::time::Duration;
 use bollard::errors::Error;
 use driver::backend::Backend as _;
 use driver::data::ContainerFiles;
+use driver::library::NoLibrary;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;
@@ -38,7 +39,7 @@ use crate::engine::finding::{client, find_engine, is_podman, open_engine};
 use crate::engine::{Admission, Engine};
 use crate::namespace::program::Program;
 use crate::pod::task::CLOSING_TIMEOUT;
-use crate::{Containers, ContainersConfig};
+use crate::{Containers, ContainersConfig, DiskFloor};
 
 /// Time between two checks that the engine responds, which cost it almost nothing.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(3);
@@ -121,7 +122,7 @@ impl Trial {
         let workspace = Workspace::create(&self.folder).map_err(|error| TrialFailure::files(&self.folder, &error))?;
         let (sender, events) = mpsc::channel(1);
         let own = engine.for_owner(OWNER.to_owned(), workspace.path());
-        let driver = Containers::assemble(self.config(&workspace), own, Arc::clone(&self.program), sender);
+        let driver = Containers::assemble(self.config(&workspace, engine), own, Arc::clone(&self.program), sender);
         driver.engine.admission.send_replace(Admission::All);
         let result = tokio::select! {
             result = pod::check(&driver, events, &workspace.id, runtime) => result,
@@ -150,7 +151,7 @@ impl Trial {
         }
     }
 
-    fn config(&self, workspace: &Workspace) -> ContainersConfig {
+    fn config(&self, workspace: &Workspace, engine: &Engine) -> ContainersConfig {
         ContainersConfig {
             owner: OWNER.to_owned(),
             folder: workspace.path().to_owned(),
@@ -162,6 +163,12 @@ impl Trial {
             well_after: POD_TIMEOUT,
             clock: None,
             network: Arc::new(pod::Neighbour),
+            library: Arc::new(NoLibrary),
+            image_bytes: u64::MAX,
+            wants_statistics: engine.wants_statistics,
+            allows_sudo: false,
+            longest_grace: Duration::MAX,
+            disk_floor: DiskFloor::Fixed(0),
         }
     }
 }

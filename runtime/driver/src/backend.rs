@@ -1,4 +1,4 @@
-//! The trait that every driver implements, and that the daemon calls. It isn't released, so it may change.
+//! The trait that every driver implements, and that the daemon calls.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use rear_proto::pod::{Bundle, PodAnswer, PodReport, PodRequest, Volume};
 use tokio::sync::watch;
 
-use crate::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, PodOptions, VolumeAccess};
+use crate::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, VolumeAccess};
 use crate::logs::Logs;
 use crate::pod::PodSpec;
 use crate::spec::Spec;
@@ -21,9 +21,6 @@ use crate::{CallError, ConnectError, StartError, Stream, Usage};
 /// driver. Events of one workload arrive in order.
 #[async_trait]
 pub trait Backend: Send + Sync {
-    /// Returns the fixed facts about this driver.
-    fn description(&self) -> Description;
-
     /// Accepts a workload and returns. Events report its progress.
     async fn start(&self, start: Start) -> Result<(), StartError>;
 
@@ -117,15 +114,6 @@ pub trait Backend: Send + Sync {
 /// Tells whether the workload with an id will never be started again.
 pub type IsGone<'a> = dyn Fn(&str) -> bool + Send + Sync + 'a;
 
-/// The fixed facts about a driver.
-#[derive(Debug, Clone, Copy)]
-pub struct Description {
-    /// A short name, in lower case.
-    pub name: &'static str,
-    /// Whether it runs pods, which may leave data behind, rather than components.
-    pub runs_pods: bool,
-}
-
 /// A workload to start.
 #[allow(clippy::large_enum_variant, reason = "it is only passed on, never stored")]
 pub enum Start {
@@ -137,12 +125,7 @@ pub enum Start {
         mounts: BTreeMap<String, String>,
     },
     /// A pod.
-    Pod {
-        /// The pod.
-        spec: PodSpec,
-        /// All that the frozen `PodSpec` can't hold.
-        options: PodOptions,
-    },
+    Pod(PodSpec),
 }
 
 impl Start {
@@ -150,7 +133,7 @@ impl Start {
     pub fn id(&self) -> &str {
         match self {
             Self::Component { spec, .. } => &spec.id,
-            Self::Pod { spec, .. } => &spec.id,
+            Self::Pod(spec) => &spec.id,
         }
     }
 
@@ -161,10 +144,7 @@ impl Start {
     pub fn into_component(self) -> Result<(Spec, BTreeMap<String, String>), StartError> {
         match self {
             Self::Component { spec, mounts } => Ok((spec, mounts)),
-            Self::Pod { options, .. } => {
-                refuse_required(&options)?;
-                Err(no_engine())
-            }
+            Self::Pod(_) => Err(StartError::Invalid("this node has no container engine".to_owned())),
         }
     }
 }
@@ -179,26 +159,4 @@ pub enum Connection {
     Forwarded,
     /// The [`datagrams`](crate::datagrams) of one sender.
     Udp,
-}
-
-/// Refuses the options that a driver would have to act on.
-pub(crate) fn refuse_required(options: &PodOptions) -> Result<(), StartError> {
-    let mut required = options.data;
-    // A provider is free to withhold these.
-    required.wants_sudo = false;
-    (required.burstable, required.spare_cpu) = Default::default();
-    // The node decides when each pod stops.
-    required.stop_order = None;
-    // This is only for people to read.
-    required.application = None;
-    if required != DataOptions::default() || !options.volumes.is_empty() || options.only_reconnects {
-        return Err(StartError::Invalid(
-            "this node has no container engine that can keep a workload's data".to_owned(),
-        ));
-    }
-    Ok(())
-}
-
-pub(crate) fn no_engine() -> StartError {
-    StartError::Invalid("this node has no container engine".to_owned())
 }

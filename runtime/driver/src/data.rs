@@ -13,7 +13,7 @@ pub enum ContainerFiles {
     Remove,
 }
 
-/// What a stream from [`Driver::volumes`](crate::Driver::volumes) may do.
+/// What a stream from [`Backend::volumes`](crate::backend::Backend::volumes) may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VolumeAccess {
     /// Everything that needs no disk space: listing, reading, pausing the workload, and deleting volumes that are not in use.
@@ -25,7 +25,7 @@ pub enum VolumeAccess {
     },
 }
 
-/// The result of [`Driver::halt`](crate::Driver::halt).
+/// The result of [`Backend::stop`](crate::backend::Backend::stop).
 #[derive(Debug, Clone, Default)]
 pub struct Halted {
     /// The persistent volumes and stopped containers that stay; `None` if there are none.

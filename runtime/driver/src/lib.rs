@@ -5,7 +5,6 @@
 //! | file | contents |
 //! |---|---|
 //! | `backend.rs` | the trait that drivers implement and the daemon calls |
-//! | `released.rs` | the frozen trait [`Driver`] for other programs, implemented once on top of that |
 //! | `spec.rs`, `pod.rs`, `pod/` | specifications of components and of pods |
 //! | `lifecycle.rs`, `logs.rs`, `clock.rs` | status, restarts and output of workloads |
 //! | `pod_data.rs`, `data.rs` | the data of a running pod; what stopped workloads leave behind |
@@ -38,7 +37,6 @@ pub mod patterns;
 pub mod pod;
 pub mod pod_data;
 pub mod program;
-mod released;
 pub mod spec;
 pub mod tasks;
 pub mod tls;
@@ -51,7 +49,6 @@ use rear_proto::pod::PodAnswer;
 pub use rear_proto::workload::{Cause, Reason, Status};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-pub use crate::released::Driver;
 use crate::spec::Digest;
 
 /// A byte stream to a port of a workload.

@@ -19,6 +19,7 @@ pub use self::disk::{LEAST_DISK, contract_disk_bytes};
 pub use self::division::{limits, memory_of};
 pub use self::gpu_kind::GpuKind;
 pub use self::sample::{detailed_sample, sample};
+use crate::data::PodOptions;
 use crate::spec::{Limits, Restart};
 
 /// The address of a pod that a container engine runs, in the pod's namespace. Connections from outside come from it: some
@@ -42,7 +43,7 @@ pub struct PodSpec {
     pub pull: Pull,
     /// Images that are used as this machine has them, also if `pull` is [`Pull::Always`].
     pub local_images: Vec<String>,
-    /// Ports that [`Driver::connect`](crate::Driver::connect) accepts.
+    /// Ports that [`Backend::connect`](crate::backend::Backend::connect) accepts.
     pub ports: Vec<u16>,
     /// Resource limits of all containers together. Without storage there, the pod shares that of its contract.
     pub limits: Limits,
@@ -58,6 +59,8 @@ pub struct PodSpec {
     pub oci_runtime: Option<String>,
     /// Its machine and its GPUs.
     pub place: Place,
+    /// Its options at the start. [`PodData`](crate::pod_data::PodData) has their later changes.
+    pub options: PodOptions,
 }
 
 /// A part of a cluster, or of this machine.

@@ -30,11 +30,11 @@ pub struct PodData {
 
 impl PodData {
     /// Creates the state of a pod whose volumes the driver has yet to look at.
-    pub fn new(options: PodOptions) -> Self {
+    pub fn new(options: &PodOptions) -> Self {
         Self {
             options: watch::Sender::new(options.data),
-            owner: options.owner,
-            known: Mutex::new(options.volumes),
+            owner: options.owner.clone(),
+            known: Mutex::new(options.volumes.clone()),
             report: Mutex::default(),
             conflicts: Mutex::default(),
             kill: Mutex::default(),
@@ -47,7 +47,7 @@ impl PodData {
     }
 
     /// Returns the labels that tell an operator whose workload this is, with a prefix before each key. They must never decide
-    /// whether a container is up to date: older containers lack them, and would lose their files.
+    /// whether a container is up to date: existing containers may lack them, and would lose their files.
     pub fn labels(&self, prefix: &str, workload: &str) -> Vec<(String, String)> {
         let names = [
             ("owner", self.owner.clone()),
@@ -190,7 +190,7 @@ mod tests {
         ] {
             let mut options = PodOptions::default();
             (options.volumes, options.data.expects_data) = (names(known), expects_data);
-            let data = PodData::new(options);
+            let data = PodData::new(&options);
             let result = data.check(&names::<Vec<_>>(declared), &names::<Vec<_>>(of_images), &names(existing));
             assert_eq!(result.is_ok(), starts, "{known}, {declared}, {of_images}, {existing}");
             assert_eq!(data.report().is_some_and(|report| report.is_missing), !starts);

@@ -17,7 +17,7 @@ pub struct Spec {
     pub args: Vec<String>,
     /// All environment variables; the workload sees none of the node's own.
     pub env: BTreeMap<String, String>,
-    /// Ports that [`Driver::connect`](crate::Driver::connect) accepts. They all lead to the component's one HTTP
+    /// Ports that [`Backend::connect`](crate::backend::Backend::connect) accepts. They all lead to the component's one HTTP
     /// handler.
     pub ports: Vec<u16>,
     /// Resource limits.

@@ -24,8 +24,8 @@ pub(crate) mod watched;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, OnceLock};
 
 use driver::pod::Place;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
@@ -82,9 +82,7 @@ pub(super) struct Cluster {
     /// Identifies the cluster.
     pub(super) id: String,
     pub(super) version: ClusterVersion,
-    /// Whether this node's account may write EndpointSlices, as far as it has tried.
-    pub(super) writes_slices: AtomicBool,
-    /// The namespaces without Endpoints of earlier versions.
+    /// The namespaces from which the Endpoints that earlier versions created are gone.
     pub(super) without_endpoints: Mutex<BTreeSet<String>>,
     /// The Services behind the names that customers' pods can open.
     pub(super) name_services: NameServices,
@@ -111,12 +109,12 @@ pub(super) struct Cluster {
     pub(super) allowances: Allowances,
     /// Whether a policy is known to refuse pods that run as root.
     pub(super) refuses_root: AtomicBool,
-    pub(super) allows_sudo: AtomicBool,
-    pub(super) priority_classes: OnceLock<PriorityClasses>,
+    pub(super) allows_sudo: bool,
+    pub(super) priority_classes: PriorityClasses,
     /// The class of customers' claims, instead of the default one.
-    pub(super) storage_class: OnceLock<String>,
+    pub(super) storage_class: Option<String>,
     /// The RuntimeClass of pods with NVIDIA's GPUs.
-    pub(super) gpu_class: OnceLock<String>,
+    pub(super) gpu_class: Option<String>,
     pub(super) displacements: Displacements,
 }
 
@@ -166,11 +164,10 @@ impl Cluster {
             owner: settings.owner.clone(),
             id,
             version: access.version,
-            writes_slices: AtomicBool::new(false),
             without_endpoints: Mutex::default(),
             name_services: NameServices::default(),
             links: watch::Sender::default(),
-            services: Arc::default(),
+            services: Arc::new(ServiceSlots::new(settings.max_services)),
             endpoint: watch::Sender::new(endpoint),
             reaches_pods: settings.reaches_pods || is_inside || relay.is_some(),
             relay,
@@ -182,10 +179,10 @@ impl Cluster {
             volume_locks: VolumeLocks::default(),
             allowances: Allowances::default(),
             refuses_root: AtomicBool::new(false),
-            allows_sudo: AtomicBool::new(false),
-            priority_classes: OnceLock::new(),
-            storage_class: OnceLock::new(),
-            gpu_class: OnceLock::new(),
+            allows_sudo: settings.allows_sudo,
+            priority_classes: settings.priority_classes.clone(),
+            storage_class: settings.storage_class.clone(),
+            gpu_class: settings.gpu_class.clone(),
             displacements: Displacements::default(),
         })
     }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use driver::library::Library;
 use driver::logs::Clock;
 use driver::network::Network;
 
@@ -36,6 +37,22 @@ pub struct KubernetesConfig {
     pub clock: Option<Clock>,
     /// Connects pods to other workloads.
     pub network: Arc<dyn Network>,
+    /// Provides files and images from the libraries of customers.
+    pub library: Arc<dyn Library>,
+    /// The port of their loopback address at which the cluster's machines get those images; `None` if pods can't use them.
+    pub image_port: Option<u16>,
+    /// The longest time that any pod gets to stop, even if the cluster stops it because of a limit or a probe.
+    pub longest_grace: Duration,
+    /// The priorities of new pods and placeholders.
+    pub priority_classes: PriorityClasses,
+    /// The storage class of new claims; `None` for the cluster's default.
+    pub storage_class: Option<String>,
+    /// The RuntimeClass of new pods with NVIDIA's GPUs, unless they have another one.
+    pub gpu_class: Option<String>,
+    /// Whether set-user-ID programs such as `sudo` work in new containers that want them.
+    pub allows_sudo: bool,
+    /// The most Services that pods of customers may use, one for each name that a pod can open.
+    pub max_services: usize,
 }
 
 /// A pod that connects the cluster's pods with this node.

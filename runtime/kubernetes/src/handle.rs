@@ -12,11 +12,8 @@ mod leftovers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use driver::Event;
-use driver::library::{Library, NoLibrary};
 use driver::lifecycle::{Registry, Reports};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -29,7 +26,7 @@ use crate::capacity::machine::Machine;
 use crate::cluster::Cluster;
 use crate::cluster::access::ClusterAccess;
 use crate::cluster::table_copies::{self, CopiedRows};
-use crate::config::{ClusterError, KubernetesConfig, PriorityClasses};
+use crate::config::{ClusterError, KubernetesConfig};
 use crate::images::{self, Images};
 use crate::network::{isolation, public_addresses, relay_pod};
 use crate::pod::Workload;
@@ -40,10 +37,7 @@ use crate::{capacity, gpus};
 pub struct Kubernetes {
     config: KubernetesConfig,
     pub(super) cluster: Arc<Cluster>,
-    library: Arc<dyn Library>,
     images: Option<Arc<Images>>,
-    /// The longest time that any pod gets to stop.
-    longest_grace: Duration,
     workloads: Arc<Registry<Workload>>,
     reports: Reports,
     tasks: TaskTracker,
@@ -55,7 +49,7 @@ pub struct Kubernetes {
 }
 
 impl Kubernetes {
-    /// Connects to the cluster, and reports to `events`; see [`Driver`](driver::Driver) for a full queue.
+    /// Connects to the cluster, and reports to `events`; see [`Backend`](driver::backend::Backend) for a full queue.
     ///
     /// # Errors
     /// If there is no cluster, or it doesn't respond.
@@ -95,13 +89,16 @@ impl Kubernetes {
             if let (Some(relay), Some(settings)) = (cluster.relay.clone(), config.relay.clone()) {
                 watching.push(driver::tasks::spawn(relay_pod::run(relay, Arc::clone(&cluster), settings)));
             }
+            let images = config.image_port.map(|port| Arc::new(Images::new(port)));
+            watching.push(match images.clone() {
+                Some(images) => driver::tasks::spawn(images.run(Arc::clone(&cluster))),
+                None => driver::tasks::spawn(images::remove(Arc::clone(&cluster))),
+            });
             let reports = Reports { events, closing: CancellationToken::new() };
             Ok(Self {
                 config,
                 cluster,
-                library: Arc::new(NoLibrary),
-                images: None,
-                longest_grace: Duration::MAX,
+                images,
                 workloads: Arc::default(),
                 reports,
                 tasks: TaskTracker::new(),
@@ -110,66 +107,6 @@ impl Kubernetes {
                 _watching: watching.into_iter().map(AbortOnDropHandle::new).collect(),
             })
         })
-    }
-
-    /// Caps the grace period of every pod, even if the cluster stops it because of a limit or a probe.
-    #[must_use]
-    pub fn with_longest_grace(self, longest_grace: Duration) -> Self {
-        Self { longest_grace, ..self }
-    }
-
-    /// Gives new pods and placeholders these priorities. Only the first call counts.
-    #[must_use]
-    pub fn with_priority_classes(self, classes: PriorityClasses) -> Self {
-        self.cluster.priority_classes.get_or_init(|| classes);
-        self
-    }
-
-    /// Gives new claims this storage class; the default one if it is empty. Only the first name counts.
-    #[must_use]
-    pub fn with_storage_class(self, name: &str) -> Self {
-        if !name.is_empty() {
-            self.cluster.storage_class.get_or_init(|| name.to_owned());
-        }
-        self
-    }
-
-    /// Gives new pods with NVIDIA's GPUs this RuntimeClass, unless it is empty or they have one. Only the first name counts.
-    #[must_use]
-    pub fn with_gpu_class(self, name: &str) -> Self {
-        if !name.is_empty() {
-            self.cluster.gpu_class.get_or_init(|| name.to_owned());
-        }
-        self
-    }
-
-    /// With `true`, set-user-ID programs such as `sudo` work in new containers that want them.
-    #[must_use]
-    pub fn with_sudo(self, is_allowed: bool) -> Self {
-        self.cluster.allows_sudo.store(is_allowed, Ordering::Relaxed);
-        self
-    }
-
-    /// Lets pods mount files from the libraries of their customers.
-    #[must_use]
-    pub fn with_library(self, library: Arc<dyn Library>) -> Self {
-        Self { library, ..self }
-    }
-
-    /// Lets pods use images from these libraries: the machines of the cluster get them at this port of their loopback address.
-    /// Without a port, removes the pods of earlier runs that were for this.
-    #[must_use]
-    pub fn with_images(mut self, port: Option<u16>) -> Self {
-        let cluster = Arc::clone(&self.cluster);
-        let Some(port) = port else {
-            driver::tasks::spawn(async move { images::remove(&cluster).await });
-            return self;
-        };
-        let images = Arc::new(Images::new(port));
-        let serving = driver::tasks::spawn(Arc::clone(&images).run(cluster));
-        self._watching.push(AbortOnDropHandle::new(serving));
-        self.images = Some(images);
-        self
     }
 
     /// Returns whether the cluster has an image of this program, which pods need for these files.
@@ -185,11 +122,6 @@ impl Kubernetes {
     /// Returns an id of the cluster, which no other has.
     pub fn cluster(&self) -> &str {
         &self.cluster.id
-    }
-
-    /// Limits the number of Services that pods of customers may use, one for each name that a pod can open.
-    pub fn limit_services(&self, most: usize) {
-        self.cluster.services.set_limit(most);
     }
 
     /// Returns the machines of the cluster with all later changes; `None` until they are known.

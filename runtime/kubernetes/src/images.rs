@@ -130,7 +130,7 @@ impl Images {
 }
 
 /// Removes everything of an earlier run with images.
-pub(super) async fn remove(cluster: &Cluster) {
+pub(super) async fn remove(cluster: Arc<Cluster>) {
     let namespace = cluster.namespace_of(PURPOSE);
     let pods = cluster.api::<DaemonSet>(&namespace).get_opt(NAME).await;
     if matches!(pods, Ok(Some(_)))

@@ -39,7 +39,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use driver::backend::{Backend, Connection, Description, Start};
+use driver::backend::{Backend, Connection, Start};
 use driver::clock::now;
 use driver::data::{BackendError, ContainerFiles, Halted};
 use driver::library::{Library, NoLibrary};
@@ -93,6 +93,16 @@ pub struct Config {
     pub memory_timeout: Duration,
     /// Clock for the timestamps of log lines.
     pub clock: Option<Clock>,
+    /// The process that compiles each component within limits, and keeps compiled code on the disk. Components of strangers need
+    /// one: without it, threads of this process compile, and nothing can limit or stop them.
+    pub compiler: Option<CompilerProcess>,
+    /// Connects workloads to each other.
+    pub network: Arc<dyn Network>,
+    /// Provides files from the libraries of customers.
+    pub library: Arc<dyn Library>,
+    /// Lets customers take turns at the compiler, and limits the components of each to half of the cache, and their compiled code
+    /// to about their memory. Without it, each workload has its own turn, and no such limits.
+    pub customers: Option<Arc<dyn Customers>>,
 }
 
 impl Default for Config {
@@ -110,6 +120,10 @@ impl Default for Config {
             well_after: Duration::from_secs(60),
             memory_timeout: Duration::from_secs(30),
             clock: None,
+            compiler: None,
+            network: Arc::new(Isolated),
+            library: Arc::new(NoLibrary),
+            customers: None,
         }
     }
 }
@@ -125,7 +139,7 @@ pub enum OpenError {
     Threads(#[source] std::io::Error),
 }
 
-/// The driver. Dropping it without [`shutdown`](driver::Driver::shutdown) ends all workloads without events.
+/// The driver. Dropping it without [`shutdown`](Backend::shutdown) ends all workloads without events.
 pub struct Wasm {
     config: Config,
     cache: Arc<Cache>,
@@ -135,40 +149,15 @@ pub struct Wasm {
     reports: Reports,
     tasks: TaskTracker,
     guests: Option<tokio::runtime::Runtime>,
-    network: Arc<dyn Network>,
-    library: Arc<dyn Library>,
     tls: Arc<TlsClient>,
-    customers: Option<Arc<dyn Customers>>,
     shares: Arc<Shares>,
 }
 
 impl Wasm {
-    /// Creates a driver that runs modules of `cache` and reports to `events`; see [`driver::Driver`] for a full queue.
-    ///
-    /// It compiles components on threads of this process, where it can't limit or stop that work. For components of strangers,
-    /// use [`with_compiler`](Self::with_compiler).
+    /// Creates a driver that runs modules of `cache` and reports to `events`; see [`Backend`] for a full queue.
     pub fn new(config: Config, cache: Arc<Cache>, events: mpsc::Sender<Event>) -> Result<Self, OpenError> {
-        Self::open(config, cache, events, None)
-    }
-
-    /// Creates a driver that compiles each component in a process with limits, and keeps compiled code on the disk.
-    pub fn with_compiler(
-        config: Config,
-        cache: Arc<Cache>,
-        events: mpsc::Sender<Event>,
-        compiler: CompilerProcess,
-    ) -> Result<Self, OpenError> {
-        Self::open(config, cache, events, Some(compiler))
-    }
-
-    fn open(
-        config: Config,
-        cache: Arc<Cache>,
-        events: mpsc::Sender<Event>,
-        process: Option<CompilerProcess>,
-    ) -> Result<Self, OpenError> {
         let limits = compiled::Limits { programs: config.compiled, bytes: config.compiled_bytes };
-        let compiler = Compiler::new(Arc::clone(&cache), limits, process)
+        let compiler = Compiler::new(Arc::clone(&cache), limits, config.compiler.clone())
             .map_err(|error| OpenError::Engine(format!("{error:#}")))?;
         let ticker = Arc::new(Ticker::new(compiler.engine()).map_err(OpenError::Threads)?);
         let mut guests = tokio::runtime::Builder::new_multi_thread();
@@ -182,7 +171,6 @@ impl Wasm {
         let guests =
             guests.event_interval(4).thread_name("wasm-guest").enable_all().build().map_err(OpenError::Threads)?;
         Ok(Self {
-            customers: None,
             shares: Arc::new(Shares::new(cache.customer_bytes())),
             config,
             cache,
@@ -192,32 +180,8 @@ impl Wasm {
             reports: Reports { events, closing: CancellationToken::new() },
             tasks: TaskTracker::new(),
             guests: Some(guests),
-            network: Arc::new(Isolated),
-            library: Arc::new(NoLibrary),
             tls: Arc::default(),
         })
-    }
-
-    /// Lets workloads reach each other through `network`; without it, they can't.
-    #[must_use]
-    pub fn with_network(mut self, network: Arc<dyn Network>) -> Self {
-        self.network = network;
-        self
-    }
-
-    /// Lets workloads read files from the libraries of their customers.
-    #[must_use]
-    pub fn with_library(mut self, library: Arc<dyn Library>) -> Self {
-        self.library = library;
-        self
-    }
-
-    /// Lets customers take turns at the compiler, and limits the components of each to half of the cache, and their compiled code
-    /// to about their memory. Without it, each workload has its own turn, and no such limits.
-    #[must_use]
-    pub fn with_customers(mut self, customers: Arc<dyn Customers>) -> Self {
-        self.customers = Some(customers);
-        self
     }
 
     fn setup(&self, spec: Spec, mounts: BTreeMap<String, String>) -> Result<WorkloadContext, StartError> {
@@ -241,7 +205,7 @@ impl Wasm {
             mounts,
             files: OnceLock::new(),
             dialler: Arc::new(Dialler {
-                neighbours: Neighbours::new(spec.id.clone(), Arc::clone(&self.network)),
+                neighbours: Neighbours::new(spec.id.clone(), Arc::clone(&self.config.network)),
                 tls: Arc::clone(&self.tls),
                 connections: Arc::new(Semaphore::new(outgoing::MAX_CONNECTIONS)),
             }),
@@ -253,16 +217,12 @@ impl Wasm {
 
 #[async_trait]
 impl Backend for Wasm {
-    fn description(&self) -> Description {
-        Description { name: "wasm", runs_pods: false }
-    }
-
     async fn start(&self, start: Start) -> Result<(), StartError> {
         let (spec, mounts) = start.into_component()?;
         let setup = self.setup(spec, mounts)?;
         let id = setup.spec.id.clone();
         let module = self.cache.hold(setup.spec.component).ok_or(StartError::UnknownModule(setup.spec.component))?;
-        let (customer, part) = match &self.customers {
+        let (customer, part) = match &self.config.customers {
             None => (id.clone(), None),
             Some(customers) => {
                 let customer = customers.of(&id).await;
@@ -277,7 +237,7 @@ impl Backend for Wasm {
             workload: Arc::clone(&workload),
             customer,
             compiler: Arc::clone(&self.compiler),
-            library: Arc::clone(&self.library),
+            library: Arc::clone(&self.config.library),
             ticker: Arc::clone(&self.ticker),
             backoff: Backoff {
                 first: self.config.backoff,

@@ -44,8 +44,8 @@ use crate::cpu::Metered;
 
 /// Maximum number of concurrent connections of one workload.
 const MAX_CONNECTIONS: usize = 256;
-/// Maximum number of connections of one workload that stay open between two requests. A contract with an older node allows
-/// 64, and idle connections must leave some for others, so beyond this number a connection closes after its next response.
+/// Maximum number of connections of one workload that stay open between two requests. Idle connections must leave some for
+/// others, so beyond this number a connection closes after its next response.
 const MAX_KEPT_ALIVE: usize = 48;
 /// How long other requests wait for the end of the first. It may never end: it can be a stream of events.
 const FIRST_RUNS_ALONE: Duration = Duration::from_secs(1);

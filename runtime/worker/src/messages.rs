@@ -11,8 +11,7 @@ use kernel::{Digest, Key, Span, Time};
 use rear_proto::tasks::{Brief, Plan, Progress, TaskEnd};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-/// The version of these messages; those without one have 0. From 1 on, tasks are independent, and can be interrupted.
-/// Version 2 adds [`Report::Leaving`] and [`Details::is_shortage`].
+/// The version of these messages. A running worker outlives an upgrade of its provider, so they may only gain optional fields.
 pub const VERSION: u32 = 2;
 /// The most bytes of a message.
 pub const MAX_MESSAGE: u32 = 1 << 20;
@@ -66,7 +65,6 @@ pub enum Call {
 pub struct Hello {
     #[serde(flatten)]
     pub brief: Brief,
-    #[serde(default)]
     pub version: u32,
     /// Whether each task must wait for its [`Supply`].
     #[serde(default)]
@@ -86,7 +84,7 @@ pub struct Supply {
 pub struct Assignment {
     #[serde(flatten)]
     pub plan: Plan,
-    /// Whether that task is interrupted and reported, instead of being killed and forgotten. Workers of version 0 ignore this.
+    /// Whether that task is interrupted and reported, instead of being killed and forgotten.
     #[serde(default)]
     pub interrupts: bool,
 }
@@ -134,13 +132,10 @@ pub struct Outcome {
     pub details: Details,
 }
 
-/// The parts of a result that workers of version 0 don't report.
+/// The optional parts of a result.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Details {
-    /// The worker's [`VERSION`].
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub version: Option<u32>,
     /// Whether it was stopped by its customer or its provider. Its failure is then `Lost`, and the attempt may run again.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_interrupted: bool,

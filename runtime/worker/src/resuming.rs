@@ -185,10 +185,6 @@ pub(crate) fn restore(
         folder::empty(&saved)?;
         return Ok(Resumed { notes: vec![logged(obstacle)?], saved: None });
     }
-    if shared.state.lock().prints_every_run() {
-        streams::discard(&saved)?;
-        manifest.streams = Streams::default();
-    }
     let streams = manifest.streams.restore(&saved, &output)?;
     let mut notes = work.map(|work| repeat_changes(&saved, &manifest, work)).transpose()?.unwrap_or_default();
     restore_attributes(&shared.settings.folder, &manifest);

@@ -21,13 +21,13 @@ use crate::{
     diagnosis,
     family::Family,
     folder::{self, Folder},
-    messages::{self, Details, Outcome, Packed, heartbeat},
+    messages::{Details, Outcome, Packed, heartbeat, new_id},
     process::{Ended, Halt, Process, note},
     refused_hosts,
     result::{self, cause_of},
     resuming,
     salvage::Unfinished,
-    state::{Running, Shared, State},
+    state::{Running, Shared},
     values::{STDIN_FILE, VALUES_FILE, Values},
 };
 
@@ -97,7 +97,7 @@ fn next(shared: &Shared) -> Option<(Running, Brief)> {
     loop {
         let mut state = shared.state.lock();
         if let Some(attempt) = state.next() {
-            let running = Running { attempt, run: messages::new_id(), halt: None, is_saving: false, checkpoint: None };
+            let running = Running { attempt, run: new_id(), halt: None, is_saving: false, checkpoint: None };
             state.running = Some(running);
             state.is_idle = false;
             drop(state);
@@ -132,13 +132,6 @@ impl Runner<'_> {
         let task = Task { number: attempt.task, values: self.values.of(attempt.task) };
         let ran = prepared.and_then(|failure| failure.map_or_else(|| self.run_task(&task, attempt.number), Ok));
         let mut ended = ran.or_else(|error| note(&output, &error.to_string()).map(|()| failed(cause_of(&error))))?;
-        // An older customer would give up on the task at once, or never.
-        if ended.is_shortage && shared.state.lock().customer_version < 2 {
-            ended.failure = Some(Cause::OutOfMemory);
-        }
-        if ended.failure == Some(Cause::Lost) && shared.state.lock().must_hand_back() {
-            return self.hand_back(&ended);
-        }
         ended.notes.extend(ended.is_shortage.then(|| diagnosis::SHORTAGE.to_owned()));
         let end = TaskEnd { attempt, failure: ended.failure, duration: Span::from_std(clock::now() - began) };
         let folder = self.folder.as_ref().filter(|_| is_prepared);
@@ -168,28 +161,6 @@ impl Runner<'_> {
             thread::sleep(AFTER_EXCESS);
         }
         Ok(())
-    }
-
-    /// Returns an interrupted task to a customer of version 0, which only fetches checkpoints of running tasks, and gives up on
-    /// a task that was running in five lost slots. A task that its worker no longer lists is repeated without being counted.
-    fn hand_back(&self, ended: &Ended) -> io::Result<()> {
-        let shared = self.shared;
-        if let Some((id, packed)) = self.last_checkpoint(ended) {
-            shared.change(|state| {
-                state.checkpoint = None;
-                state.running.iter_mut().for_each(|running| running.checkpoint = Some((id, packed)));
-            });
-            let mut state = shared.state.lock();
-            while state.alone_since.is_none() && state.running.is_some_and(|running| running.checkpoint.is_some()) {
-                shared.wait(&mut state, FETCH_WAIT);
-            }
-            drop(state);
-            shared.parcel(id).remove();
-        }
-        Unfinished::forget(&shared.settings);
-        shared.change(State::hand_back)?;
-        // Such a customer doesn't delete the volume.
-        ["work", "output", "checkpoint"].iter().try_for_each(|name| folder::empty(&shared.path(name)))
     }
 
     /// Packs the checkpoint of a task that was stopped.
@@ -306,7 +277,7 @@ impl Runner<'_> {
 
     /// Returns the details of a result, and packs the checkpoint of a task that was stopped.
     fn details(&self, ended: &Ended) -> Details {
-        let is_fetched = self.shared.state.lock().customer_version > 0 && ended.failure != Some(Cause::DiskLimit);
+        let is_fetched = ended.failure != Some(Cause::DiskLimit);
         let checkpoint = is_fetched.then(|| self.last_checkpoint(ended)).flatten();
         // A task that has succeeded no longer needs its checkpoint.
         let warning = self.shared.state.lock().saved.warning.clone().filter(|_| ended.failure.is_some());
@@ -317,7 +288,6 @@ impl Runner<'_> {
         let refused = if has_failed { refused_hosts::explain() } else { None };
         Details {
             has_whole_output: self.shared.state.lock().saved.streams.are_whole,
-            version: Some(messages::VERSION),
             is_interrupted: ended.failure == Some(Cause::Lost),
             is_shortage: ended.is_shortage,
             checkpoint,

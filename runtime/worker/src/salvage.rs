@@ -17,7 +17,7 @@ use crate::{
     Settings, clock, diagnosis,
     folder::Folder,
     journal::Journal,
-    messages::{Details, Outcome, VERSION},
+    messages::{Details, Outcome},
     process::note,
     result,
 };
@@ -80,7 +80,7 @@ pub(crate) fn run(settings: &Settings, memory_limit: Option<u64>) -> io::Result<
     let folder = fingerprints.map(|fingerprints| Folder::reopen(settings.folder.join("work"), &out, fingerprints));
     let written = folder.map(|folder| folder.collect(true)).unwrap_or_default();
     let end = TaskEnd { attempt, failure: Some(Cause::OutOfMemory), duration: clock::time().since(started) };
-    let details = Details { version: Some(VERSION), peak_memory: memory_limit, ..Details::default() };
+    let details = Details { peak_memory: memory_limit, ..Details::default() };
     let outcome = Outcome { run, end, started, value, archive: None, details };
     journal.add(&result::pack(outcome, &written, &settings.folder, storage)?)
 }

@@ -222,8 +222,7 @@ fn report(shared: &Shared, stream: &Socket, connection: u64, interval: Duration)
                 reports.push(Report::Checkpoint { task, id, archive });
             }
             reports_leaving = state.must_report_leaving;
-            let last = if state.customer_version >= 2 { Report::Leaving } else { Report::Alive };
-            reports.extend(reports_leaving.then_some(last));
+            reports.extend(reports_leaving.then_some(Report::Leaving));
             match interval.checked_sub(clock::now() - sent).filter(|_| reports.is_empty()) {
                 Some(left) => shared.wait(&mut state, left),
                 None if reports.is_empty() => reports.push(Report::Alive),

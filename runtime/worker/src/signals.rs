@@ -27,8 +27,8 @@ pub(crate) fn listen(shared: &Arc<Shared>) -> io::Result<()> {
         for origin in signals.forever().filter(|origin| origin.process.is_none_or(|sender| sender.pid == 0)) {
             shared.change(|state| match origin.signal {
                 SIGXFSZ => state.halt(Halt::DiskLimit),
-                // An older customer asks for no grace period, so its task only has time to save during a notice.
-                _ if state.customer_version == 0 && (state.holds == 0 || state.running.is_none()) => exit(),
+                // No customer has connected yet, so there is nothing to save or to report.
+                _ if state.connection == 0 => exit(),
                 _ => state.leave(),
             });
         }

@@ -68,7 +68,6 @@ pub(crate) struct Running {
 
 pub(crate) struct State {
     pub(crate) brief: Option<Brief>,
-    pub(crate) customer_version: u32,
     queue: VecDeque<Attempt>,
     share: Share,
     /// `None` unless the job scatters files.
@@ -83,8 +82,6 @@ pub(crate) struct State {
     pub(crate) folder: Option<Arc<Folder>>,
     /// The attempts that have ended, as long as a plan may still name them.
     done: BTreeSet<Attempt>,
-    /// An interrupted attempt that must not be repeated. It stays listed without a result, and so is lost with the slot.
-    abandoned: Option<Attempt>,
     /// The results that wait, oldest first.
     pub(crate) results: VecDeque<Outcome>,
     /// The bytes of their archives.
@@ -121,7 +118,6 @@ impl Shared {
         let (journal, results) = Journal::open(settings.folder.join("results"))?;
         let state = State {
             brief: None,
-            customer_version: 0,
             queue: VecDeque::new(),
             share: Share::default(),
             supplies: None,
@@ -130,7 +126,6 @@ impl Shared {
             checkpoint: None,
             saved: Default::default(),
             folder: None,
-            abandoned: None,
             done: results.iter().filter_map(ended).collect(),
             bytes: results.iter().map(size).sum(),
             input_bytes: fs::read_dir(&settings.input)
@@ -229,25 +224,8 @@ impl State {
     /// Interrupts the running task, and begins no other one.
     pub(crate) fn leave(&mut self) {
         self.is_leaving = true;
-        self.must_report_leaving = self.customer_version >= 2;
+        self.must_report_leaving = self.connection > 0;
         self.halt(Halt::Interrupt(self.grace));
-    }
-
-    /// Returns whether the customer would count the result of an interrupted task as a failure.
-    pub(crate) const fn must_hand_back(&self) -> bool {
-        self.is_leaving && self.customer_version == 0
-    }
-
-    /// Returns whether the customer prints each run in full, and so would repeat the output in a checkpoint.
-    pub(crate) fn prints_every_run(&self) -> bool {
-        self.customer_version == 0 && self.brief.as_ref().is_some_and(|brief| brief.count == 1)
-    }
-
-    /// Ends the running task without a result. Only a job whose tasks may be repeated gives its workers a share.
-    pub(crate) fn hand_back(&mut self) -> io::Result<()> {
-        self.abandoned = self.attempt().filter(|_| self.share == Share::default());
-        self.must_report_leaving = true;
-        self.finish(None)
     }
 
     /// Ends the running task, with its result if anybody wants that.
@@ -334,14 +312,13 @@ impl State {
                 || outcome.details.checkpoint.is_some()
         };
         let results = self.results.iter().enumerate().take(4 * WINDOW).filter(|(at, outcome)| is_missing(*at, outcome));
-        let finished = results.map(|(_, outcome)| outcome.end.attempt).chain(self.abandoned).collect();
+        let finished = results.map(|(_, outcome)| outcome.end.attempt).collect();
         Progress { running: self.attempt(), finished }
     }
 
     /// Forgets the ends that the customer has confirmed: a new connection may ask for those tasks again.
-    pub(crate) fn begin_connection(&mut self, Hello { brief, version, scatters }: Hello) -> u64 {
+    pub(crate) fn begin_connection(&mut self, Hello { brief, scatters, .. }: Hello) -> u64 {
         self.supplies = scatters.then(|| self.supplies.take().unwrap_or_default());
-        self.customer_version = version;
         self.done = self.results.iter().filter_map(ended).collect();
         (self.brief, self.reported, self.alone_since) = (Some(brief), 0, None);
         self.connection += 1;

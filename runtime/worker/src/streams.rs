@@ -50,7 +50,7 @@ pub(crate) fn items(output: &Path) -> impl Iterator<Item = Item> {
 }
 
 /// Removes the streams from an unpacked checkpoint.
-pub(crate) fn discard(saved: &Path) -> io::Result<()> {
+fn discard(saved: &Path) -> io::Result<()> {
     let path = saved.join(FOLDER);
     if path.exists() { folder::remove_any(&path) } else { Ok(()) }
 }

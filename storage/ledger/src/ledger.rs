@@ -65,7 +65,7 @@ impl fmt::Display for Seq {
 /// Options for a ledger.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Largest frame in bytes; at most 64 MiB. A larger batch takes several, which earlier programs can't read.
+    /// Largest frame in bytes; at most 64 MiB. A larger batch takes several.
     pub max_frame: usize,
     /// Smallest size in bytes at which compaction pays off.
     pub compact_above: u64,

@@ -41,7 +41,7 @@ pub const TABLES: &str = "tables";
 /// Prefix of tables that a repair moved aside; a number follows.
 const DAMAGED_PREFIX: &str = "tables.damaged-";
 
-/// First byte of the keys for metadata, for rows and for listings. Earlier versions ignore listings.
+/// First byte of the keys for metadata, for rows and for listings.
 const META: u8 = 0;
 const ROW: u8 = 1;
 const LISTING: u8 = 2;

@@ -112,10 +112,9 @@ impl Volumes {
         Self { sizes: sizes.into_iter().take(frames::MAX_ITEMS).collect(), ..self }
     }
 
-    /// Makes copies to a provider keep the old files until they are complete. Returns `false` if it runs a version that can't.
-    pub async fn keep_old_files(&mut self) -> Result<bool, Error> {
-        self.is_staged = matches!(self.call(Request::Declare(self.sizes.clone())).await?, Reply::CanStage);
-        Ok(self.is_staged)
+    /// Makes copies to a provider keep the old files until they are complete.
+    pub const fn keep_old_files(&mut self) {
+        self.is_staged = true;
     }
 
     /// Frees the space that an unfinished copy takes beside the old files of a volume.
@@ -154,9 +153,7 @@ impl Volumes {
         match self.call(Request::List).await? {
             Reply::Listing(listing) => Ok((listing, !self.is_live)),
             Reply::Unpausable(listing) => Ok((listing, false)),
-            Reply::Done | Reply::Pieces(_) | Reply::Missing(_) | Reply::Blocks(_) | Reply::CanStage => {
-                Err(Error::Protocol)
-            }
+            Reply::Done | Reply::Pieces(_) | Reply::Missing(_) | Reply::Blocks(_) => Err(Error::Protocol),
         }
     }
 

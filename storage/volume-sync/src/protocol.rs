@@ -64,8 +64,8 @@ pub enum Request {
     EndPass,
     /// Declares all prepared volumes complete.
     Commit,
-    /// Gives the keys of the volumes, each with the size to create it with, or 0. If the provider hasn't asked for them with
-    /// [`Error::Undeclared`], it responds with [`Reply::CanStage`], unless it runs version 0.4.
+    /// Gives the keys of the volumes, each with the size to create it with, or 0. A provider asks for them with
+    /// [`Error::Undeclared`].
     Declare(#[serde(deserialize_with = "bounded")] Vec<(String, u64)>),
     /// Like `Prepare`, but for complete volumes, which keep their old files until the commit.
     Stage(#[serde(deserialize_with = "bounded")] Vec<(VolumeId, u64)>),
@@ -87,8 +87,6 @@ pub enum Reply {
     Blocks(#[serde(deserialize_with = "bounded")] Vec<Option<Blocks>>),
     /// The listing of a workload that is running, and that its provider can't pause.
     Unpausable(Listing),
-    /// The provider knows [`Request::Stage`] and [`Request::Discard`].
-    CanStage,
 }
 
 impl VolumeId {

@@ -109,13 +109,11 @@ impl Transfer<'_> {
             sizes.push((*to, listing.readable(*from)?.bytes));
         }
         self.progress.total.store(sizes.iter().map(|(_, bytes)| *bytes).fold(0, u64::saturating_add), Relaxed);
-        if self.sink.is_staged {
-            return self.sink.call(Request::Stage(sizes)).await.map(drop);
-        }
-        match self.sink.call(Request::Prepare(sizes.clone())).await {
+        let announce = if self.sink.is_staged { Request::Stage } else { Request::Prepare };
+        match self.sink.call(announce(sizes.clone())).await {
             Err(Error::Undeclared) => {
                 self.sink.call(Request::Declare(self.sink.sizes.clone())).await?;
-                self.sink.call(Request::Prepare(sizes)).await.map(drop)
+                self.sink.call(announce(sizes)).await.map(drop)
             }
             response => response.map(drop),
         }

@@ -124,7 +124,7 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [create, patch]
-  # Those of earlier versions.
+  # The node removes the Endpoints that earlier versions created.
   - apiGroups: [""]
     resources: [endpoints]
     verbs: [deletecollection]

@@ -70,8 +70,7 @@ mod tests {
     #[test]
     fn container_that_forbids_root_accepts_only_other_numeric_users() {
         let accepts = |non_root, user: &str| {
-            let mut command = PodCommand::default();
-            command.user = Some(user.to_owned());
+            let command = PodCommand { user: Some(user.to_owned()), ..PodCommand::default() };
             refusal(&Container { non_root, ..Container::default() }, &command).is_none()
         };
         for user in ["0", "00", "-0", "0:1000", ":1000", "", "root", "toor", "4294967296"] {

@@ -3,7 +3,6 @@
 
 use std::collections::HashMap;
 use std::path::Path;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bollard::errors::Error;
@@ -214,7 +213,7 @@ impl Engine {
             && mounts.iter().all(|mount| Path::new(&mount.path) != Path::new("/dev/shm"));
         let groups = spec.pod.fs_group.iter().chain(&spec.pod.groups).map(ToString::to_string);
         let device_groups = assignment::groups(self, gpus).await;
-        let has_sudo = self.allows_sudo.load(Ordering::Relaxed) && (options.wants_sudo || container.wants_sudo());
+        let has_sudo = self.allows_sudo && (options.wants_sudo || container.wants_sudo());
         let mut capabilities = capabilities(container);
         capabilities.extend(container.wants_audit_write().then(|| Container::AUDIT_WRITE.to_owned()));
         let mut host = HostConfig {

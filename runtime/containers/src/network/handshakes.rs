@@ -105,7 +105,6 @@ impl Handshakes {
                 self.opened.lock().push(Opened { name, port: to.port(), stream, claim });
                 Verdict::Accept
             }
-            Ok(_) => Verdict::Accept,
             Err(error) => {
                 tracing::debug!(%error, "a connection between workloads was refused");
                 Verdict::Refuse

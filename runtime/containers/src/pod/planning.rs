@@ -87,7 +87,7 @@ impl Planner<'_> {
         let mut volumes = Volumes::default();
         let Claim { devices, is_new } = claims.take(engine, spec).await?;
         let parts = self.workload.parts().await.map_err(lost)?;
-        // Kubernetes mounts all such files read-only, and so did earlier versions.
+        // Kubernetes mounts all such files read-only.
         let mut written = written_files(&spec.pod);
         written.retain(|_| self.workload.keeps_files() || data.options().resumes);
         let is_outdated = written.iter().any(|name| {
@@ -167,7 +167,7 @@ impl Planner<'_> {
         let Some(name) = &parts.namespace else { return Ok(Earlier::Absent) };
         namespace.send_replace(name.clone());
         let found = engine.inspect(name).await?;
-        // Earlier versions have stored no digest, and some no time.
+        // The folder of a pod that an earlier version has started may have no digest, and no time.
         let digest = tokio::fs::read_to_string(folder.join(DIGEST)).await.ok();
         let stored = tokio::fs::read_to_string(folder.join(STARTED_AT)).await.ok();
         let is_same = digest.as_deref().or(label(&found, SPEC)).is_some_and(|digest| spec.has_digest(digest));

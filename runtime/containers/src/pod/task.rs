@@ -49,8 +49,6 @@ pub(crate) struct PodTask {
     pub(crate) library: Arc<dyn Library>,
     pub(crate) backoff: Backoff,
     pub(crate) current: Arc<CurrentRuns>,
-    /// Whether the pod is from an earlier run of the node, and only needs its network until it is stopped.
-    pub(crate) only_reconnects: bool,
     /// Carries the pod's outgoing connections. It outlives a run, because programs need them to shut down cleanly.
     pub(crate) connections: Mutex<Option<Connections>>,
 }
@@ -62,7 +60,9 @@ impl PodTask {
         for container in spec.pod.all_containers() {
             engine.images.hold(&container.image).await;
         }
-        if self.only_reconnects && tokio::time::timeout(RECONNECT_TIMEOUT, self.reconnect()).await.is_err() {
+        if self.workload.spec.options.only_reconnects
+            && tokio::time::timeout(RECONNECT_TIMEOUT, self.reconnect()).await.is_err()
+        {
             tracing::warn!(id = spec.id, "cannot restore the network of a pod in time for its shutdown");
         }
         let ended = tokio::select! {
@@ -73,7 +73,7 @@ impl PodTask {
                 creations.wait().await;
                 return lifecycle.report(Status::Stopped).await;
             }
-            status = self.run(), if !self.only_reconnects => Some(status),
+            status = self.run(), if !self.workload.spec.options.only_reconnects => Some(status),
         };
         // The engine completes pending creations: a container created after its removal would stay.
         creations.close();

@@ -7,7 +7,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bollard::errors::Error;
 use driver::backend::{Backend as _, Connection, Start};
-use driver::data::PodOptions;
 use driver::logs::LogStream;
 use driver::network::{Name, NamedPort, Names, Network};
 use driver::pod::{PodSpec, sample};
@@ -63,7 +62,7 @@ pub(super) async fn check(
     runtime: Option<&str>,
 ) -> Result<Report, Failed> {
     driver.engine.create_empty_image().await.map_err(refused)?;
-    let start = Start::Pod { spec: spec(id, runtime), options: PodOptions::default() };
+    let start = Start::Pod(spec(id, runtime));
     driver.start(start).await.map_err(|error| (TrialStep::Start, error.to_string()))?;
     let mut checking = std::pin::pin!(check_running(driver, id));
     let reason = loop {

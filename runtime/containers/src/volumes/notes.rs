@@ -56,9 +56,7 @@ impl Engine {
         let described = bytes.iter().filter_map(|(name, bytes)| {
             let text = fs::read(self.note_path(id, name, Note::Description)).unwrap_or_default();
             let (key, size) = serde_json::from_slice(&text).unwrap_or((self.volume_id(id, name)?.to_string(), None));
-            let mut usage = VolumeUsage::default();
-            usage.bytes = *bytes;
-            usage.size = size;
+            let usage = VolumeUsage { bytes: *bytes, size, ..VolumeUsage::default() };
             Some((key, usage))
         });
         described.collect()

@@ -5,16 +5,15 @@
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
-use super::{Place, PodSpec, Pull};
+use super::{PodSpec, Pull};
 use crate::spec::{Limits, Restart};
 
 /// The fields that the digests of 0.3 and earlier leave out while they have their defaults.
-const LATER_FIELDS: [&str; 9] = [
+const LATER_FIELDS: [&str; 8] = [
     "share_processes: false, ",
     "stdin: false, ",
     "worker: false, ",
     "gpus: 0, ",
-    "gpu_kind: None, ",
     "image_check: false, ",
     "user_name: None, ",
     ", open_unready: false",
@@ -40,6 +39,7 @@ impl PodSpec {
             reach: _,
             oci_runtime,
             place: _,
+            options: _,
         } = self;
         let Limits { memory_bytes, cpu_millis, storage_bytes: _, wall } = limits;
         let restart = match restart {
@@ -67,11 +67,20 @@ impl PodSpec {
         digest == self.digest() || digest == self.legacy_digest(&[]) || digest == self.legacy_digest(&self.reach)
     }
 
-    /// Returns the digest of 0.3 and earlier, some of which included the hosts. It depends on `Debug`, so no new container gets it.
+    /// Returns the digest on containers of 0.3 and earlier, some of which included the hosts. It is that of the `Debug` text of their
+    /// specification, whose shape this function repeats.
     fn legacy_digest(&self, hosts: &[String]) -> String {
-        let mut anywhere = Self { place: Place::default(), reach: hosts.to_vec(), ..self.clone() };
-        anywhere.limits.storage_bytes = self.storage_bytes();
-        let text = format!("{anywhere:?}").replace("gpus: 0, devices: [] }", "gpus: 0 }");
+        let Self { id, name, pod, bundle, pull, local_images, ports, within, restart, node_name, oci_runtime, .. } =
+            self;
+        let Limits { memory_bytes, cpu_millis, wall, .. } = self.limits;
+        let storage_bytes = self.storage_bytes();
+        let text = format!(
+            "PodSpec {{ id: {id:?}, name: {name:?}, pod: {pod:?}, bundle: {bundle:?}, pull: {pull:?}, \
+             local_images: {local_images:?}, ports: {ports:?}, limits: Limits {{ memory_bytes: {memory_bytes}, \
+             cpu_millis: {cpu_millis}, storage_bytes: {storage_bytes}, wall: {wall:?} }}, within: {within:?}, \
+             restart: {restart:?}, node_name: {node_name:?}, reach: {hosts:?}, oci_runtime: {oci_runtime:?}, \
+             place: Place {{ machine: None, architecture: \"\", gpus: 0 }} }}"
+        );
         hex::encode(Sha256::digest(LATER_FIELDS.iter().fold(text, |text, field| text.replace(field, ""))))
     }
 }

@@ -6,6 +6,7 @@ use kernel::{Quantity, Resources};
 use rear_proto::pod::{Check, Container, File, Mount, Pod, PreStop, Probe, Value, Variable, Volume, VolumeSource};
 
 use super::{Place, PodSpec, Pull};
+use crate::data::PodOptions;
 use crate::spec::{Limits, Restart};
 
 /// Returns a replica `web-1` of a pod.
@@ -25,6 +26,7 @@ pub fn sample(pod: Pod) -> PodSpec {
         reach: Vec::new(),
         oci_runtime: None,
         place: Place::default(),
+        options: PodOptions::default(),
     }
 }
 

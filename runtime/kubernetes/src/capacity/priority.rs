@@ -19,7 +19,7 @@ pub(crate) enum Priority {
 
 impl Cluster {
     pub(super) fn priority_class(&self, priority: Priority) -> Option<&String> {
-        let classes = self.priority_classes.get()?;
+        let classes = &self.priority_classes;
         match priority {
             Priority::Guest => classes.guest.as_ref(),
             Priority::Firm => classes.firm.as_ref(),

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use driver::backend::{Backend, Connection, Description, IsGone, Start};
+use driver::backend::{Backend, Connection, IsGone, Start};
 use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, VolumeAccess};
 use driver::lifecycle::{Backoff, Lifecycle, stop_all};
 use driver::logs::Logs;
@@ -71,15 +71,11 @@ impl Kubernetes {
 
 #[async_trait]
 impl Backend for Kubernetes {
-    fn description(&self) -> Description {
-        Description { name: "kubernetes", runs_pods: true }
-    }
-
     async fn start(&self, start: Start) -> Result<(), StartError> {
-        let Start::Pod { spec: pod, options } = start else {
+        let Start::Pod(pod) = start else {
             return Err(StartError::Invalid("the Kubernetes runtime cannot run WebAssembly components".to_owned()));
         };
-        if options.only_reconnects {
+        if pod.options.only_reconnects {
             return Err(StartError::Invalid(
                 "the Kubernetes runtime doesn't support reconnecting to a pod without also starting the pod".to_owned(),
             ));
@@ -87,13 +83,13 @@ impl Backend for Kubernetes {
         let id = pod.id.clone();
         let workload = Arc::new(Workload {
             lifecycle: Lifecycle::new(id.clone(), self.reports.clone()),
-            logs: Arc::new(Logs::new(self.config.log_bytes, self.config.clock.clone()).after(&options.earlier_log)),
-            notice: options.notice.map(kernel::Span::to_std),
-            data: PodData::new(options),
+            logs: Arc::new(Logs::new(self.config.log_bytes, self.config.clock.clone()).after(&pod.options.earlier_log)),
+            notice: pod.options.notice.map(kernel::Span::to_std),
+            data: PodData::new(&pod.options),
             key: self.cluster.key(&id, &pod.name),
             report: watch::Sender::default(),
             cluster: Arc::clone(&self.cluster),
-            grace: pod.grace().min(self.longest_grace),
+            grace: pod.grace().min(self.config.longest_grace),
             spec: Arc::new(pod),
             left: OnceLock::new(),
             noted_disk: 0.into(),
@@ -106,7 +102,7 @@ impl Backend for Kubernetes {
             Backoff { first: self.config.backoff, longest: self.config.backoff_longest, well_after: Duration::MAX };
         let workload_of_task = Arc::clone(&workload);
         let network = Arc::clone(&self.config.network);
-        let library = Arc::clone(&self.library);
+        let library = Arc::clone(&self.config.library);
         let images = self.images.clone();
         let search = parking_lot::Mutex::default();
         let task = PodTask {
@@ -169,7 +165,7 @@ impl Backend for Kubernetes {
         let ending = async {
             let claims = match workload.as_ref().and_then(|workload| workload.left.get()) {
                 Some(claims) => claims.clone(),
-                None => self.end_pod(id, grace.min(self.longest_grace)).await?,
+                None => self.end_pod(id, grace.min(self.config.longest_grace)).await?,
             };
             if claims.is_empty() {
                 return Ok(DataReport::default());

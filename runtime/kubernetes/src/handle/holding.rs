@@ -14,18 +14,11 @@ use crate::pod::Workload;
 
 impl Kubernetes {
     /// Reserves the capacity of these contracts that no workload uses. The list has all contracts that have not ended.
+    /// The cluster's own pods may preempt the `guests`, whose contracts have a notice.
     ///
     /// # Errors
     /// If the API server refuses; a later call tries everything again.
-    pub fn hold(&self, placeholders: Vec<Placeholder>) -> BoxFuture<'_, Result<(), ClusterError>> {
-        self.hold_with(placeholders, BTreeSet::new())
-    }
-
-    /// Does the same if some of the contracts have a notice: the cluster's own pods may preempt these `guests`.
-    ///
-    /// # Errors
-    /// If the API server refuses; a later call tries everything again.
-    pub fn hold_with(
+    pub fn hold(
         &self,
         mut placeholders: Vec<Placeholder>,
         guests: BTreeSet<String>,

@@ -1,5 +1,4 @@
-//! The agreement of a contract's two ends to use Liqo. It travels as an extension of ResourceRequest and ResourceOffer, so earlier
-//! versions ignore it.
+//! The agreement of a contract's two ends to use Liqo. It travels as an extension of ResourceRequest and ResourceOffer.
 
 use std::fmt;
 
@@ -23,7 +22,7 @@ pub type Answer = Result<ClusterId, Obstacle>;
 /// Why a provider doesn't use Liqo for a contract.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Obstacle {
-    /// It has not switched Liqo on, or runs an earlier version.
+    /// It has not switched Liqo on.
     #[error("the provider doesn't sell through Liqo: its operator must enable runtime.liqo")]
     Off,
     /// Liqo has no active Tenant for the buyer there.

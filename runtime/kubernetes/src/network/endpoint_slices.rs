@@ -2,15 +2,14 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
-use k8s_openapi::api::core::v1::{EndpointAddress, EndpointPort, EndpointSubset, Endpoints};
+use k8s_openapi::api::core::v1::{EndpointPort, Endpoints};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams};
 use kube::{Api, Error};
 use serde_json::{Value, json};
 
-use crate::cluster::errors::{code, message};
+use crate::cluster::errors::message;
 use crate::cluster::version::ClusterVersion;
 use crate::cluster::{Cluster, MANAGER};
 
@@ -61,26 +60,12 @@ impl Cluster {
             slice["metadata"]["labels"][label] = json!(value);
         }
         let slices = Api::<DynamicObject>::namespaced_with(self.client.clone(), namespace, &resource);
-        match slices.patch(&name, &PatchParams::apply(MANAGER).force(), &Patch::Apply(slice)).await {
-            // The account has the rights that earlier versions needed.
-            Err(error) if code(&error) == 403 => {
-                let address = EndpointAddress { ip: address.to_string(), ..EndpointAddress::default() };
-                let has_ports = !ports.is_empty();
-                let subset =
-                    EndpointSubset { addresses: Some(vec![address]), ports: Some(ports), ..EndpointSubset::default() };
-                let subsets = Some(vec![subset]).filter(|_| has_ports);
-                self.apply(namespace, Endpoints { metadata, subsets }).await.map(drop)
-            }
-            result => {
-                self.writes_slices.fetch_or(result.is_ok(), Ordering::Relaxed);
-                result.map(drop)
-            }
-        }
+        slices.patch(&name, &PatchParams::apply(MANAGER).force(), &Patch::Apply(slice)).await.map(drop)
     }
 
-    /// Removes the Endpoints of earlier versions, which lead to ports of the last run, once there are slices instead.
+    /// Removes the Endpoints that earlier versions created, which lead to ports that no longer exist.
     pub(crate) async fn remove_old_endpoints(self: Arc<Self>, namespace: String) {
-        if !self.writes_slices.load(Ordering::Relaxed) || !self.without_endpoints.lock().insert(namespace.clone()) {
+        if !self.without_endpoints.lock().insert(namespace.clone()) {
             return;
         }
         let old = ListParams::default().labels(&self.selector());

@@ -12,23 +12,17 @@ pub(crate) const NO_SERVICES: &str = "the pod needs cluster IPs to reach other s
 #[derive(Debug)]
 pub(crate) struct ServiceSlots {
     used: AtomicUsize,
-    limit: AtomicUsize,
-}
-
-impl Default for ServiceSlots {
-    fn default() -> Self {
-        Self { used: AtomicUsize::new(0), limit: AtomicUsize::new(usize::MAX) }
-    }
+    limit: usize,
 }
 
 impl ServiceSlots {
-    pub(crate) fn set_limit(&self, limit: usize) {
-        self.limit.store(limit, Ordering::Relaxed);
+    pub(crate) const fn new(limit: usize) -> Self {
+        Self { used: AtomicUsize::new(0), limit }
     }
 
     /// Changes the number of a pod's Services; `false` if there would be too many, unless the pod exists already.
     pub(crate) fn change(&self, known: &mut usize, wanted: usize, exists: bool) -> bool {
-        let limit = if exists { usize::MAX } else { self.limit.load(Ordering::Relaxed) };
+        let limit = if exists { usize::MAX } else { self.limit };
         let changed = |used: usize| {
             let used = used - *known + wanted;
             (used <= limit || wanted <= *known).then_some(used)
@@ -70,8 +64,7 @@ mod tests {
 
     #[test]
     fn pods_share_the_limit() {
-        let slots = ServiceSlots::default();
-        slots.set_limit(10);
+        let slots = ServiceSlots::new(10);
         let mut one = 0;
         let mut other = 0;
         let change = |known: &mut usize, wanted| slots.change(known, wanted, false);

@@ -42,7 +42,7 @@ const BLOCK: usize = 64 << 10;
 /// Pause before the next attempt after a failed one.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// What an entry is. Earlier versions only know the first kind.
+/// What an entry is.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     File = 0,

@@ -56,7 +56,7 @@ pub(crate) async fn follow(cluster: Arc<Cluster>, limits: watch::Sender<VolumeLi
 impl Cluster {
     /// Returns whether new claims get a storage class. Otherwise they depend on volumes that an administrator has made.
     pub(crate) async fn has_class_for_claims(&self) -> Result<bool, Error> {
-        has_storage_class(&self.client, self.storage_class.get().map(String::as_str)).await
+        has_storage_class(&self.client, self.storage_class.as_deref()).await
     }
 
     /// Returns whether this program can run as root beside a workload's volumes, to fill and to copy them.

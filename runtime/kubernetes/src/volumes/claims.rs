@@ -205,7 +205,7 @@ impl Cluster {
             spec: Some(PersistentVolumeClaimSpec {
                 access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
                 resources: Some(VolumeResourceRequirements { requests, limits: None }),
-                storage_class_name: self.storage_class.get().cloned(),
+                storage_class_name: self.storage_class.clone(),
                 ..PersistentVolumeClaimSpec::default()
             }),
             status: None,

@@ -11,8 +11,8 @@ const LEAST_USE: u64 = 4096;
 /// Returns the report about these claims. The owner takes a list of volumes for a sign that it can copy them, so the report
 /// only has one if `can_copy`.
 pub(crate) fn of(claims: &[Claim], can_copy: bool) -> DataReport {
-    let mut report = DataReport::default();
-    report.has_writable_files = !claims.iter().all(Claim::is_persistent);
+    let mut report =
+        DataReport { has_writable_files: !claims.iter().all(Claim::is_persistent), ..DataReport::default() };
     for claim in claims.iter().filter(|claim| claim.is_persistent()) {
         report.volumes.insert(claim.name.clone());
         // The cluster sets a claim's whole size aside, however full it is.

@@ -35,8 +35,6 @@ pub(crate) struct Session {
     locks: Arc<Locks>,
     server: Option<Server>,
     declared: Option<Declared>,
-    /// Whether this stream has responded with [`Error::Undeclared`].
-    has_asked_for_sizes: bool,
     /// The count of writers when the stream asked for a pause.
     standstill: Option<u64>,
 }
@@ -82,7 +80,6 @@ impl Session {
             locks,
             server: None,
             declared: None,
-            has_asked_for_sizes: false,
             standstill: None,
         };
         let (near, far) = tokio::io::duplex(BUFFER);
@@ -111,9 +108,6 @@ impl Session {
             }
             Request::Declare(volumes) => {
                 self.declared = Some(volumes.iter().map(|volume| (VolumeId::of(&volume.0), volume.clone())).collect());
-                if !self.has_asked_for_sizes {
-                    return Ok(Reply::CanStage);
-                }
             }
             Request::Delete(volume) => self.delete(*volume).await?,
             Request::Pause => self.pause().await?,
@@ -209,8 +203,7 @@ impl Session {
         Ok(())
     }
 
-    fn declared(&mut self) -> Result<Declared, Error> {
-        self.has_asked_for_sizes |= self.declared.is_none();
+    fn declared(&self) -> Result<Declared, Error> {
         self.declared.clone().ok_or(Error::Undeclared)
     }
 

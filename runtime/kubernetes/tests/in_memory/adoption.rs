@@ -1,8 +1,9 @@
 //! Restarts of the node, whose pods run on meanwhile.
 
+use driver::backend::{Backend as _, Start};
 use driver::data::PodOptions;
 use driver::pod::PodSpec;
-use driver::{Cause, Driver as _, StartError, Status};
+use driver::{Cause, StartError, Status};
 use serde_json::json;
 use tokio::join;
 
@@ -15,7 +16,7 @@ async fn shutdown_leaves_the_pods_and_accepts_no_more_workloads() {
     assert!(provider.stays(&pod));
     assert!(provider.stays(&namespace(&pod)));
     assert!(provider.stays(&beside(&pod, "configmaps/web")));
-    assert_eq!(provider.driver.start_pod(workload("shop/cache")).await, Err(StartError::ShuttingDown));
+    assert_eq!(provider.driver.start(Start::Pod(workload("shop/cache"))).await, Err(StartError::ShuttingDown));
 }
 
 #[tokio::test(start_paused = true)]
@@ -152,11 +153,10 @@ async fn endpoints_of_an_earlier_version_give_way_to_slices() {
 
 #[tokio::test(start_paused = true)]
 async fn new_pod_is_labelled_with_its_names_but_an_existing_one_is_not_replaced() {
-    let mut options = PodOptions::default();
-    options.owner = Some("Mira's laptop!".to_owned());
+    let mut options = PodOptions { owner: Some("Mira's laptop!".to_owned()), ..PodOptions::default() };
     options.data.application = "shop".parse().ok();
     let provider = Provider::new().await;
-    provider.driver.start_pod_with(web(), options.clone()).await.unwrap();
+    provider.start_with(web(), options.clone()).await;
     let pod = provider.object(&provider.scheduled(WEB).await);
     for (key, value) in [("owner", "Mira-s-laptop"), ("application", "shop"), ("name", "web")] {
         assert_eq!(pod["metadata"]["labels"][format!("tombolo.io/{key}")], value);
@@ -165,7 +165,7 @@ async fn new_pod_is_labelled_with_its_names_but_an_existing_one_is_not_replaced(
     let (mut provider, pod) = Provider::running(web()).await;
     let before = provider.uid(&pod);
     provider.restart().await;
-    provider.driver.start_pod_with(web(), options).await.unwrap();
+    provider.start_with(web(), options).await;
     provider.until_status(WEB, &Status::Running).await;
     assert_eq!(provider.uid(&pod), before);
 }

@@ -1,6 +1,7 @@
 //! Connections and calls of customers to their pods.
 
-use driver::{CallError, ConnectError, Driver as _, Stream};
+use driver::backend::{Backend as _, Connection};
+use driver::{CallError, ConnectError, Stream};
 use memory_cluster::Fault;
 use rear_proto::pod::{ContainerUsage, LogLines, PodAction, PodAnswer, PodCall, PodUsage, Streams, Upgrade};
 use serde_json::json;
@@ -21,7 +22,7 @@ async fn call(
     action: PodAction,
     upgrade: Option<Upgrade>,
 ) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
-    soon(provider.driver.call(WEB, PodCall { action, upgrade })).await
+    soon(provider.driver.call(WEB, rear_proto::pod::PodRequest::Call(PodCall { action, upgrade }))).await
 }
 
 /// Returns the body of the answer to a call.
@@ -51,7 +52,7 @@ async fn api_server_forwards_a_connection_also_before_the_pod_is_ready() {
     let provider = Provider::new().await;
     let pod = provider.schedule(web()).await;
     provider.kubelet.run(&pod, false);
-    let near = provider.driver.connect(WEB, 80).await.unwrap();
+    let near = provider.driver.connect(WEB, 80, Connection::Tcp).await.unwrap();
     let session = soon(provider.api.session()).await;
     assert_eq!(session.uri.path(), format!("{pod}/portforward"));
     assert!(session.uri.query().unwrap().ends_with("ports=80"));
@@ -66,7 +67,7 @@ async fn node_that_reaches_pods_connects_to_their_addresses() {
         let provider = setup.start().await;
         let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
         provider.run(web_with(|spec| spec.pod.all_ports = true)).await;
-        let near = provider.driver.connect(WEB, server.local_addr().unwrap().port()).await.unwrap();
+        let near = provider.driver.connect(WEB, server.local_addr().unwrap().port(), Connection::Tcp).await.unwrap();
         assert_joined(near, soon(server.accept()).await.unwrap().0).await;
         assert_eq!(provider.calls("GET", "portforward"), 0);
     }
@@ -75,7 +76,7 @@ async fn node_that_reaches_pods_connects_to_their_addresses() {
 #[tokio::test(start_paused = true)]
 async fn connection_needs_a_listed_port_of_a_workload_that_has_started_and_not_ended() {
     let provider = Provider::new().await;
-    let refusal = async |port| provider.driver.connect(WEB, port).await.err().unwrap();
+    let refusal = async |port| provider.driver.connect(WEB, port, Connection::Tcp).await.err().unwrap();
     assert_eq!(refusal(80).await, ConnectError::UnknownWorkload(WEB.to_owned()));
     let pod = provider.schedule(job()).await;
     assert_eq!(refusal(22).await, ConnectError::UnknownPort { id: WEB.to_owned(), port: 22 });

@@ -32,9 +32,7 @@ struct Shelf(TempDir);
 #[async_trait]
 impl Library for Shelf {
     async fn registry_access(&self, _id: &str) -> RegistryAccess {
-        let mut access = RegistryAccess::default();
-        access.logins = vec![b"{}".to_vec()];
-        access
+        RegistryAccess { logins: vec![b"{}".to_vec()], ..RegistryAccess::default() }
     }
 
     async fn image(&self, id: &str, reference: &str) -> Result<StoredImage, Refusal> {
@@ -55,7 +53,8 @@ async fn start(mut setup: Setup, image_port: Option<u16>) -> Provider {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("config"), "{}").unwrap();
     fs::write(folder.path().join("layer"), "0123456789").unwrap();
-    (setup.library, setup.image_port) = (Some(Arc::new(Shelf(folder)) as _), image_port);
+    setup.config.library = Arc::new(Shelf(folder));
+    setup.config.image_port = image_port;
     setup.start().await
 }
 
@@ -135,7 +134,7 @@ async fn pods_for_images_come_after_a_failed_call_and_end_with_the_setting() {
         .fail(move |call| (call.contains("/daemonsets/") && refusals.next().is_some()).then_some(Fault::Refused(500)));
     let mut provider = start(setup, Some(5000)).await;
     let path = daemon_set(&provider).await;
-    provider.restart_with(|setup| setup.image_port = None).await;
+    provider.restart_with(|setup| setup.config.image_port = None).await;
     provider.until_gone(&namespace(&path)).await;
 }
 

@@ -1,8 +1,9 @@
 //! The status of a workload, from its start to its end.
 
+use driver::backend::{Backend as _, Start};
 use driver::pod::PodSpec;
 use driver::spec::Restart;
-use driver::{Cause, Driver as _, Reason, StartError, Status};
+use driver::{Cause, Reason, StartError, Status};
 use rear_proto::pod::{ContainerEnd, ContainerReport, ContainerState, PodReport};
 use serde_json::json;
 
@@ -51,9 +52,9 @@ async fn id_is_taken_until_its_workload_is_stopped() {
     let (provider, pod) = Provider::running(job()).await;
     provider.kubelet.exit(&pod, 0);
     provider.end(WEB).await;
-    assert_eq!(provider.driver.start_pod(job()).await, Err(StartError::AlreadyExists(WEB.to_owned())));
+    assert_eq!(provider.driver.start(Start::Pod(job())).await, Err(StartError::AlreadyExists(WEB.to_owned())));
     provider.stop(WEB).await;
-    assert_eq!(provider.driver.start_pod(job()).await, Ok(()));
+    assert_eq!(provider.driver.start(Start::Pod(job())).await, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]

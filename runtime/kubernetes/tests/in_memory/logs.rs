@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
+use driver::Status;
+use driver::backend::Backend as _;
 use driver::logs::{LogChunk, LogStream};
-use driver::{Driver as _, Status};
 use memory_cluster::Fault;
 
 use crate::provider::{Provider, Setup, WEB, container, job, soon, web, web_with};
 
 /// Waits until the log has this many lines, and returns those that it has stored.
 async fn lines(provider: &Provider, count: u64) -> Vec<String> {
-    soon(provider.driver.follow(WEB).unwrap().wait_for(|next| *next >= count)).await.unwrap();
-    provider.driver.logs(WEB, 0).await.lines.into_iter().map(|line| line.text).collect()
+    soon(provider.driver.log(WEB).unwrap().follow().wait_for(|next| *next >= count)).await.unwrap();
+    provider.driver.log(WEB).unwrap().read(0).lines.into_iter().map(|line| line.text).collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -22,7 +23,7 @@ async fn lines_have_the_time_of_the_node_instead_of_that_of_the_cluster() {
     let pod = provider.run(web()).await;
     ["first", "", "two words"].iter().for_each(|text| provider.api.print(&pod, "main", text));
     assert_eq!(lines(&provider, 3).await, ["first", "", "two words"]);
-    let LogChunk { lines, next } = provider.driver.logs(WEB, 2).await;
+    let LogChunk { lines, next } = provider.driver.log(WEB).unwrap().read(2);
     assert_eq!((lines.len(), lines[0].at_ms, lines[0].stream, next), (1, Some(42), LogStream::Stdout, 3));
 }
 
@@ -77,7 +78,7 @@ async fn log_tells_of_a_crash_between_the_runs_of_a_container() {
     provider.kubelet.run(&pod, true);
     provider.api.print(&pod, "main", "after");
     assert_eq!(lines(&provider, 3).await, ["before", "exited with code 3", "after"]);
-    assert_eq!(provider.driver.logs(WEB, 1).await.lines[0].stream, LogStream::Driver);
+    assert_eq!(provider.driver.log(WEB).unwrap().read(1).lines[0].stream, LogStream::Driver);
 }
 
 #[tokio::test(start_paused = true)]
@@ -117,8 +118,8 @@ async fn log_ends_with_its_workload() {
     let (provider, pod) = Provider::running(web()).await;
     provider.api.print(&pod, "main", "serving");
     lines(&provider, 1).await;
-    let mut following = provider.driver.follow(WEB).unwrap();
+    let mut following = provider.driver.log(WEB).unwrap().follow();
     provider.stop(WEB).await;
     assert!(soon(following.wait_for(|_| false)).await.is_err());
-    assert_eq!(provider.driver.logs(WEB, 0).await, LogChunk::default());
+    assert!(provider.driver.log(WEB).is_none());
 }

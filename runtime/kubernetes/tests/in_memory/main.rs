@@ -1,6 +1,6 @@
 //! The driver through its public interface, against a cluster in memory. Time is simulated, except in tests with sockets.
 //!
-//! `runtime/tests/kubernetes.rs` has the tests that need a real cluster.
+//! `real_cluster.rs` has the tests that need a real cluster.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 

@@ -292,9 +292,8 @@ async fn name_server_leads_the_hosts_of_a_pattern_to_its_service() {
 async fn address_in_the_hosts_file_leads_to_the_next_run_of_the_node() {
     let (mut provider, _) = start().await;
     let pod = run_at(&provider, WEB, 2).await;
-    provider.restart().await;
     // A pod that exists needs no free addresses.
-    provider.driver.limit_services(0);
+    provider.restart_with(|setup| setup.config.max_services = 0).await;
     provider.start(web()).await;
     provider.until_status(WEB, &Status::Running).await;
     assert_eq!(soon(read(2, target(&provider, &service(&provider, &pod)))).await, "shop/web to db:5432");
@@ -318,16 +317,15 @@ async fn pod_of_an_earlier_version_keeps_services_of_its_own() {
 
 #[tokio::test(start_paused = true)]
 async fn workload_beyond_the_limit_of_services_waits_for_the_end_of_a_contract() {
-    let (provider, _) = start().await;
+    let (mut provider, _) = start().await;
     // One name, and the name servers of two pods.
-    provider.driver.limit_services(3);
+    provider.restart_with(|setup| setup.config.max_services = 3).await;
     provider.run(web()).await;
     provider.run(workload("shop/cache")).await;
     provider.start(workload("blog/web")).await;
     assert_eq!(provider.back_off("blog/web").await.text(), NO_ADDRESSES);
     provider.stop(WEB).await;
     provider.stop("shop/cache").await;
-    provider.driver.limit_services(2);
     provider.scheduled("blog/web").await;
 }
 
@@ -338,17 +336,6 @@ async fn workload_waits_while_the_cluster_has_no_addresses_for_services() {
     let _ = provider.fail(1, "PATCH", "services/web-names", full);
     provider.run(web()).await;
     assert_eq!(provider.back_off(WEB).await.text(), NO_ADDRESSES);
-}
-
-#[tokio::test(start_paused = true)]
-async fn account_without_the_right_for_slices_writes_endpoints() {
-    let (provider, peers) = start().await;
-    provider.api.fail(|call| call.contains("/endpointslices/").then_some(Fault::Refused(403)));
-    let endpoints = service(&provider, &provider.run(web()).await).replace("/services/", "/endpoints/");
-    assert_eq!(provider.object(&endpoints)["subsets"][0]["addresses"], json!([{"ip": "127.0.0.1"}]));
-    peers.set(&["db"], false);
-    provider.until("it has no endpoint", || provider.object(&endpoints)["subsets"].is_null()).await;
-    assert!(provider.stays(&endpoints));
 }
 
 #[tokio::test(start_paused = true)]

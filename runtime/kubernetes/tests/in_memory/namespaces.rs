@@ -2,7 +2,7 @@
 
 use driver::data::PodOptions;
 use driver::pod::LEAST_DISK;
-use driver::{Cause, Driver as _, Status};
+use driver::{Cause, Status};
 use memory_cluster::{Fault, NAMESPACES};
 use rear_proto::data::StorageBudget;
 use serde_json::json;
@@ -171,7 +171,7 @@ async fn failed_removal_of_a_namespace_is_repeated_with_the_next_list_of_contrac
     provider.hold(&[&room("shop", 1000)]).await;
     provider.stop(WEB).await;
     let faults = provider.fail(1, "DELETE", &namespace(&pod), Fault::Refused(500));
-    assert!(provider.driver.hold(Vec::new()).await.is_err());
+    assert!(provider.driver.hold(Vec::new(), [].into()).await.is_err());
     provider.hold(&[]).await;
     assert_eq!((faults(), provider.stays(&namespace(&pod))), (1, false));
 }
@@ -225,7 +225,7 @@ async fn allowances_raise_the_limits_of_pods_within_the_budget_of_their_customer
     for (id, allowance) in [("a/web", 4 << 30), ("b/web", 3 << 30), ("c/web", 3_u64 << 29)] {
         let mut spec = workload(id);
         spec.within.storage = kernel::Quantity::ZERO;
-        provider.driver.start_pod_with(spec, options.clone()).await.unwrap();
+        provider.start_with(spec, options.clone()).await;
         let amounts = &provider.object(&provider.scheduled(id).await)["spec"]["containers"][0]["resources"];
         assert_eq!(amounts["limits"]["ephemeral-storage"], allowance.to_string());
         assert_eq!(amounts["requests"]["ephemeral-storage"], LEAST_DISK.to_string());

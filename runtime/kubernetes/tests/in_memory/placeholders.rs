@@ -84,7 +84,7 @@ async fn smaller_placeholder_gets_its_room_before_a_waiting_pod_also_after_a_fai
     let (provider, path) = full().await;
     let rival = add_rival(&provider, "500m");
     let _ = provider.fail(1, "PATCH", "/status", Fault::Refused(500));
-    provider.driver.hold(vec![room("shop", 700)]).await.unwrap_err();
+    provider.driver.hold(vec![room("shop", 700)], [].into()).await.unwrap_err();
     assert!(provider.stays(&path));
     provider.hold(&[&room("shop", 700)]).await;
     until_held(&provider, &["700m"]).await;
@@ -235,7 +235,7 @@ async fn pod_moves_if_it_never_gets_the_capacity_of_its_placeholder() {
 async fn refused_placeholder_is_an_error_and_the_next_call_creates_it() {
     let provider = Provider::new().await;
     let _ = provider.fail(1, "POST", "/pods", Fault::Explained(500, "etcd is full"));
-    let error = provider.driver.hold(vec![room("shop", 1000)]).await.unwrap_err();
+    let error = provider.driver.hold(vec![room("shop", 1000)], [].into()).await.unwrap_err();
     assert_eq!(error.to_string(), "cannot use the Kubernetes cluster: etcd is full");
     provider.hold(&[&room("shop", 1000)]).await;
     placeholder(&provider).await;
@@ -253,7 +253,7 @@ async fn placeholder_waits_for_the_end_of_the_earlier_namespace() {
         provider.until("the driver has tried twice", || provider.calls("PATCH", "networkpolicies") > before + 1).await;
         provider.api.edit(&obstacle, |object| object["metadata"]["finalizers"] = json!([]));
     };
-    let (held, ()) = tokio::join!(provider.driver.hold(vec![room("shop", 1000)]), ending);
+    let (held, ()) = tokio::join!(provider.driver.hold(vec![room("shop", 1000)], [].into()), ending);
     held.unwrap();
     assert_eq!(placeholder(&provider).await, path);
 }

@@ -34,11 +34,11 @@ async fn unknown_reason_for_waiting_reaches_the_customer() {
 
 #[tokio::test(start_paused = true)]
 async fn only_pods_with_gpus_get_their_runtime_class() {
-    let setup = Setup::new();
+    let mut setup = Setup::new();
     add_machine(&setup.api, "g", with_gpus);
     setup.api.create("/apis/node.k8s.io/v1/runtimeclasses/nvidia", json!({"handler": "nvidia"})).unwrap();
-    let mut provider = setup.start().await;
-    provider.driver = provider.driver.with_gpu_class("nvidia");
+    setup.config.gpu_class = Some("nvidia".to_owned());
+    let provider = setup.start().await;
 
     let within = Resources { gpu: Quantity::units(1), ..web().within };
     let pod = provider.run(PodSpec { place: Place { gpus: 1, ..on("g") }, within, ..web() }).await;
@@ -49,8 +49,9 @@ async fn only_pods_with_gpus_get_their_runtime_class() {
 
 #[tokio::test(start_paused = true)]
 async fn claims_get_the_chosen_storage_class() {
-    let mut provider = Provider::new().await;
-    provider.driver = provider.driver.with_storage_class("gp3");
+    let mut setup = Setup::new();
+    setup.config.storage_class = Some("gp3".to_owned());
+    let provider = setup.start().await;
     let mut limits = provider.driver.volume_limits();
     soon(limits.wait_for(|limits| limits.lacks_storage)).await.unwrap();
     provider.api.create("/apis/storage.k8s.io/v1/storageclasses/gp3", json!({})).unwrap();
@@ -62,11 +63,12 @@ async fn claims_get_the_chosen_storage_class() {
 
 #[tokio::test(start_paused = true)]
 async fn openshift_admits_a_container_with_sudo() {
-    let mut provider = Provider::new().await;
-    provider.driver = provider.driver.with_sudo(true);
+    let mut setup = Setup::new();
+    setup.config.allows_sudo = true;
+    let provider = setup.start().await;
     let mut options = PodOptions::default();
     options.data.wants_sudo = true;
-    driver::Driver::start_pod_with(&provider.driver, web(), options).await.unwrap();
+    provider.start_with(web(), options).await;
     let pod = provider.object(&provider.scheduled(WEB).await);
     assert_eq!(pod["spec"]["containers"][0]["securityContext"]["allowPrivilegeEscalation"], true);
 }

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use driver::data::PodOptions;
 use driver::pod::PodSpec;
-use driver::{Cause, Driver as _, Status};
+use driver::{Cause, Status};
 use kernel::{Quantity, Span};
-use kubernetes::{Displacement, PriorityClasses};
+use kubernetes::Displacement;
 use memory_cluster::{NODES, PODS};
 use rear_proto::pod::{Check, Probe};
 use serde_json::{Value, json};
@@ -17,21 +17,18 @@ use crate::provider::{Provider, Setup, WEB, add_foreign_pod, add_machine, job, o
 const CLASSES: &str = "/apis/scheduling.k8s.io/v1/priorityclasses";
 
 async fn with_classes() -> Provider {
-    let setup = Setup::new();
+    let mut setup = Setup::new();
     for (name, value) in [("guest", -5), ("firm", 100), ("reclaim", 100)] {
         setup.api.create(&format!("{CLASSES}/{name}"), json!({"value": value})).unwrap();
     }
-    let mut classes = PriorityClasses::default();
+    let classes = &mut setup.config.priority_classes;
     [classes.guest, classes.firm, classes.reclaim] = ["guest", "firm", "reclaim"].map(|name| Some(name.to_owned()));
-    let mut provider = setup.start().await;
-    provider.driver = provider.driver.with_priority_classes(classes);
-    provider
+    setup.start().await
 }
 
 async fn start_guest(provider: &Provider, spec: PodSpec) {
-    let mut options = PodOptions::default();
-    options.notice = Some(Span::secs(120));
-    provider.driver.start_pod_with(PodSpec { place: on("a"), ..spec }, options).await.unwrap();
+    let options = PodOptions { notice: Some(Span::secs(120)), ..PodOptions::default() };
+    provider.start_with(PodSpec { place: on("a"), ..spec }, options).await;
 }
 
 async fn run_guest(provider: &Provider, spec: PodSpec) -> String {
@@ -88,7 +85,7 @@ async fn guest_has_a_low_priority_and_its_notice_to_stop_except_after_a_probe() 
 async fn placeholders_have_the_priority_of_their_contract() {
     for (guest, class) in [("shop", "guest"), ("blog", "firm")] {
         let provider = with_classes().await;
-        provider.driver.hold_with(vec![room("shop", 1000)], [guest.to_owned()].into()).await.unwrap();
+        provider.driver.hold(vec![room("shop", 1000)], [guest.to_owned()].into()).await.unwrap();
         assert_eq!(classes(&provider, "/room-"), [class]);
     }
 }
@@ -105,10 +102,7 @@ async fn guest_runs_although_its_class_is_missing() {
 async fn pod_of_an_earlier_version_runs_on_without_a_class() {
     let (mut provider, pod) = Provider::running(PodSpec { place: on("a"), ..web() }).await;
     let first = provider.uid(&pod);
-    provider.restart().await;
-    let mut classes = PriorityClasses::default();
-    classes.guest = Some("guest".to_owned());
-    provider.driver = provider.driver.with_priority_classes(classes);
+    provider.restart_with(|setup| setup.config.priority_classes.guest = Some("guest".to_owned())).await;
     start_guest(&provider, web()).await;
     provider.until_status(WEB, &Status::Running).await;
     assert!(provider.uid(&pod) == first);
@@ -216,7 +210,7 @@ async fn worker_on_a_drained_machine_stays_reachable_until_it_exits() {
     assert_eq!(provider.statuses(WEB).pop(), Some(Status::Running));
     provider.kubelet.ends_pods(true);
     until_displacement(&provider, WEB, Some(Displacement::Overdue)).await;
-    soon(provider.driver.stop(WEB, Duration::ZERO)).await;
+    provider.stop_within(WEB, Duration::ZERO).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,7 +2,7 @@
 
 use driver::data::{Lifetimes, PodOptions};
 use driver::pod::PodSpec;
-use driver::{Cause, Driver as _, Status};
+use driver::{Cause, Status};
 use kernel::{Quantity, Resources};
 use serde_json::{Value, json};
 
@@ -89,7 +89,7 @@ async fn volume_of_an_image_from_an_unreachable_registry_gets_a_claim_or_a_refus
         provider.api.create("/apis/storage.k8s.io/v1/storageclasses/standard", class).unwrap();
         options.data.lifetimes = Lifetimes::Docker;
         let spec = web_with(|spec| spec.pod.containers[0].image = "127.0.0.1:1/db".to_owned());
-        provider.driver.start_pod_with(spec, options).await.unwrap();
+        provider.start_with(spec, options).await;
         provider.kubelet.end(&inspector(&provider).await, json!({"exitCode": 0, "message": "/var/db"}));
         if has_class {
             let pod = provider.object(&provider.scheduled(WEB).await);
@@ -112,7 +112,7 @@ async fn node_without_its_own_image_finds_volumes_with_the_shell() {
         let mut options = PodOptions::default();
         options.data.lifetimes = Lifetimes::Docker;
         let spec = web_with(|spec| spec.pod.containers[0].image = "127.0.0.1:1/db".to_owned());
-        provider.driver.start_pod_with(spec, options).await.unwrap();
+        provider.start_with(spec, options).await;
         provider.kubelet.end(&inspector(&provider).await, end);
         if is_refused {
             let Status::Failed { reason } = provider.end(WEB).await else { panic!() };
@@ -128,7 +128,7 @@ async fn inspect_compose_service(provider: &Provider) -> String {
     let mut options = PodOptions::default();
     (options.data.lifetimes, options.data.resumes) = (Lifetimes::Docker, true);
     let spec = web_with(|spec| spec.pod.containers[0].image = "127.0.0.1:1/db".to_owned());
-    provider.driver.start_pod_with(spec, options).await.unwrap();
+    provider.start_with(spec, options).await;
     inspector(provider).await
 }
 

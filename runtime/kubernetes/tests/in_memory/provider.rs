@@ -1,17 +1,19 @@
 //! A provider's cluster in memory with the driver, and the workloads that tests run there.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use driver::library::Library;
+use driver::backend::{Backend as _, Start};
+use driver::data::{BackendError, ContainerFiles, Deletion, Halted, PodOptions};
+use driver::library::NoLibrary;
 use driver::network::Isolated;
 use driver::pod::{Place, PodSpec, sample};
 use driver::spec::Restart;
-use driver::{Cause, Driver as _, Reason, Status};
+use driver::{Cause, Reason, Status};
 use kernel::{Quantity, Resources};
-use kubernetes::{ClusterAccess, ClusterError, Kubernetes, KubernetesConfig, Placeholder};
+use kubernetes::{ClusterAccess, ClusterError, Kubernetes, KubernetesConfig, Placeholder, PriorityClasses};
 use memory_cluster::{ApiServer, Fault, Kubelet, NAMESPACES, NODES, PODS, collector, scheduler, simulated_clock};
 use rear_proto::pod::{Container, Pod, Volume, VolumeSource};
 use serde_json::{Value, json};
@@ -30,9 +32,6 @@ const DEADLINE: Duration = Duration::from_secs(240);
 pub(crate) struct Setup {
     pub(crate) api: Arc<ApiServer>,
     pub(crate) config: KubernetesConfig,
-    pub(crate) library: Option<Arc<dyn Library>>,
-    pub(crate) image_port: Option<u16>,
-    pub(crate) longest_grace: Duration,
     /// The name of the driver's pod, if it runs in the cluster.
     own_pod: Option<String>,
 }
@@ -77,8 +76,16 @@ impl Setup {
             backoff_longest: Duration::from_secs(4),
             clock: None,
             network: Arc::new(Isolated),
+            library: Arc::new(NoLibrary),
+            image_port: None,
+            longest_grace: Duration::MAX,
+            priority_classes: PriorityClasses::default(),
+            storage_class: None,
+            gpu_class: None,
+            allows_sudo: false,
+            max_services: usize::MAX,
         };
-        Self { api, config, library: None, image_port: None, longest_grace: Duration::MAX, own_pod: None }
+        Self { api, config, own_pod: None }
     }
 
     /// Returns a cluster in which the driver runs as a pod.
@@ -110,10 +117,6 @@ impl Setup {
     ) -> Result<(Kubernetes, watch::Receiver<BTreeMap<String, Vec<Status>>>), ClusterError> {
         let (sender, mut events) = mpsc::channel(16);
         let driver = Kubernetes::with_access(self.access().await.unwrap(), self.config.clone(), sender).await?;
-        let mut driver = driver.with_images(self.image_port).with_longest_grace(self.longest_grace);
-        if let Some(library) = &self.library {
-            driver = driver.with_library(Arc::clone(library));
-        }
         let (record, statuses) = watch::channel(BTreeMap::<_, Vec<_>>::new());
         tokio::spawn(async move {
             while let Some(event) = events.recv().await {
@@ -161,7 +164,7 @@ impl Provider {
     }
 
     pub(crate) async fn start(&self, spec: PodSpec) {
-        self.driver.start_pod(spec).await.unwrap();
+        self.driver.start(Start::Pod(spec)).await.unwrap();
     }
 
     /// Starts a workload, and returns the path of its pod once that has a machine.
@@ -180,12 +183,29 @@ impl Provider {
         pod
     }
 
+    pub(crate) async fn start_with(&self, spec: PodSpec, options: PodOptions) {
+        self.start(PodSpec { options, ..spec }).await;
+    }
+
     pub(crate) async fn stop(&self, id: &str) {
-        soon(self.driver.stop(id, Duration::from_secs(60))).await;
+        self.stop_within(id, Duration::from_secs(60)).await;
+    }
+
+    /// Stops a workload, and deletes its data.
+    pub(crate) async fn stop_within(&self, id: &str, grace: Duration) {
+        let halted = soon(self.driver.stop(id, grace, ContainerFiles::Remove)).await;
+        if halted.is_ok_and(|halted| halted.data.is_some()) {
+            soon(self.driver.delete_data(id, Deletion::Owner)).await.unwrap();
+        }
+    }
+
+    /// Stops the usual workload, and keeps its data.
+    pub(crate) async fn halt(&self, grace: Duration) -> Result<Halted, BackendError> {
+        soon(self.driver.stop(WEB, grace, ContainerFiles::Keep)).await
     }
 
     pub(crate) async fn hold(&self, placeholders: &[&Placeholder]) {
-        soon(self.driver.hold(placeholders.iter().copied().cloned().collect())).await.unwrap();
+        soon(self.driver.hold(placeholders.iter().copied().cloned().collect(), BTreeSet::new())).await.unwrap();
     }
 
     /// Returns the path of a workload's pod.

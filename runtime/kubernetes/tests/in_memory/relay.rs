@@ -3,7 +3,7 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 
-use driver::Driver as _;
+use driver::backend::{self, Backend as _};
 use futures::{AsyncReadExt as _, AsyncWriteExt as _};
 use kubernetes::RelayConfig;
 use memory_cluster::PODS;
@@ -151,7 +151,10 @@ async fn connection_to_a_pod_goes_through_the_relay() {
     let provider = start().await;
     let (_, relay) = run_relay(&provider, "127.0.0.5", Arc::new(|| Some(7))).await;
     provider.run(web()).await;
-    assert_eq!(soon(provider.driver.connect(WEB, 80).await.unwrap().read_u8()).await.unwrap(), 7);
+    assert_eq!(
+        soon(provider.driver.connect(WEB, 80, backend::Connection::Tcp).await.unwrap().read_u8()).await.unwrap(),
+        7
+    );
     assert!(relay.headers.borrow().contains(&(CONNECT, 80)));
 }
 

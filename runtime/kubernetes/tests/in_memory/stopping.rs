@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use driver::backend::Backend as _;
 use driver::data::{ContainerFiles, DataOptions, PodOptions};
-use driver::{Cause, Driver as _, Status};
+use driver::{Cause, Status};
 use memory_cluster::Fault;
 use rear_proto::workload::LogLine;
 use serde_json::json;
@@ -45,7 +46,7 @@ async fn only_the_rules_of_the_contract_stay_after_a_stop() {
 async fn pod_gets_the_shorter_of_its_own_grace_period_and_that_of_the_stop() {
     for (own, ordered, expected) in [(None, 60, 30), (Some(5), 60, 5), (Some(90), 20, 20)] {
         let (provider, pod) = Provider::running(web_with(|spec| spec.pod.grace_seconds = own)).await;
-        soon(provider.driver.stop(WEB, Duration::from_secs(ordered))).await;
+        provider.stop_within(WEB, Duration::from_secs(ordered)).await;
         assert_eq!(provider.api.versions(&pod).pop().unwrap()["metadata"]["deletionGracePeriodSeconds"], expected);
     }
 }
@@ -61,7 +62,7 @@ async fn stop_returns_as_soon_as_the_containers_have_ended() {
         let ended = json!({"terminated": {"exitCode": 0}});
         provider.api.edit(&pod, |pod| pod["status"]["containerStatuses"][0]["state"] = ended);
     };
-    join!(soon(provider.driver.stop(WEB, Duration::from_secs(3600))), ending);
+    join!(provider.stop_within(WEB, Duration::from_secs(3600)), ending);
     assert_eq!(provider.api.find(&pod), None);
 }
 
@@ -71,7 +72,7 @@ async fn second_stop_shortens_the_grace_period() {
     provider.kubelet.ends_pods(false);
     let hurrying = async {
         until_grace(&provider, &pod, 30).await;
-        join!(provider.driver.stop(WEB, Duration::from_secs(2)), until_grace(&provider, &pod, 2));
+        join!(provider.stop_within(WEB, Duration::from_secs(2)), until_grace(&provider, &pod, 2));
     };
     join!(provider.stop(WEB), hurrying);
 }
@@ -96,7 +97,7 @@ async fn stop_repeats_a_refused_deletion() {
 async fn stop_notices_the_end_of_a_pod_without_the_watch() {
     let (provider, _) = Provider::running(web_with(|spec| spec.pod.grace_seconds = Some(3600))).await;
     provider.api.stall_watches();
-    soon(provider.driver.stop(WEB, Duration::from_secs(3600))).await;
+    provider.stop_within(WEB, Duration::from_secs(3600)).await;
     assert_eq!(provider.end(WEB).await, Status::Stopped);
 }
 
@@ -135,7 +136,7 @@ async fn start_and_stop_of_a_workload_are_changes() {
 async fn own_grace_period_extends_no_limit_beyond_that_of_the_provider() {
     for (own, expected) in [(Some(3600), 10), (None, 10), (Some(3), 3)] {
         let mut setup = crate::provider::Setup::new();
-        setup.longest_grace = Duration::from_secs(10);
+        setup.config.longest_grace = Duration::from_secs(10);
         let provider = setup.start().await;
         let pod = provider.run(web_with(|spec| spec.pod.grace_seconds = own)).await;
         assert_eq!(provider.object(&pod)["spec"]["terminationGracePeriodSeconds"], expected);
@@ -145,7 +146,7 @@ async fn own_grace_period_extends_no_limit_beyond_that_of_the_provider() {
 #[tokio::test(start_paused = true)]
 async fn wait_before_a_stop_fits_into_the_grace_period_of_the_provider() {
     let mut setup = crate::provider::Setup::new();
-    setup.longest_grace = Duration::from_secs(10);
+    setup.config.longest_grace = Duration::from_secs(10);
     let provider = setup.start().await;
     let wait = Some(rear_proto::pod::PreStop::Sleep(15));
     let pod = provider.run(web_with(|spec| spec.pod.containers[0].pre_stop = wait)).await;
@@ -157,7 +158,7 @@ async fn halt_fails_while_a_pod_of_an_earlier_run_may_be_running() {
     let (mut provider, pod) = Provider::running(web()).await;
     provider.restart().await;
     let _ = provider.fail(1, "DELETE", &pod, Fault::Refused(500));
-    let halt = || soon(provider.driver.halt(WEB, Duration::ZERO, ContainerFiles::Keep));
+    let halt = || soon(provider.driver.stop(WEB, Duration::ZERO, ContainerFiles::Keep));
     halt().await.unwrap_err();
     assert_eq!((halt().await.unwrap().data, provider.api.find(&pod)), (None, None));
 }
@@ -165,10 +166,12 @@ async fn halt_fails_while_a_pod_of_an_earlier_run_may_be_running() {
 #[tokio::test(start_paused = true)]
 async fn halt_returns_the_log_with_the_lines_of_the_earlier_run() {
     let provider = Provider::new().await;
-    let mut options = PodOptions::default();
-    options.earlier_log = vec![LogLine { seq: 7, stderr: false, text: "saved".to_owned() }];
-    provider.driver.start_pod_with(web(), options).await.unwrap();
-    let log = soon(provider.driver.halt(WEB, Duration::ZERO, ContainerFiles::Keep)).await.unwrap().log;
+    let options = PodOptions {
+        earlier_log: vec![LogLine { seq: 7, stderr: false, text: "saved".to_owned() }],
+        ..PodOptions::default()
+    };
+    provider.start_with(web(), options).await;
+    let log = soon(provider.driver.stop(WEB, Duration::ZERO, ContainerFiles::Keep)).await.unwrap().log;
     assert_eq!((log[0].seq, log[0].text.as_str()), (0, "saved"));
 }
 
@@ -176,7 +179,7 @@ async fn halt_returns_the_log_with_the_lines_of_the_earlier_run() {
 async fn halt_returns_the_lines_of_the_shutdown() {
     let (provider, pod) = Provider::running(web()).await;
     provider.kubelet.ends_pods(false);
-    let halting = provider.driver.halt(WEB, Duration::from_secs(7), ContainerFiles::Keep);
+    let halting = provider.driver.stop(WEB, Duration::from_secs(7), ContainerFiles::Keep);
     let (halted, ()) = join!(soon(halting), async {
         until_grace(&provider, &pod, 7).await;
         provider.api.print(&pod, "main", "goodbye");
@@ -188,8 +191,7 @@ async fn halt_returns_the_lines_of_the_shutdown() {
 #[tokio::test(start_paused = true)]
 async fn pod_without_restarts_runs_again_after_a_deletion_if_it_resumes() {
     let (provider, pod) = Provider::running(job()).await;
-    let mut options = DataOptions::default();
-    options.resumes = true;
+    let options = DataOptions { resumes: true, ..DataOptions::default() };
     provider.driver.adjust(WEB, options).await;
     provider.remove(&pod);
     assert_eq!(provider.back_off(WEB).await.cause, Some(Cause::Lost));

@@ -4,9 +4,10 @@ use std::fs;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 
+use driver::Status;
+use driver::backend::Backend as _;
 use driver::data::{PodOptions, VolumeAccess};
 use driver::pod::PodSpec;
-use driver::{Driver as _, Status};
 use memory_cluster::PODS;
 use rear_proto::pod::Mount;
 use rear_proto::wire::codec;
@@ -41,11 +42,11 @@ impl Storage {
     }
 
     /// Opens a stream, and runs its helpers while `work` uses it.
-    async fn with_stream<T>(&self, work: impl AsyncFnOnce(&Volumes) -> T) -> T {
+    async fn with_stream<T>(&self, work: impl AsyncFnOnce(&mut Volumes) -> T) -> T {
         let stream = self.provider.driver.volumes(WEB, VolumeAccess::Write { limit: 1 << 30 }).await.unwrap();
-        let volumes = Volumes::connect(stream).with_sizes([("data".to_owned(), 1 << 29)]);
+        let mut volumes = Volumes::connect(stream).with_sizes([("data".to_owned(), 1 << 29)]);
         tokio::select! {
-            result = soon(work(&volumes)) => result,
+            result = soon(work(&mut volumes)) => result,
             () = self.run_helpers() => unreachable!(),
         }
     }
@@ -108,7 +109,7 @@ impl Storage {
     async fn start(&self) {
         let mut options = PodOptions::default();
         (options.volumes, options.data.expects_data) = (["web.data".to_owned()].into(), true);
-        self.provider.driver.start_pod_with(mounting(), options).await.unwrap();
+        self.provider.start_with(mounting(), options).await;
     }
 }
 
@@ -145,6 +146,24 @@ async fn half_written_volume_neither_starts_nor_leaves_even_after_a_restart() {
     assert_eq!(storage.provider.pod_of(WEB), None);
     storage.import(true).await.unwrap();
     storage.provider.scheduled(WEB).await;
+}
+
+#[tokio::test]
+async fn staged_copy_keeps_the_old_files_until_it_is_complete() {
+    let storage = Storage::new().await;
+    storage.import(true).await.unwrap();
+    fs::write(storage.files.path().join("row"), "22").unwrap();
+    let source = &Volumes::folder(storage.files.path());
+    let volumes = &[(VolumeId::ONLY, VolumeId::of("data"))];
+    for (commits, row) in [(false, "1"), (true, "22")] {
+        let copying = storage.with_stream(async |sink| {
+            sink.keep_old_files();
+            let transfer = Transfer { source, sink, volumes, progress: &Progress::default() };
+            if commits { transfer.run().await.map(drop) } else { transfer.precopy().await }
+        });
+        copying.await.unwrap();
+        assert_eq!(storage.export().await.as_deref(), Ok(row));
+    }
 }
 
 #[tokio::test]

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use driver::backend::Backend as _;
 use driver::data::{ContainerFiles, Deletion, PodOptions, VolumeAccess};
 use driver::pod::PodSpec;
-use driver::{CallError, Cause, Driver as _, Status};
+use driver::{CallError, Cause, Status};
 use memory_cluster::Fault;
 use rear_proto::pod::{Bundle, File, Mount, Seed, SeedSource, Value, Volume, VolumeSource};
 use serde_json::json;
@@ -38,7 +39,7 @@ async fn refresh(provider: &Provider, content: Option<&str>) -> Result<(), CallE
 }
 
 pub(crate) async fn stop_and_keep(provider: &Provider) -> Option<u64> {
-    soon(provider.driver.stop_and_keep(WEB, Duration::ZERO)).await
+    provider.halt(Duration::ZERO).await.ok()?.data.map(|data| data.bytes)
 }
 
 /// Replaces a pod's claim with one of version 0.3, and returns its path.
@@ -202,7 +203,7 @@ async fn changed_pod_gets_the_data_after_that_of_an_earlier_run_has_had_its_grac
     let (mut provider, pod) = Provider::running(database()).await;
     let claim = provider.uid(&beside(&pod, CLAIM));
     provider.restart().await;
-    soon(provider.driver.stop_and_keep(WEB, Duration::from_secs(7))).await;
+    provider.halt(Duration::from_secs(7)).await.unwrap();
     assert!(provider.api.find(&pod).is_none());
     assert_eq!(provider.api.versions(&pod).pop().unwrap()["metadata"]["deletionGracePeriodSeconds"], 7);
     let mut changed = database();
@@ -235,7 +236,7 @@ async fn claim_of_an_earlier_version_is_found_and_outlives_its_owner() {
     provider.restart().await;
     let claim = make_numbered(&provider, &pod);
     assert_eq!(provider.driver.with_data().await, Ok([WEB.to_owned()].into()));
-    let halted = soon(provider.driver.halt(WEB, Duration::ZERO, ContainerFiles::Remove)).await.unwrap();
+    let halted = soon(provider.driver.stop(WEB, Duration::ZERO, ContainerFiles::Remove)).await.unwrap();
     provider.until_gone(&beside(&pod, "services/web-names")).await;
     assert!(halted.data.is_some());
     assert!(provider.stays(&claim));
@@ -263,7 +264,7 @@ async fn pod_that_expects_data_gets_no_new_claim() {
     let provider = Provider::new().await;
     let mut options = PodOptions::default();
     options.data.expects_data = true;
-    provider.driver.start_pod_with(database(), options).await.unwrap();
+    provider.start_with(database(), options).await;
     assert_eq!(provider.back_off(WEB).await.cause, Some(Cause::NotStarted));
     assert_eq!(provider.driver.with_data().await, Ok([].into()));
 }
@@ -289,7 +290,7 @@ async fn lost_claim_of_an_earlier_version_is_missed() {
     let provider = Provider::new().await;
     let mut options = PodOptions::default();
     options.volumes.insert("web-0".to_owned());
-    provider.driver.start_pod_with(database(), options).await.unwrap();
+    provider.start_with(database(), options).await;
     assert!(provider.back_off(WEB).await.text().contains("is missing"));
 }
 

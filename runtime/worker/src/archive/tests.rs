@@ -65,7 +65,7 @@ fn large_input_files_start_at_a_disk_block_whatever_precedes_them() -> io::Resul
         assert!(size < LARGE_FILE || offset % 4096 == 0, "{} is at {offset}", name.display());
     }
 
-    // Scattering joins entries in another order, and older workers read them as a plain stream.
+    // Scattering joins entries in another order. An archive is also valid as a plain stream.
     let bytes = fs::read(&archive)?;
     let joined = from.path().join("joined");
     let parts = entries(&archive)?.into_iter().rev().map(|(_, range)| &bytes[range.start as usize..range.end as usize]);

@@ -51,35 +51,3 @@ fn idle_worker_tells_its_customer_before_it_leaves() {
     customer.report(|report| (report == Report::Leaving).then_some(()));
     worker.thread.join().unwrap().unwrap();
 }
-
-#[test]
-fn customer_of_version_0_gets_the_last_checkpoint_but_no_result() {
-    assert_eq!(preempt_version_0(Share { step: 1, ranges: Vec::new() }), Report::Progress(Progress::default()));
-    let listed = Progress { running: None, finished: vec![Attempt::first(1)] };
-    assert_eq!(preempt_version_0(Share::default()), Report::Progress(listed));
-}
-
-/// Returns the report that follows the checkpoint.
-fn preempt_version_0(share: Share) -> Report {
-    let worker =
-        Worker::start("trap 'echo saved >$TOMBOLO_CHECKPOINT/state; exit' TERM; echo ready; while :; do sleep 1; done");
-    let mut customer =
-        Customer(worker.call(KEY, Call::Control(Hello { brief: brief(&[]), version: 0, scatters: false })));
-    customer.plan(&[1], share);
-    worker.wait_for_output(1);
-    let _held = hold(&worker, Span::secs(600));
-    worker.shared.change(state::State::leave);
-    loop {
-        match customer.report(|report| (report != Report::Alive).then_some(report)) {
-            Report::Progress(progress) => assert_eq!(progress.finished, []),
-            Report::Checkpoint { id, .. } => {
-                assert!(files_in(&worker.fetch(id, 0)).values().any(|text| text == "saved\n"));
-                break write(&mut customer.0, &Order::Remove(vec![id])).unwrap();
-            }
-            other => panic!("{other:?}"),
-        }
-    }
-    let last = customer.report(|report| (report != Report::Alive).then_some(report));
-    worker.thread.join().unwrap().unwrap();
-    last
-}

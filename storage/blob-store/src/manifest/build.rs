@@ -87,7 +87,7 @@ pub fn for_files(
 }
 
 /// Builds the manifest of a folder that consists of single files and archives. It is only a packed folder if [`for_files`] can't
-/// describe it, because earlier versions and other tools only know that layout.
+/// describe it, because other tools only know that layout.
 pub fn for_folder(files: &BTreeMap<FileName, Blob>, archives: &[Blob]) -> Result<Built, ManifestError> {
     let annotations = BTreeMap::new();
     if archives.is_empty() && files.len() <= MAX_FILES {

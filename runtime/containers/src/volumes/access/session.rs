@@ -116,8 +116,7 @@ impl Session {
             self.resume().await?;
         }
         match &request {
-            Request::KeepAlive => {}
-            Request::Declare(_) => return Ok(Reply::CanStage),
+            Request::KeepAlive | Request::Declare(_) => {}
             Request::List => return self.list().await.map(Reply::Listing),
             Request::Delete(volume) => self.delete(*volume).await?,
             Request::Pause => self.pause().await?,

@@ -1,7 +1,6 @@
 //! Gives the containers of jobs and compose services the shared memory and the rights that they have with Docker.
 
 use std::path::Path;
-use std::sync::atomic::Ordering;
 
 use driver::Cause;
 use driver::data::Lifetimes;
@@ -65,7 +64,7 @@ impl PodTask {
     /// Lets set-user-ID programs work where the customer wants that, if the operator allows it.
     pub(super) fn allow_sudo(&self, pod: &mut PodSpec) {
         let Workload { spec, cluster, data, .. } = &*self.workload;
-        if !cluster.allows_sudo.load(Ordering::Relaxed) {
+        if !cluster.allows_sudo {
             return;
         }
         for made in pod.init_containers.iter_mut().flatten().chain(&mut pod.containers) {

@@ -73,7 +73,7 @@ impl PodTask {
         placement.give_gpus(pod, &spec.pod, bought);
         // A sandbox for partners must stay, even if it can't pass a GPU.
         if bought > 0 && !placement.is_of_other_vendor() && pod.runtime_class_name.is_none() {
-            pod.runtime_class_name = cluster.gpu_class.get().cloned();
+            pod.runtime_class_name.clone_from(&cluster.gpu_class);
         }
         Ok(priority)
     }

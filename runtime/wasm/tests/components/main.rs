@@ -1,7 +1,6 @@
-//! Tests of the drivers, as one program.
+//! The driver through its public interface, with real components.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod commands;
-mod kubernetes;
 mod services;
 mod support;

@@ -4,15 +4,20 @@ use std::time::Duration;
 
 use crate::support::{BATCH, Bench, HELLO, fetch, service, soon, spinner};
 use bytes::Bytes;
+use driver::backend::{Backend as _, Connection};
+use driver::data::ContainerFiles;
+use driver::logs::LogStream;
+use driver::spec::Spec;
+use driver::{ConnectError, Status};
 use http_body_util::{BodyExt as _, Empty};
 use hyper::{Request, StatusCode, Version, client::conn::http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use runtime::{ConnectError, Driver, LogStream, Status};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use wasm_driver::Config;
 
 const SPIN: &str = "(loop $again (br $again))";
 
-fn greeting(spec: &mut runtime::Spec) {
+fn greeting(spec: &mut Spec) {
     spec.env.insert("GREETING".into(), "ciao".into());
 }
 
@@ -23,7 +28,7 @@ async fn service_responds_with_node_id() {
     bench.until_running("web").await;
     assert_eq!(bench.page("web", "/").await, (StatusCode::OK, "ciao from 12D3KooW\n".into()));
     assert_eq!(bench.page("web", "/again?x=1").await.0, StatusCode::OK);
-    assert_eq!(bench.texts("web").await, ["served /", "served /again?x=1"]);
+    assert_eq!(bench.texts("web"), ["served /", "served /again?x=1"]);
 }
 
 #[tokio::test]
@@ -31,7 +36,7 @@ async fn service_answers_http_2_from_the_first_byte() {
     let mut bench = Bench::new();
     bench.start("web", HELLO, |_| {}).await;
     bench.until_running("web").await;
-    let stream = TokioIo::new(bench.driver.connect("web", 80).await.unwrap());
+    let stream = TokioIo::new(bench.driver.connect("web", 80, Connection::Tcp).await.unwrap());
     let (mut client, connection) = http2::handshake(TokioExecutor::new(), stream).await.unwrap();
     tokio::spawn(connection);
     let request = Request::get("http://web.example/two").body(Empty::<Bytes>::new()).unwrap();
@@ -49,7 +54,7 @@ async fn many_requests_at_once_stay_within_the_partition() {
     bench.until_running("web").await;
     let mut pages = tokio::task::JoinSet::new();
     for _ in 0..100 {
-        let stream = bench.driver.connect("web", 80).await.unwrap();
+        let stream = bench.driver.connect("web", 80, Connection::Tcp).await.unwrap();
         pages.spawn(fetch(stream, "/"));
     }
     while let Some(page) = pages.join_next().await {
@@ -70,17 +75,17 @@ async fn the_first_requests_do_not_take_each_others_memory() {
     bench.until_running("web").await;
     let mut pages = tokio::task::JoinSet::new();
     for _ in 0..16 {
-        let stream = bench.driver.connect("web", 80).await.unwrap();
+        let stream = bench.driver.connect("web", 80, Connection::Tcp).await.unwrap();
         pages.spawn(fetch(stream, "/"));
     }
     pages.join_all().await;
-    assert_eq!(bench.texts("web").await, ["a request failed: the workload ended without a response"; 16]);
+    assert_eq!(bench.texts("web"), ["a request failed: the workload ended without a response"; 16]);
 }
 
 #[tokio::test]
 async fn only_a_running_services_own_ports_are_served() {
     let mut bench = Bench::new();
-    let refusal = async |bench: &Bench, id: &str, port| bench.driver.connect(id, port).await.err();
+    let refusal = async |bench: &Bench, id: &str, port| bench.driver.connect(id, port, Connection::Tcp).await.err();
     assert_eq!(refusal(&bench, "web", 80).await, Some(ConnectError::UnknownWorkload("web".into())));
     bench.start("web", HELLO, |spec| spec.ports = vec![80, 8080]).await;
     bench.until_running("web").await;
@@ -101,10 +106,10 @@ async fn a_crashing_request_gets_a_500_and_the_service_lives_on() {
         ("mute", "a request failed: the workload ended without a response"),
     ] {
         for _ in 0..2 {
-            let mut next_line = bench.driver.follow(id).unwrap();
+            let mut next_line = bench.driver.log(id).unwrap().follow();
             let page = loop {
                 // Two workloads are starting; the first request may come before the service is ready.
-                match bench.driver.connect(id, 80).await {
+                match bench.driver.connect(id, 80, Connection::Tcp).await {
                     Ok(stream) => break fetch(stream, "/").await,
                     Err(ConnectError::NotServing(_)) => drop(bench.event().await),
                     Err(error) => panic!("{error}"),
@@ -113,7 +118,7 @@ async fn a_crashing_request_gets_a_500_and_the_service_lives_on() {
             assert_eq!(page, (StatusCode::INTERNAL_SERVER_ERROR, "the workload failed to respond\n".into()));
             soon(next_line.changed()).await.unwrap();
         }
-        let lines = bench.driver.logs(id, 0).await.lines;
+        let lines = bench.driver.log(id).unwrap().read(0).lines;
         assert_eq!(
             lines.iter().map(|line| (line.stream, line.text.as_str())).collect::<Vec<_>>(),
             [(LogStream::Driver, why), (LogStream::Driver, why)]
@@ -142,15 +147,15 @@ async fn a_request_that_its_client_has_left_is_ended() {
     let mut bench = Bench::new();
     bench.start("web", &service("", SPIN), |_| {}).await;
     bench.until_running("web").await;
-    let mut next_line = bench.driver.follow("web").unwrap();
-    let mut stream = bench.driver.connect("web", 80).await.unwrap();
+    let mut next_line = bench.driver.log("web").unwrap().follow();
+    let mut stream = bench.driver.connect("web", 80, Connection::Tcp).await.unwrap();
     stream.write_all(b"GET / HTTP/1.1\r\nHost: web\r\n\r\n").await.unwrap();
     while bench.driver.usage("web").unwrap().cpu < Duration::from_millis(10) {
         tokio::task::yield_now().await;
     }
     drop(stream);
     soon(next_line.changed()).await.unwrap();
-    assert_eq!(bench.texts("web").await, ["a request was cancelled: its client has disconnected"]);
+    assert_eq!(bench.texts("web"), ["a request was cancelled: its client has disconnected"]);
 }
 
 #[tokio::test]
@@ -158,20 +163,23 @@ async fn stopping_ends_requests_after_their_grace_and_closes_streams() {
     let mut bench = Bench::new();
     bench.start("web", &service("(memory 4)", SPIN), |_| {}).await;
     bench.until_running("web").await;
-    let mut idle = bench.driver.connect("web", 80).await.unwrap();
-    let mut busy = bench.driver.connect("web", 80).await.unwrap();
+    let mut idle = bench.driver.connect("web", 80, Connection::Tcp).await.unwrap();
+    let mut busy = bench.driver.connect("web", 80, Connection::Tcp).await.unwrap();
     busy.write_all(b"GET / HTTP/1.1\r\nHost: web\r\n\r\n").await.unwrap();
     while bench.driver.usage("web").unwrap().memory_bytes == 0 {
         tokio::task::yield_now().await;
     }
-    soon(bench.driver.stop("web", Duration::from_millis(10))).await;
+    bench.stop("web", Duration::from_millis(10)).await;
     assert_eq!(bench.event().await.1, Status::Stopped);
     let mut rest = vec![];
     for stream in [&mut idle, &mut busy] {
         let _ = soon(stream.read_to_end(&mut rest)).await;
     }
     assert!(rest.is_empty());
-    assert_eq!(bench.driver.connect("web", 80).await.err(), Some(ConnectError::UnknownWorkload("web".into())));
+    assert_eq!(
+        bench.driver.connect("web", 80, Connection::Tcp).await.err(),
+        Some(ConnectError::UnknownWorkload("web".into()))
+    );
 }
 
 #[tokio::test]
@@ -179,12 +187,15 @@ async fn a_request_under_way_may_end_within_the_grace() {
     let mut bench = Bench::new();
     bench.start("web", HELLO, |_| {}).await;
     bench.until_running("web").await;
-    let mut stream = bench.driver.connect("web", 80).await.unwrap();
+    let mut stream = bench.driver.connect("web", 80, Connection::Tcp).await.unwrap();
     stream.write_all(b"GET / HTTP/1.1\r\nHost: web\r\n\r\n").await.unwrap();
     // The first byte shows that the request has started.
     let first = soon(stream.read_u8()).await.unwrap();
     let driver = std::sync::Arc::clone(&bench.driver);
-    let stopping = tokio::spawn(async move { driver.stop("web", Duration::from_secs(600)).await });
+    let stopping =
+        tokio::spawn(
+            async move { driver.stop("web", Duration::from_secs(600), ContainerFiles::Remove).await.unwrap() },
+        );
     let mut rest = vec![first];
     soon(stream.read_to_end(&mut rest)).await.unwrap();
     assert!(String::from_utf8(rest).unwrap().contains("hello from 12D3KooW\n"));
@@ -196,19 +207,18 @@ async fn a_log_is_followed_live() {
     let mut bench = Bench::new();
     bench.start("web", HELLO, |_| {}).await;
     bench.until_running("web").await;
-    let mut next_line = bench.driver.follow("web").unwrap();
+    let mut next_line = bench.driver.log("web").unwrap().follow();
     let mut from = 0;
     for path in ["/a", "/b"] {
         bench.page("web", path).await;
         soon(next_line.wait_for(|next| *next > from)).await.unwrap();
-        let chunk = bench.driver.logs("web", from).await;
+        let chunk = bench.driver.log("web").unwrap().read(from);
         assert_eq!(chunk.lines.iter().map(|line| line.text.clone()).collect::<Vec<_>>(), [format!("served {path}")]);
         from = chunk.next;
     }
-    soon(bench.driver.stop("web", Duration::ZERO)).await;
+    bench.stop("web", Duration::ZERO).await;
     assert!(soon(next_line.changed()).await.is_err());
-    assert!(bench.driver.follow("web").is_none());
-    assert!(bench.driver.logs("web", 0).await.lines.is_empty());
+    assert!(bench.driver.log("web").is_none());
 }
 
 #[tokio::test]
@@ -221,7 +231,7 @@ async fn a_service_larger_than_its_partition_fails() {
 
 /// Sends raw request bytes, closes the writing side, and returns the whole response.
 async fn exchange(bench: &Bench, request: &[u8]) -> String {
-    let stream = bench.driver.connect("web", 80).await.unwrap();
+    let stream = bench.driver.connect("web", 80, Connection::Tcp).await.unwrap();
     let (mut reader, mut writer) = tokio::io::split(stream);
     let sending = async {
         writer.write_all(request).await.unwrap();
@@ -276,7 +286,7 @@ async fn idle_connections_leave_room_for_others() {
     bench.until_running("web").await;
     let mut open = Vec::new();
     for _ in 0..64 {
-        open.push(bench.driver.connect("web", 80).await.unwrap());
+        open.push(bench.driver.connect("web", 80, Connection::Tcp).await.unwrap());
     }
     let mut kept = 0;
     let mut closed = 0;
@@ -300,10 +310,10 @@ async fn idle_connections_leave_room_for_others() {
 
 #[tokio::test]
 async fn request_without_memory_gets_503() {
-    let mut bench = Bench::with(|config| runtime::Config { memory_timeout: Duration::from_millis(10), ..config });
+    let mut bench = Bench::with(|config| Config { memory_timeout: Duration::from_millis(10), ..config });
     bench.start("web", &service("(memory 200)", SPIN), |_| {}).await;
     bench.until_running("web").await;
-    let mut first = bench.driver.connect("web", 80).await.unwrap();
+    let mut first = bench.driver.connect("web", 80, Connection::Tcp).await.unwrap();
     first.write_all(b"GET / HTTP/1.1\r\nHost: web\r\n\r\n").await.unwrap();
     while bench.driver.usage("web").unwrap().memory_bytes == 0 {
         tokio::task::yield_now().await;

@@ -3,9 +3,13 @@
 use std::time::Duration;
 
 use crate::support::{
-    BATCH, Bench, command, counts_directories, hog, holds_headers, is_denied_sockets, soon, spec, spinner,
+    BATCH, Bench, command, component, counts_directories, hog, holds_headers, is_denied_sockets, soon, spec, spinner,
 };
-use runtime::{Driver, LogStream, Restart, StartError, Status};
+use driver::backend::Backend as _;
+use driver::logs::LogStream;
+use driver::spec::{Digest, Restart, Spec};
+use driver::{StartError, Status};
+use wasm_driver::Config;
 
 #[tokio::test]
 async fn a_command_runs_to_its_end_and_its_output_is_kept() {
@@ -13,7 +17,7 @@ async fn a_command_runs_to_its_end_and_its_output_is_kept() {
     bench.start("batch", BATCH, |spec| spec.args = vec!["one".into(), "two words".into()]).await;
     let seen = bench.until("batch", Status::has_ended).await;
     assert_eq!(seen, [Status::Starting, Status::Running, Status::Succeeded]);
-    let lines = bench.driver.logs("batch", 0).await.lines;
+    let lines = bench.driver.log("batch").unwrap().read(0).lines;
     let out: Vec<_> = lines.iter().map(|line| (line.stream, line.text.as_str(), line.at_ms)).collect();
     let expected =
         ["batch on 12D3KooW", "argument 1: one", "argument 2: two words", "step 1 of 3", "step 2 of 3", "step 3 of 3"];
@@ -30,13 +34,16 @@ async fn a_stopped_workload_is_gone_and_its_name_is_free() {
     bench.start("spin", &spinner(), |_| {}).await;
     bench.until_running("spin").await;
     assert_eq!(bench.driver.running(), ["spin"]);
-    assert_eq!(bench.driver.start(spec("spin", bench.put(BATCH))).await, Err(StartError::AlreadyExists("spin".into())));
-    soon(bench.driver.stop("spin", Duration::from_secs(600))).await;
+    assert_eq!(
+        bench.driver.start(component(spec("spin", bench.put(BATCH)))).await,
+        Err(StartError::AlreadyExists("spin".into()))
+    );
+    bench.stop("spin", Duration::from_secs(600)).await;
     assert_eq!(bench.event().await.1, Status::Stopped);
     assert!(bench.driver.running().is_empty());
     assert!(bench.driver.usage("spin").is_none());
-    soon(bench.driver.stop("spin", Duration::ZERO)).await;
-    soon(bench.driver.stop("never heard of", Duration::ZERO)).await;
+    bench.stop("spin", Duration::ZERO).await;
+    bench.stop("never heard of", Duration::ZERO).await;
     bench.start("spin", BATCH, |_| {}).await;
     bench.until("spin", |status| *status == Status::Succeeded).await;
 }
@@ -73,13 +80,13 @@ async fn a_component_larger_than_its_partition_fails_at_once() {
 #[tokio::test]
 async fn the_wall_clock_limit_ends_a_spinner_and_is_named_as_the_reason() {
     let mut bench = Bench::new();
-    let change = |spec: &mut runtime::Spec| {
+    let change = |spec: &mut Spec| {
         spec.limits.wall = Some(Duration::from_millis(50));
         spec.restart = Restart::Always;
     };
     bench.start("spin", &spinner(), change).await;
     assert_eq!(bench.until_failed("spin").await, "exceeded its time limit of 50ms");
-    assert!(bench.texts("spin").await.is_empty(), "the log must only contain the workload's own output");
+    assert!(bench.texts("spin").is_empty(), "the log must only contain the workload's own output");
 }
 
 #[tokio::test]
@@ -112,12 +119,12 @@ async fn a_crash_is_repeated_with_growing_waits() {
     }
     assert_eq!(waits, [1, 2, 4, 5, 5]);
     assert_eq!(bench.driver.running(), ["crash"]);
-    soon(bench.driver.stop("crash", Duration::ZERO)).await;
+    bench.stop("crash", Duration::ZERO).await;
 }
 
 #[tokio::test]
 async fn long_run_resets_backoff() {
-    let mut bench = Bench::with(|config| runtime::Config { well_after: Duration::ZERO, ..config });
+    let mut bench = Bench::with(|config| Config { well_after: Duration::ZERO, ..config });
     bench.start("crash", &command("", "unreachable"), |spec| spec.restart = Restart::OnFailure).await;
     for _ in 0..3 {
         let seen = bench.until("crash", |status| matches!(status, Status::BackingOff { .. })).await;
@@ -142,11 +149,11 @@ async fn a_successful_command_is_repeated_only_with_always() {
 #[tokio::test]
 async fn invalid_workloads_fail_with_reason() {
     let mut bench = Bench::new();
-    let missing = runtime::Digest::of(b"missing");
-    assert_eq!(bench.driver.start(spec("a", missing)).await, Err(StartError::UnknownModule(missing)));
+    let missing = Digest::of(b"missing");
+    assert_eq!(bench.driver.start(component(spec("a", missing))).await, Err(StartError::UnknownModule(missing)));
     let mut nothing = spec("a", bench.put(BATCH));
     nothing.limits.cpu_millis = 0;
-    assert!(matches!(bench.driver.start(nothing).await, Err(StartError::Invalid(_))));
+    assert!(matches!(bench.driver.start(component(nothing)).await, Err(StartError::Invalid(_))));
 
     bench.start("text", b"#!/bin/sh\n", |_| {}).await;
     assert_eq!(bench.until_failed("text").await, "this is not a WebAssembly file");
@@ -163,7 +170,7 @@ async fn a_module_damaged_on_disk_fails_and_is_dropped() {
     let mut bench = Bench::new();
     let digest = bench.put(BATCH);
     std::fs::write(bench.directory.path().join("modules").join(digest.to_string()), b"\0asm").unwrap();
-    bench.driver.start(spec("batch", digest)).await.unwrap();
+    bench.driver.start(component(spec("batch", digest))).await.unwrap();
     let reason = bench.until_failed("batch").await;
     assert_eq!(reason, format!("module {digest} was damaged on disk and has been removed"));
     bench.start("again", BATCH, |_| {}).await;
@@ -177,7 +184,7 @@ async fn a_module_that_cannot_be_read_fails_without_showing_local_paths() {
     let path = bench.directory.path().join("modules").join(digest.to_string());
     std::fs::remove_file(&path).unwrap();
     std::fs::create_dir(&path).unwrap();
-    bench.driver.start(spec("batch", digest)).await.unwrap();
+    bench.driver.start(component(spec("batch", digest))).await.unwrap();
     assert_eq!(bench.until_failed("batch").await, "this node cannot access its module cache");
 }
 
@@ -192,10 +199,10 @@ async fn files_and_sockets_are_denied_by_an_error_and_scratch_is_given_on_reques
         bench.start(id, &module, |spec| spec.allow.scratch = scratch).await;
         assert_eq!(bench.until(id, Status::has_ended).await.last(), Some(&Status::Succeeded), "{id}");
     }
-    let nowhere = Bench::with(|config| runtime::Config { scratch: None, ..config });
+    let nowhere = Bench::with(|config| Config { scratch: None, ..config });
     let mut wanting = spec("scratch", nowhere.put(BATCH));
     wanting.allow.scratch = true;
-    assert!(matches!(nowhere.driver.start(wanting).await, Err(StartError::Invalid(_))));
+    assert!(matches!(nowhere.driver.start(component(wanting)).await, Err(StartError::Invalid(_))));
 }
 
 #[tokio::test]
@@ -222,7 +229,7 @@ async fn sweeping_ends_all_that_is_not_kept_and_leftover_directories() {
     soon(bench.driver.sweep(&["b".to_owned()].into())).await;
     assert_eq!(bench.driver.running(), ["b"]);
     assert_eq!(places(), 1);
-    soon(bench.driver.stop("b", Duration::ZERO)).await;
+    bench.stop("b", Duration::ZERO).await;
     assert_eq!(places(), 0);
 }
 
@@ -235,7 +242,7 @@ async fn shutdown_ends_all_workloads_despite_a_full_queue_and_refuses_new_ones()
     }
     soon(bench.driver.shutdown()).await;
     assert!(bench.driver.running().is_empty());
-    assert_eq!(bench.driver.start(spec("late", bench.put(BATCH))).await, Err(StartError::ShuttingDown));
+    assert_eq!(bench.driver.start(component(spec("late", bench.put(BATCH)))).await, Err(StartError::ShuttingDown));
 }
 
 #[tokio::test]

@@ -1,22 +1,32 @@
 //! Pods in a real cluster, such as `.ci/kubernetes/cluster` starts. `TOMBOLO_TEST_KUBECONFIG` names its kubeconfig.
 //! `.ci/full kubernetes` starts a cluster and runs these tests.
+#![allow(clippy::unwrap_used, clippy::expect_used)]
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::{soon, try_fetch};
+use driver::backend::{Backend as _, Connection, Start};
+use driver::data::{ContainerFiles, PodOptions};
+use driver::library::NoLibrary;
+use driver::network::Isolated;
+use driver::pod::{Place, PodSpec, Pull};
+use driver::spec::{Limits, Restart};
+use driver::{Cause, Event, Status};
 use kernel::{Quantity, Resources};
+use kubernetes::{Kubernetes, KubernetesConfig, Placeholder, PriorityClasses};
 use rear_proto::pod::{Container, Pod};
-use runtime::{
-    Cause, Driver, Event, Isolated, Kubernetes, KubernetesConfig, Limits, Place, Placeholder, PodSpec, Pull, Restart,
-    Status,
-};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 
 /// A small web server in the image.
 const SERVER: &str =
     "echo started; mkdir -p /tmp/www; echo hello from a pod > /tmp/www/index.html; httpd -f -p 80 -h /tmp/www";
+
+async fn soon<T>(work: impl Future<Output = T>) -> T {
+    tokio::time::timeout(Duration::from_secs(120), work).await.expect("timed out")
+}
 
 async fn cluster(owner: &str) -> (Kubernetes, mpsc::Receiver<Event>) {
     let kubeconfig = std::env::var_os("TOMBOLO_TEST_KUBECONFIG").map(PathBuf::from);
@@ -35,6 +45,14 @@ async fn cluster(owner: &str) -> (Kubernetes, mpsc::Receiver<Event>) {
         backoff_longest: Duration::from_secs(1),
         clock: None,
         network: Arc::new(Isolated),
+        library: Arc::new(NoLibrary),
+        image_port: None,
+        longest_grace: Duration::MAX,
+        priority_classes: PriorityClasses::default(),
+        storage_class: None,
+        gpu_class: None,
+        allows_sudo: false,
+        max_services: usize::MAX,
     };
     (Kubernetes::connect(config, sender).await.unwrap(), events)
 }
@@ -60,6 +78,7 @@ fn spec(id: &str, script: &str, restart: Restart) -> PodSpec {
         reach: Vec::new(),
         oci_runtime: None,
         place: Place { architecture: "amd64".to_owned(), ..Place::default() },
+        options: PodOptions::default(),
     }
 }
 
@@ -77,28 +96,30 @@ async fn until(events: &mut mpsc::Receiver<Event>, fits: impl Fn(&Status) -> boo
 async fn pod_serves_its_port_and_survives_a_restart_of_the_node() {
     let (first, mut events) = cluster("survivor").await;
     let spec = spec("aa", SERVER, Restart::Always);
-    first.start_pod(spec.clone()).await.unwrap();
+    first.start(Start::Pod(spec.clone())).await.unwrap();
     until(&mut events, |status| *status == Status::Running).await;
     let page = soon(async {
         loop {
             // The pod runs before its program listens.
-            if let Ok(stream) = first.connect(&spec.id, 80).await
-                && let Ok(page) = try_fetch(stream, "/").await
+            let mut page = String::new();
+            if let Ok(mut stream) = first.connect(&spec.id, 80, Connection::Tcp).await
+                && stream.write_all(b"GET / HTTP/1.0\r\n\r\n").await.is_ok()
+                && stream.read_to_string(&mut page).await.is_ok_and(|bytes| bytes > 0)
             {
                 break page;
             }
         }
     });
     let page = page.await;
-    assert!(page.1.starts_with("hello"), "{page:?}");
+    assert!(page.contains("hello from a pod"), "{page:?}");
     first.shutdown().await;
 
     let (second, mut events) = cluster("survivor").await;
-    second.start_pod(spec.clone()).await.unwrap();
+    second.start(Start::Pod(spec.clone())).await.unwrap();
     until(&mut events, |status| *status == Status::Running).await;
-    let lines = second.logs(&spec.id, 0).await.lines;
+    let lines = second.log(&spec.id).unwrap().read(0).lines;
     assert!(lines.iter().filter(|line| line.text == "started").count() <= 1, "it has not started again");
-    second.stop(&spec.id, Duration::from_secs(1)).await;
+    second.stop(&spec.id, Duration::from_secs(1), ContainerFiles::Remove).await.unwrap();
     assert_eq!(second.running(), [""; 0]);
 }
 
@@ -107,11 +128,11 @@ async fn pod_serves_its_port_and_survives_a_restart_of_the_node() {
 async fn workload_that_fails_is_reported_with_its_exit_code() {
     let (driver, mut events) = cluster("failing").await;
     let spec = spec("bb", "echo broken; exit 3", Restart::Never);
-    driver.start_pod(spec.clone()).await.unwrap();
+    driver.start(Start::Pod(spec.clone())).await.unwrap();
     let status = until(&mut events, Status::has_ended).await;
     assert_eq!(status.cause(), Some(Cause::Exited(3)), "{status:?}");
-    assert_eq!(driver.logs(&spec.id, 0).await.lines[0].text, "broken");
-    driver.stop(&spec.id, Duration::ZERO).await;
+    assert_eq!(driver.log(&spec.id).unwrap().read(0).lines[0].text, "broken");
+    driver.stop(&spec.id, Duration::ZERO, ContainerFiles::Remove).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -136,17 +157,17 @@ async fn room_of_a_contract_is_kept_for_its_pod() {
     let sold = of("cc", most * 2 / 3);
     let other = of("dd", most / 2);
     let placeholder = Placeholder { contract: "cc".to_owned(), resources: sold.within, place: sold.place.clone() };
-    driver.hold(vec![placeholder]).await.unwrap();
-    driver.start_pod(other.clone()).await.unwrap();
+    driver.hold(vec![placeholder], BTreeSet::new()).await.unwrap();
+    driver.start(Start::Pod(other.clone())).await.unwrap();
     until(&mut events, |status| matches!(status, Status::BackingOff { reason, .. } if reason.text().contains("room")))
         .await;
 
-    driver.start_pod(sold.clone()).await.unwrap();
+    driver.start(Start::Pod(sold.clone())).await.unwrap();
     until(&mut events, |status| *status == Status::Running).await;
-    driver.connect(&sold.id, 80).await.unwrap();
-    driver.stop(&sold.id, Duration::ZERO).await;
+    driver.connect(&sold.id, 80, Connection::Tcp).await.unwrap();
+    driver.stop(&sold.id, Duration::ZERO, ContainerFiles::Remove).await.unwrap();
     until(&mut events, |status| *status == Status::Running).await;
-    driver.connect(&other.id, 80).await.unwrap();
-    driver.stop(&other.id, Duration::ZERO).await;
-    driver.hold(Vec::new()).await.unwrap();
+    driver.connect(&other.id, 80, Connection::Tcp).await.unwrap();
+    driver.stop(&other.id, Duration::ZERO, ContainerFiles::Remove).await.unwrap();
+    driver.hold(Vec::new(), BTreeSet::new()).await.unwrap();
 }

@@ -1,19 +1,23 @@
 //! Shared by the driver's tests: a driver with its cache and events, and components in text format.
-#![allow(dead_code, unreachable_pub, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+#![allow(unreachable_pub)]
 
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use driver::backend::{Backend as _, Connection, Start};
+use driver::data::ContainerFiles;
+use driver::spec::{Allow, Digest, Limits, Restart, Spec};
+use driver::{Event, Status, Stream};
 use http_body_util::{BodyExt, Empty};
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
-use runtime::{Allow, Cache, CacheLimits, Config, Digest, Driver, Event, Limits, Restart, Spec, Status, Wasm};
 use tokio::sync::mpsc;
+use wasm_driver::{Cache, CacheLimits, Config, Wasm};
 
-pub const HELLO: &[u8] = include_bytes!("../../../examples/hello.wasm");
-pub const BATCH: &[u8] = include_bytes!("../../../examples/batch.wasm");
+pub const HELLO: &[u8] = include_bytes!("../../../../examples/hello.wasm");
+pub const BATCH: &[u8] = include_bytes!("../../../../examples/batch.wasm");
 
 /// Only applies when a test fails: nothing here takes as long on any machine.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -58,7 +62,11 @@ impl Bench {
     pub async fn start(&self, id: &str, module: &[u8], change: impl FnOnce(&mut Spec)) {
         let mut spec = spec(id, self.put(module));
         change(&mut spec);
-        self.driver.start(spec).await.unwrap();
+        self.driver.start(component(spec)).await.unwrap();
+    }
+
+    pub async fn stop(&self, id: &str, grace: Duration) {
+        soon(self.driver.stop(id, grace, ContainerFiles::Remove)).await.unwrap();
     }
 
     pub async fn event(&mut self) -> (String, Status) {
@@ -92,22 +100,21 @@ impl Bench {
         }
     }
 
-    pub async fn texts(&self, id: &str) -> Vec<String> {
-        self.driver.logs(id, 0).await.lines.into_iter().map(|line| line.text).collect()
+    pub fn texts(&self, id: &str) -> Vec<String> {
+        self.driver.log(id).unwrap().read(0).lines.into_iter().map(|line| line.text).collect()
     }
 
     pub async fn page(&self, id: &str, path: &str) -> (StatusCode, String) {
-        let stream = self.driver.connect(id, 80).await.unwrap();
+        let stream = self.driver.connect(id, 80, Connection::Tcp).await.unwrap();
         fetch(stream, path).await
     }
 }
 
-pub async fn fetch(stream: Box<dyn runtime::Stream>, path: &str) -> (StatusCode, String) {
+pub async fn fetch(stream: Box<dyn Stream>, path: &str) -> (StatusCode, String) {
     soon(try_fetch(stream, path)).await.unwrap()
 }
 
-/// Fetches a page. This fails while the program doesn't listen yet.
-pub async fn try_fetch(stream: Box<dyn runtime::Stream>, path: &str) -> hyper::Result<(StatusCode, String)> {
+async fn try_fetch(stream: Box<dyn Stream>, path: &str) -> hyper::Result<(StatusCode, String)> {
     let (mut client, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let connection = tokio::spawn(connection);
     let request = Request::get(path).header("host", "web").body(Empty::<bytes::Bytes>::new()).unwrap();
@@ -117,6 +124,10 @@ pub async fn try_fetch(stream: Box<dyn runtime::Stream>, path: &str) -> hyper::R
     drop(client);
     let _ = connection.await;
     Ok((status, String::from_utf8(body.to_vec()).unwrap()))
+}
+
+pub fn component(spec: Spec) -> Start {
+    Start::Component { spec, mounts: BTreeMap::new() }
 }
 
 pub fn spec(id: &str, component: Digest) -> Spec {
