@@ -49,7 +49,7 @@ impl Backends {
     /// has another one.
     pub fn start(&self, mut start: Start) -> BoxFuture<'_, Result<(), StartError>> {
         Box::pin(async move {
-            let only_reconnects = matches!(&start, Start::Pod { options, .. } if options.only_reconnects);
+            let only_reconnects = matches!(&start, Start::Pod(spec) if spec.options.only_reconnects);
             if !only_reconnects && let Some(instance) = Instance::parse(start.id()) {
                 if self.sold.is_service(instance.allocation).await {
                     let reason = "the contract is for a service, so it cannot run workloads";
@@ -60,7 +60,7 @@ impl Backends {
             }
             match start {
                 Start::Component { .. } => self.components.start(start).await,
-                Start::Pod { .. } => self.for_pods().start(start).await,
+                Start::Pod(_) => self.for_pods().start(start).await,
             }
         })
     }

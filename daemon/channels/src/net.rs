@@ -24,6 +24,7 @@ use daemon_host::{
 };
 use daemon_library::{Library, Reader};
 use daemon_schema::Connection;
+use daemon_views::versions::OtherVersions;
 use futures::future::BoxFuture;
 use kernel::{NodeId, OutgoingRequestId, Span};
 use rear_proto::{
@@ -97,6 +98,11 @@ impl Net {
     pub fn connections(&self) -> Connections {
         self.connections.set_relays(self.handle.relayed_peers());
         self.connections.clone()
+    }
+
+    /// Returns the peers that count as unreachable because they speak another protocol.
+    pub fn other_versions(&self) -> OtherVersions {
+        daemon_library::other_versions(&self.handle)
     }
 
     /// Returns the number of connections that this node relays for its pools, and the bytes that it has relayed.

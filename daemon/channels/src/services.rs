@@ -30,8 +30,7 @@ use crate::{
     backends::Backends,
     tunnel::{
         Tunnels,
-        more_ports::{ListedMore, MoreList},
-        service_list::{ListedBackend, ListedPort, PERMIT, ServiceList},
+        service_list::{ListedBackend, ListedPort, ListedService, PERMIT, ServiceList},
         services::Rotation,
     },
 };
@@ -67,7 +66,6 @@ type Known = watch::Receiver<Option<Arc<KnownServices>>>;
 /// The services of an intent.
 struct KnownServices {
     list: ServiceList,
-    more: MoreList,
     /// Replicas of the list that run on this node, by token.
     here: BTreeMap<Key, String>,
     /// The contract of a customer's workload. After a restart, the agent doesn't know it until the customer is back.
@@ -77,10 +75,7 @@ struct KnownServices {
 impl KnownServices {
     /// Returns the replicas behind a port of a name.
     fn backends(&self, name: &str, protocol: Protocol, port: u16) -> Option<Vec<ListedBackend>> {
-        self.more.backends(name, protocol, port).or_else(|| {
-            let service = self.list.services.iter().find(|service| service.name == name && protocol.is_tcp())?;
-            Some(service.ports.iter().find(|listed| listed.port == port)?.backends.clone())
-        })
+        self.list.service(name)?.backends(protocol, port)
     }
 }
 
@@ -187,8 +182,7 @@ impl ServiceNetwork {
                     {
                         let list = parts.tunnels.list(&services, None);
                         let here = BTreeMap::new();
-                        let more = MoreList::of(&list);
-                        known.send_replace(Some(Arc::new(KnownServices { list, more, here, contract: None })));
+                        known.send_replace(Some(Arc::new(KnownServices { list, here, contract: None })));
                         (seen, pause) = (Some(services), PAUSES.0);
                     }
                 }
@@ -218,9 +212,8 @@ impl ServiceNetwork {
                 if parts.is_terminating(id).await && known.borrow().is_some() {
                     return;
                 }
-                let more = MoreList::of(&list);
-                let here = parts.find_here(contract, &list, &more).await;
-                known.send_replace(Some(Arc::new(KnownServices { list, more, here, contract: Some(contract) })));
+                let here = parts.find_here(contract, &list).await;
+                known.send_replace(Some(Arc::new(KnownServices { list, here, contract: Some(contract) })));
             };
             storing.boxed()
         };
@@ -286,14 +279,13 @@ impl Parts {
     }
 
     /// Returns the replicas of a list for a workload under `recipient` that run on this node.
-    async fn find_here(&self, recipient: ContractId, list: &ServiceList, more: &MoreList) -> BTreeMap<Key, String> {
+    async fn find_here(&self, recipient: ContractId, list: &ServiceList) -> BTreeMap<Key, String> {
         let all =
             self.agent.read(|managers, _| managers.vfabric.provider().customers_instances().collect::<Vec<_>>()).await;
         let tokens = all.unwrap_or_default().into_iter().filter_map(|(contract, instance)| {
             Some((self.tunnels.token(contract, recipient, &instance.workload)?, instance.to_string()))
         });
-        let ports = list.services.iter().flat_map(|service| &service.ports);
-        let backends = ports.flat_map(|port| &port.backends).chain(more.all_backends());
+        let backends = list.services.iter().flat_map(ListedService::all_backends);
         let listed: BTreeSet<Key> = backends.map(|backend| backend.token).collect();
         tokens.filter(|(token, _)| listed.contains(token)).collect()
     }
@@ -378,16 +370,13 @@ impl Network for WorkloadNetwork {
 
     async fn replicas(&self, id: &str, name: &str) -> Replicas {
         let found = self.find_replicas(id, name).await.unwrap_or_default();
-        let mut replicas = Replicas::default();
-        replicas.has_others = found.contains(&None);
-        replicas.here = found.into_iter().flatten().collect();
-        replicas
+        Replicas { has_others: found.contains(&None), here: found.into_iter().flatten().collect() }
     }
 
     fn more_ports(&self, id: &str, name: &str) -> MorePorts {
         let known = self.0.known(id);
-        let more = known.as_ref().and_then(|known| known.more.0.get(name));
-        more.map_or_else(MorePorts::default, |ListedMore { udp, all }| MorePorts {
+        let service = known.as_ref().and_then(|known| known.list.service(name));
+        service.map_or_else(MorePorts::default, |ListedService { udp, all, .. }| MorePorts {
             address: all.as_ref().map(|all| all.address.into()),
             udp: udp.iter().map(|listed| listed.port).collect(),
         })
@@ -413,11 +402,11 @@ impl WorkloadNetwork {
             }
         };
         let known = self.0.known(id)?;
-        let backends = &known.more.0.get(name)?.all.as_ref()?.backends;
+        let backends = &known.list.service(name)?.all.as_ref()?.backends;
         let mut here = known.here.clone();
         // The list may have arrived before the replica itself.
         if backends.iter().any(|backend| !here.contains_key(&backend.token)) {
-            here.extend(parts.find_here(contract, &known.list, &known.more).await);
+            here.extend(parts.find_here(contract, &known.list).await);
         }
         Some(backends.iter().map(|backend| here.remove(&backend.token)).collect())
     }
@@ -426,7 +415,6 @@ impl WorkloadNetwork {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tunnel::service_list::ListedService;
     use rear_proto::Extensions;
 
     #[tokio::test]
@@ -446,7 +434,7 @@ mod tests {
         let backend = ListedBackend { token: Key([1; 16]), port: 8080 };
         let ports =
             vec![ListedPort { port: 80, backends: vec![backend] }, ListedPort { port: 81, backends: Vec::new() }];
-        let services = vec![ListedService { name: "db-0.db".into(), ports }];
+        let services = vec![ListedService::tcp("db-0.db".into(), ports)];
         let names = names_of(&ServiceList { namespace: "shop".into(), services, extensions: Extensions::new() });
         let forms = ["db-0.db", "db-0.db.shop", "db-0.db.shop.svc", "db-0.db.shop.svc.cluster.local"];
         assert_eq!(names.0[0].forms, forms);

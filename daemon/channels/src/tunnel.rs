@@ -26,7 +26,6 @@
 //! | `zero_rtt.rs` | the first request to a distant end, inside the handshake |
 //! | `services.rs`, `service_list.rs` | connections between the workloads of one intent; the list of their names |
 //! | `networks.rs` | streams in the networks of federations, without a contract |
-//! | `more_ports.rs` | UDP ports and all TCP ports in the lists of services |
 //! | `library.rs` | requests of providers to the library of their customer |
 //! | `accounts.rs` | accounts at offered services, for the workloads that use them |
 //! | `liqo.rs` | the agreement to use Liqo for a contract |
@@ -56,7 +55,6 @@ pub(crate) mod messages;
 mod meter;
 mod metered;
 mod module_slots;
-pub(crate) mod more_ports;
 mod networks;
 mod openings;
 mod pods;
@@ -210,9 +208,7 @@ impl Tunnels {
                 if let Some(refused) = accounts::attach(&state, &router, &mut message).await? {
                     return Ok(refused);
                 }
-                let response = dial::request(&state, &router, &message).await?;
-                accounts::note(&router, &response);
-                Ok(response)
+                dial::request(&state, &router, &message).await
             };
             timeout(deadline.to_std(), asking).await.unwrap_or(Err(Failure::Timeout))
         });

@@ -39,9 +39,6 @@ pub trait Executor: Send + 'static {
     /// response.
     fn perform(&mut self, output: Output);
 
-    /// Starts one action for the networks of federations, and returns without waiting.
-    fn perform_network_action(&mut self, _action: network::networks::Action) {}
-
     /// Replaces the supernodes of other domains that share a pool with this node.
     fn set_pool_peers(&mut self, _peers: &std::collections::BTreeSet<kernel::NodeId>) {}
 
@@ -184,9 +181,6 @@ impl<D: Executor> Host<D> {
         }
         let mut pool_peers = None;
         loop {
-            for action in self.agent.take_network_actions() {
-                self.executors.perform_network_action(action);
-            }
             if let Some(peers) =
                 self.agent.managers().federation.pool_peers().filter(|peers| Some(*peers) != pool_peers.as_ref())
             {
@@ -299,7 +293,7 @@ impl<D: Executor> Host<D> {
     }
 
     fn handle_message(&mut self, message: HostMessage, pending: &mut PendingResponses) -> Result<(), HostError> {
-        if !matches!(message, HostMessage::Read(_) | HostMessage::Network(_)) {
+        if !matches!(message, HostMessage::Read(_) | HostMessage::Event(Event::Network(_))) {
             self.failpoint.before_event();
         }
         let now = self.now(pending)?;
@@ -320,13 +314,6 @@ impl<D: Executor> Host<D> {
                 pending.commands.insert(ticket, response);
                 Event::Command { ticket, command }
             }
-            HostMessage::Call { call, response } => {
-                let ticket = pending.ticket();
-                pending.commands.insert(ticket, response);
-                self.observer.before_event(now, None);
-                let batch = call(&mut self.agent, now, ticket);
-                return self.commit(now, batch, pending);
-            }
             HostMessage::Store { rows, response } => {
                 let ticket = pending.ticket();
                 pending.commands.insert(ticket, response);
@@ -334,24 +321,27 @@ impl<D: Executor> Host<D> {
                 let outputs = vec![Output::Respond { ticket, result: Ok(CommandResponse::Renewed) }];
                 return self.commit(now, Batch { rows, outputs, ..Batch::default() }, pending);
             }
-            HostMessage::Network(input) => {
-                self.agent.handle_network_input(now, *input);
-                return Ok(());
-            }
             HostMessage::Read(query) => {
                 query(self.agent.managers(), now);
                 return Ok(());
             }
         };
+        // Each connection in a network causes such events, which leave the tables as they are.
+        let changes_tables = !matches!(event, Event::Network(_));
         self.observer.before_event(now, Some(&event));
         let batch = self.agent.handle(now, event);
-        self.commit(now, batch, pending)
+        if changes_tables { self.commit(now, batch, pending) } else { self.release(now, batch, pending) }
+    }
+
+    /// Counts a change of the tables, and releases its batch.
+    fn commit(&mut self, now: Time, batch: Batch, pending: &mut PendingResponses) -> Result<(), HostError> {
+        self.agent_handle.count_change();
+        self.release(now, batch, pending)
     }
 
     /// Immediately releases outputs that promise nothing; the others wait until their rows and all earlier ones are
     /// durable.
-    fn commit(&mut self, now: Time, batch: Batch, pending: &mut PendingResponses) -> Result<(), HostError> {
-        self.agent_handle.count_change();
+    fn release(&mut self, now: Time, batch: Batch, pending: &mut PendingResponses) -> Result<(), HostError> {
         self.observer.after_decision(now, &batch, self.agent.managers());
         let Batch { rows, outputs, actions: steps } = batch;
         for step in &steps {

@@ -12,7 +12,7 @@ use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite},
     time::timeout,
 };
-use transport::{OpenError, Tunnel};
+use transport::Tunnel;
 
 use super::{Library, MAX_MESSAGE, receive, send};
 
@@ -24,13 +24,7 @@ const SLOW_DISK: u64 = 16 << 20;
 impl Library {
     /// Opens a stream to the library of another node.
     pub(super) async fn open(&self, node: NodeId) -> Result<Tunnel, Refusal> {
-        self.0.transport.open_library(node).await.map_err(|error| match error {
-            OpenError::Unsupported(_) => Refusal::new(
-                Code::UnsupportedVersion,
-                "the partner runs an earlier version of Tombolo, which has no library",
-            ),
-            error => Refusal::new(Code::Unavailable, error.to_string()),
-        })
+        self.0.transport.open_library(node).await.map_err(|error| Refusal::new(Code::Unavailable, error.to_string()))
     }
 }
 

@@ -169,7 +169,7 @@ impl Library {
     /// Returns what a supernode of this domain knows about its partners, loans and pools.
     ///
     /// # Errors
-    /// If no supernode answers, or all of them run an earlier version.
+    /// If no supernode answers.
     pub async fn report(&self) -> Result<Report, Refusal> {
         let request = LibraryRequest::Blob { item: REPORT_ITEM.parse()?, digest: Digest([0; 32]), from: 0, length: 0 };
         self.json_of_supernode(&request).await

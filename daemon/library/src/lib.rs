@@ -1,6 +1,6 @@
 //! The library on this machine: the blobs of its revisions, and copies from partners.
 //!
-//! Partners read it over `/tombolo/library/1`, a stream beside contracts. Each request and each answer has its length in front; the
+//! Partners read it over `/tombolo/2/library`, a stream beside contracts. Each request and each answer has its length in front; the
 //! bytes of a blob follow their answer.
 //!
 //! | file | purpose |
@@ -389,6 +389,14 @@ pub(crate) fn refusal_of(error: &StoreError) -> Refusal {
         other => other.to_string(),
     };
     Refusal::new(code, text)
+}
+
+/// Returns the peers that count as unreachable because they speak another protocol.
+pub fn other_versions(transport: &transport::Handle) -> daemon_views::versions::OtherVersions {
+    let peers = transport.incompatible_peers().into_iter();
+    peers
+        .map(|(peer, other)| (peer, daemon_schema::OtherVersion { is_older: other.is_older(), version: other.version }))
+        .collect()
 }
 
 /// Writes a message after its length.

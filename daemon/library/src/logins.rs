@@ -20,7 +20,6 @@ const GRANT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The customer's part of a [`driver::library::RegistryAccess`].
 #[derive(Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(super) struct Grant {
     pub(super) submission: Option<Key>,
     pub(super) logins: Vec<String>,
@@ -49,7 +48,7 @@ pub(super) async fn request(customer: &dyn Source) -> Result<Grant, Refusal> {
         ask_for_json(&mut stream, &request, MAX_BYTES).await
     };
     match timeout(GRANT_TIMEOUT, exchange).await.map_err(|_| Code::Timeout)? {
-        // The customer has an earlier version.
+        // The customer has no library.
         Err(refusal) if refusal.code() == Code::NotFound => Ok(Grant::default()),
         result => result,
     }

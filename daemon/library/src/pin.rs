@@ -41,7 +41,7 @@ impl Library {
             for component in intent.workloads.iter_mut().chain(scheduled) {
                 self.pin_workload(&mut component.workload, components).await?;
                 component.workload.image_needs.architectures = self.architectures(&component.workload.image).await;
-                self.note_folder_needs(&mut component.workload).await?;
+                self.note_folder_needs(&mut component.workload);
             }
             intent
                 .worker_mut()
@@ -63,21 +63,12 @@ impl Library {
         Err(Refusal::new(Code::NotFound, text))
     }
 
-    /// Notes whether a workload's provider must unpack folders, and which providers have them already.
-    async fn note_folder_needs(&self, workload: &mut Workload) -> Result<(), Refusal> {
+    /// Notes which providers have a workload's folders already.
+    fn note_folder_needs(&self, workload: &mut Workload) {
         let references = workload.image.folders().into_iter().filter_map(|reference| reference.parse().ok());
         let folders: Vec<_> = references.filter_map(|reference| Folder::of(&reference)).collect();
 
-        let mut is_packed = match &workload.image {
-            Image::Pod(pod) => pod.volumes.iter().any(|volume| pod.original_of(&volume.name).is_some()),
-            Image::Oci(_) | Image::Wasm { .. } => false,
-        };
-        for folder in &folders {
-            is_packed |= self.manifest_of(&folder.item, folder.manifest).await?.is_packed();
-        }
-        workload.image_needs.packed_folders = is_packed;
         workload.image_needs.near_files = self.offers_near(&folders).into_iter().take(MAX_NEAR).collect();
-        Ok(())
     }
 
     async fn pin_workload(&self, workload: &mut Workload, components: &Arc<Cache>) -> Result<(), Refusal> {

@@ -66,14 +66,10 @@ pub struct Login {
 
 impl Login {
     /// Returns the token for clients of the Hugging Face hub. llama.cpp only sends `hf_` followed by at least 34 letters or digits.
+    /// It follows from the password, but doesn't reveal it.
     pub fn hub_token(&self) -> String {
-        format!("hf_tombolo{}", self.hub_secret())
-    }
-
-    /// Returns the secret part of that token, which version 0.3 printed alone. It follows from the password, but doesn't reveal it.
-    fn hub_secret(&self) -> String {
         let Digest(hash) = Digest::of(format!("tombolo hub token 1 {}", self.token).as_bytes());
-        hex::encode(&hash[..TOKEN_BYTES])
+        format!("hf_tombolo{}", hex::encode(&hash[..TOKEN_BYTES]))
     }
 }
 

@@ -76,7 +76,13 @@ impl Library {
         let (item, blob, is_own, transfer) = match decision {
             Decision::Answer(answer) => return send(stream, &answer).await,
             Decision::Federations(federations) => return send_json(stream, serde_json::to_vec(&federations)?).await,
-            Decision::Report(report) => return send_json(stream, serde_json::to_vec(&report)?).await,
+            Decision::Report(mut report) => {
+                daemon_views::versions::add_to_partners(
+                    &mut report.partners,
+                    &crate::other_versions(&self.0.transport),
+                );
+                return send_json(stream, serde_json::to_vec(&report)?).await;
+            }
             Decision::Tag(tag) => return send_json(stream, serde_json::to_vec(&tag)?).await,
             Decision::Grant { on, workload } => {
                 return match self.grant(on, workload).await {

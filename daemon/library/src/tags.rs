@@ -34,7 +34,7 @@ impl Library {
         Some(format!("{}/{}:{tag}@sha256:{digest}", rear_proto::library::REGISTRY, reference.item))
     }
 
-    /// Asks a customer for the tag of an image. One with an earlier version refuses.
+    /// Asks a customer for the tag of an image.
     pub(super) async fn learn_tag(&self, customer: &dyn Source, instance: Instance, digest: Digest) {
         let Ok(Some(tag)) = timeout(TAG_TIMEOUT, request(customer, digest)).await else { return };
         self.0.tags.lock().insert((instance, digest), tag);

@@ -26,7 +26,7 @@ struct Args {
     #[arg(long)]
     trace: Option<PathBuf>,
     /// Print the outcome of each intent on standard error.
-    #[arg(long, alias = "wishes")]
+    #[arg(long)]
     intents: bool,
 }
 
@@ -72,5 +72,10 @@ fn scenario(name_or_path: &str) -> anyhow::Result<Scenario> {
             (name.to_string_lossy().into_owned(), text)
         }
     };
-    Ok(Scenario::read(&name, &text)?)
+    let scenario = Scenario::read(&name, &text)?;
+    anyhow::ensure!(
+        !scenario.needs_simulator(),
+        "[[lending]], [pool] and [replay] are not supported here: run this scenario with `tombolo sim`"
+    );
+    Ok(scenario)
 }

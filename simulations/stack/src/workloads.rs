@@ -9,7 +9,7 @@ use std::{
 use daemon::modules::Modules;
 use driver::{
     ConnectError, Event, StartError, Status, Stream, Usage,
-    backend::{Backend, Connection, Description, Start},
+    backend::{Backend, Connection, Start},
     data::{BackendError, ContainerFiles, Halted},
     logs::Logs,
     spec::Spec,
@@ -83,10 +83,6 @@ impl PageDriver {
 
 #[async_trait::async_trait]
 impl Backend for PageDriver {
-    fn description(&self) -> Description {
-        Description { name: "pages", runs_pods: false }
-    }
-
     async fn start(&self, start: Start) -> Result<(), StartError> {
         let (spec, _mounts) = start.into_component()?;
         if !self.components.0.lock().contains_key(&Digest(spec.component.0)) {

@@ -24,7 +24,7 @@ pub(crate) fn bind(start: &mut Start, accounts: &[NamedAccount]) {
                 spec.env.entry(name).or_insert(value);
             }
         }
-        Start::Pod { spec, .. } => add_accounts(spec, accounts),
+        Start::Pod(spec) => add_accounts(spec, accounts),
     }
 }
 
@@ -96,6 +96,7 @@ mod tests {
             reach: Vec::new(),
             oci_runtime: None,
             place: Place::default(),
+            options: driver::data::PodOptions::default(),
         }
     }
 

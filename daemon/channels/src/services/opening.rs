@@ -83,7 +83,7 @@ impl WorkloadNetwork {
                 let instance = match known.here.get(&token).cloned().or_else(saved) {
                     Some(instance) => Some(instance),
                     // The list may have arrived before the replica itself.
-                    None => parts.find_here(contract, &known.list, &known.more).await.remove(&token),
+                    None => parts.find_here(contract, &known.list).await.remove(&token),
                 };
                 to.backend = Some(token);
                 let here = instance.map(|instance| (instance, port));

@@ -4,15 +4,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{ContractId, Key};
-use rear_proto::extensions::Extended as _;
+use rear_proto::{extensions::Extended as _, wire::codec};
 use serde::{Deserialize, Serialize};
 use vfabric::messages::Instance;
 
 use super::{KnownServices, Parts, ServiceNetwork, User};
-use crate::tunnel::{
-    more_ports::MoreList,
-    service_list::{PERMIT, ServiceList},
-};
+use crate::tunnel::service_list::{ListedAll, ListedPort, PERMIT, ServiceList};
+
+/// The extension in which lists that were stored before version 0.6 have the [`StoredPorts`].
+const STORED_PORTS: u16 = 3;
+
+/// The UDP ports of services, and the replicas of those with all TCP ports, by name.
+type StoredPorts = BTreeMap<String, (Vec<ListedPort>, Option<ListedAll>)>;
 
 /// The stored form of a workload's services.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,8 +38,15 @@ impl SavedServices {
 }
 
 impl From<SavedServices> for KnownServices {
-    fn from(SavedServices { list, here, contract }: SavedServices) -> Self {
-        Self { more: MoreList::of(&list), list, here: here.into_iter().collect(), contract }
+    fn from(SavedServices { mut list, here, contract }: SavedServices) -> Self {
+        let stored = list.extensions.remove(&STORED_PORTS);
+        let mut stored: StoredPorts = stored.and_then(|bytes| codec::decode(&bytes).ok()).unwrap_or_default();
+        for service in &mut list.services {
+            if let Some(ports) = stored.remove(&service.name) {
+                (service.udp, service.all) = ports;
+            }
+        }
+        Self { list, here: here.into_iter().collect(), contract }
     }
 }
 
@@ -58,7 +68,7 @@ impl ServiceNetwork {
             let Some(known) = self.known(&id) else { continue };
             let Some(User::Customer(contract, _)) = parts.user_of(&id).await else { continue };
             let mut here = known.here.clone();
-            here.extend(parts.find_here(contract, &known.list, &known.more).await);
+            here.extend(parts.find_here(contract, &known.list).await);
             let saved =
                 SavedServices { list: known.list.clone(), here: here.into_iter().collect(), contract: Some(contract) };
             if parts.saved.get(&id).as_ref() != Some(&saved) {
@@ -77,5 +87,22 @@ impl ServiceNetwork {
             all.extend(changed);
         });
         update.await.ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+
+    #[test]
+    fn a_list_stored_by_version_0_5_keeps_its_further_ports() {
+        let stored = r#"{"here": [], "list": {"namespace": "shop", "services": [{"name": "a", "ports": []}],
+            "extensions": {"3": [1, 1, 97, 1, 53, 0, 1, 10, 0, 0, 9, 0]}}}"#;
+        let known = KnownServices::from(serde_json::from_str::<SavedServices>(stored).unwrap());
+        let service = known.list.service("a").unwrap();
+        assert_eq!(service.udp, [ListedPort { port: 53, backends: Vec::new() }]);
+        assert_eq!(service.all, Some(ListedAll { address: [10, 0, 0, 9], backends: Vec::new() }));
     }
 }

@@ -1,14 +1,13 @@
 //! Accounts at offered services: a workload gets them with its Deploy, in extensions that only the two daemons see.
 
 use rear_proto::{
-    Code, Extensions, Refusal, account,
-    extensions::{Extended as _, resource_offer::GIVES_ACCOUNTS},
+    Extensions, account,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
 };
 
 use super::{TunnelState, failure::Failure, router::Router};
 
-/// Adds the accounts of a workload to its Deploy. Returns a refusal if the provider can't give them to the workload.
+/// Adds the accounts of a workload to its Deploy. Returns a refusal if they don't fit into it.
 pub(super) async fn attach(
     state: &TunnelState,
     router: &Router,
@@ -23,21 +22,5 @@ pub(super) async fn attach(
         let answer = FabricResponse::Refused(refusal);
         Ok(Some(FabricResponseMessage { answer, steps: Vec::new(), extensions: Extensions::new() }))
     };
-    match router.gives_accounts() {
-        Some(true) => account::attach(&accounts, &mut message.extensions).map_or_else(refuse, |()| Ok(None)),
-        Some(false) => {
-            let text = "the provider runs an earlier version, which can't pass service credentials to workloads: ask its \
-                 operator to upgrade Tombolo";
-            refuse(Refusal::new(Code::Unavailable, text))
-        }
-        // The next regular check of the contract will tell.
-        None => Err(Failure::Busy),
-    }
-}
-
-/// Notes the abilities that a provider announces.
-pub(super) fn note(router: &Router, response: &FabricResponseMessage) {
-    if let FabricResponse::ResourceOffer { .. } = &response.answer {
-        router.note_gives_accounts(response.has(GIVES_ACCOUNTS));
-    }
+    account::attach(&accounts, &mut message.extensions).map_or_else(refuse, |()| Ok(None))
 }

@@ -245,13 +245,6 @@ impl Environment for Daemon {
         super::volumes::open_here(self.agent.clone(), Arc::clone(self.backends.for_pods()), on, workload, write).await
     }
 
-    async fn lacks_volume_streams(&self, contract: ContractId) -> bool {
-        self.agent
-            .read(move |managers, _| managers.vfabric.consumer().lacks_volume_streams(&contract))
-            .await
-            .unwrap_or_default()
-    }
-
     async fn check_capacity(&self, contract: ContractId) -> Result<(), Refusal> {
         match self.agent.read(move |managers, _| managers.rear.is_data_only(contract)).await {
             Ok(false) => Ok(()),

@@ -32,7 +32,7 @@ pub(super) fn compare(state: &TunnelState, router: &Router, opening: &Opening, s
 
 /// Accepts a stream for bulk data. Both ends send plain records from then on, if it is direct.
 pub(super) async fn accept(state: &TunnelState, stream: &mut Secure<MeteredStream>) -> Result<(), Failure> {
-    let answer = Answer::from(Verdict::Go).by(state.environment.run_number());
+    let answer = Answer::new(Verdict::Go, state.environment.run_number());
     let is_direct = stream.accepts_plain();
     timeout(TRANSFER_TIMEOUT, messages::send(stream, &if is_direct { answer.direct() } else { answer })).await??;
     if is_direct {

@@ -85,11 +85,6 @@ pub(super) trait Environment: Send + Sync + 'static {
         Err(Code::UnsupportedVersion.into())
     }
 
-    /// Returns whether the provider of a contract is too old for such streams.
-    async fn lacks_volume_streams(&self, _contract: ContractId) -> bool {
-        false
-    }
-
     /// Refuses a sold contract that only lets its buyer reach kept data.
     async fn check_capacity(&self, _contract: ContractId) -> Result<(), Refusal> {
         Ok(())

@@ -22,7 +22,7 @@ pub(super) const MAX_MESSAGE: u32 = 16 << 10;
 
 /// The number of a node's run. No two runs of a node share one, even if an older copy of its data was restored. Streams
 /// to an earlier run are dead.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RunNumber(pub(super) u32);
 
 /// The initiator's first message: the purpose of the stream.
@@ -30,6 +30,8 @@ pub(super) struct RunNumber(pub(super) u32);
 pub(super) struct Opening {
     /// The purpose.
     pub(super) purpose: Purpose,
+    /// The sender's run.
+    pub(super) run_number: RunNumber,
     /// For future fields.
     pub(super) extensions: Extensions,
 }
@@ -37,7 +39,7 @@ pub(super) struct Opening {
 /// The purpose of a stream.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Purpose {
-    /// One request follows, and its response. If both ends keep the stream, [`Verdict::Go`] and later another opening follow.
+    /// One request follows, and its response.
     Fabric,
     /// After [`Verdict::Go`] the component's bytes follow, then another verdict.
     Module {
@@ -119,12 +121,6 @@ pub(crate) struct ServicePort {
     pub(crate) backend: Option<Key>,
 }
 
-impl From<Purpose> for Opening {
-    fn from(purpose: Purpose) -> Self {
-        Self { purpose, extensions: Extensions::new() }
-    }
-}
-
 impl Extended<TunnelOpening> for Opening {
     fn extensions(&self) -> &Extensions {
         &self.extensions
@@ -136,15 +132,8 @@ impl Extended<TunnelOpening> for Opening {
 }
 
 impl Opening {
-    /// Adds the sender's run number.
-    pub(super) fn by(mut self, run_number: RunNumber) -> Self {
-        self.set(opening::RUN, &run_number.0);
-        self
-    }
-
-    /// Returns the sender's run number. Older programs don't send it.
-    pub(super) fn run_number(&self) -> Option<RunNumber> {
-        self.get(opening::RUN).map(RunNumber)
+    pub(super) fn new(purpose: Purpose, run_number: RunNumber) -> Self {
+        Self { purpose, run_number, extensions: Extensions::new() }
     }
 
     /// Adds the name of the sender's hop.
@@ -159,11 +148,6 @@ impl Opening {
     pub(super) fn is_from(&self, hop: Key) -> bool {
         self.get(opening::HOP) == Some(hop)
     }
-
-    /// Returns whether the initiator offers to keep the stream after the response.
-    pub(super) fn keeps(&self) -> bool {
-        self.has(opening::KEEPS)
-    }
 }
 
 /// The responder's answer to a component or a connection.
@@ -171,6 +155,8 @@ impl Opening {
 pub(super) struct Answer {
     /// The answer itself.
     pub(super) verdict: Verdict,
+    /// The sender's run.
+    pub(super) run_number: RunNumber,
     /// For future fields.
     pub(super) extensions: Extensions,
 }
@@ -186,12 +172,6 @@ pub(super) enum Verdict {
     Refused(Refusal),
 }
 
-impl From<Verdict> for Answer {
-    fn from(verdict: Verdict) -> Self {
-        Self { verdict, extensions: Extensions::new() }
-    }
-}
-
 impl Extended<TunnelAnswer> for Answer {
     fn extensions(&self) -> &Extensions {
         &self.extensions
@@ -203,15 +183,8 @@ impl Extended<TunnelAnswer> for Answer {
 }
 
 impl Answer {
-    /// Adds the sender's run number.
-    pub(super) fn by(mut self, run_number: RunNumber) -> Self {
-        self.set(answer::RUN, &run_number.0);
-        self
-    }
-
-    /// Returns the sender's run number. Older programs don't send it.
-    pub(super) fn run_number(&self) -> Option<RunNumber> {
-        self.get(answer::RUN).map(RunNumber)
+    pub(super) fn new(verdict: Verdict, run_number: RunNumber) -> Self {
+        Self { verdict, run_number, extensions: Extensions::new() }
     }
 
     /// Says that no relay is between the ends.
@@ -253,7 +226,7 @@ pub(super) async fn answer(
     verdict: Verdict,
     run_number: RunNumber,
 ) -> Result<(), Failure> {
-    send(stream, &Answer::from(verdict).by(run_number)).await
+    send(stream, &Answer::new(verdict, run_number)).await
 }
 
 /// Sends an answer at once.

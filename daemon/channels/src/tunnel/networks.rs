@@ -48,8 +48,7 @@ use super::{
     secure,
 };
 
-/// Takes the place of the contract in the header of a network's stream. Earlier versions know no such contract, and close the
-/// stream.
+/// Takes the place of the contract in the header of a network's stream.
 pub(super) const NO_CONTRACT: ContractId = ContractId([0; 16]);
 
 /// Connections that a supernode forwards from and to one peer: a third of the peer's streams, so that contracts keep the rest.

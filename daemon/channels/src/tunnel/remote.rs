@@ -30,16 +30,14 @@ impl RemoteEnd {
 
     /// Returns a token that is cancelled when the last reported run has ended.
     pub(super) fn run_token(&self) -> CancellationToken {
-        self.record_run(None)
+        self.current.lock().token.clone()
     }
 
     /// Records the run that the remote end has just reported, and returns a token that is cancelled when that run has
-    /// ended. `None` stands for the last reported run.
-    pub(super) fn record_run(&self, run_number: Option<RunNumber>) -> CancellationToken {
+    /// ended.
+    pub(super) fn record_run(&self, run_number: RunNumber) -> CancellationToken {
         let mut current = self.current.lock();
-        if let Some(run_number) = run_number
-            && current.run_number.replace(run_number).is_some_and(|before| before != run_number)
-        {
+        if current.run_number.replace(run_number).is_some_and(|before| before != run_number) {
             std::mem::replace(&mut current.token, self.stop.child_token()).cancel();
         }
         current.token.clone()

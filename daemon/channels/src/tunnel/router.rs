@@ -61,8 +61,6 @@ pub(super) struct Router {
     /// Whether this node has sent a request.
     pub(super) has_requested: AtomicBool,
     pub(super) zero_rtt: ZeroRtt,
-    /// Whether the remote end gives accounts at services to workloads; `None` until it has said so.
-    gives_accounts: Mutex<Option<bool>>,
     /// Whether the remote end is so far away that a spare stream pays off.
     pub(super) is_far: AtomicBool,
     /// Limits the spare streams of the remote end.
@@ -101,14 +99,6 @@ impl Router {
     /// The failure of a connection over the limit.
     pub(super) const fn full(&self) -> Failure {
         Failure::Full { side: self.side, limit: self.connections_limit }
-    }
-
-    pub(super) fn gives_accounts(&self) -> Option<bool> {
-        *self.gives_accounts.lock()
-    }
-
-    pub(super) fn note_gives_accounts(&self, does: bool) {
-        *self.gives_accounts.lock() = Some(does);
     }
 
     /// Refuses streams at the consumer's end, which runs no workloads under this contract.
@@ -199,7 +189,6 @@ impl Routers {
             spare: Spare::default(),
             has_requested: AtomicBool::new(false),
             zero_rtt: ZeroRtt::default(),
-            gives_accounts: Mutex::default(),
             is_far: AtomicBool::new(false),
             standby: Arc::new(Semaphore::new(STANDBY)),
             remote: RemoteEnd::new(&stop),

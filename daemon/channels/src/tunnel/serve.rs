@@ -76,10 +76,7 @@ pub(super) async fn serve(
         let standby = Arc::clone(&admitted.router.standby).try_acquire_owned().map_err(|_| Failure::Busy)?;
         admitted = admitted.stand_by(state, standby).await?;
     }
-    while let Some((kept, standby)) = admitted.serve(state).await? {
-        admitted = kept.stand_by(state, standby).await?;
-    }
-    Ok(())
+    admitted.serve(state).await
 }
 
 /// A stream after its opening.
@@ -98,8 +95,6 @@ struct Admitted {
     permit: OwnedSemaphorePermit,
     stream: Secure<MeteredStream>,
     purpose: Purpose,
-    /// Whether the initiator keeps the stream after the response to a request, as version 0.3 does.
-    keeps: bool,
 }
 
 /// Performs the handshake with a stream's initiator, and reads the purpose.
@@ -111,9 +106,8 @@ async fn admit(state: &Arc<TunnelState>, router: Arc<Router>, stream: Box<dyn St
     let opening = messages::read(&mut stream, MAX_MESSAGE);
     let opening: Opening = standby::watch_first(state, &router, opening).await?;
     direct::compare(state, &router, &opening, &mut stream);
-    let keeps = opening.keeps();
-    stream.get_mut().cut_at(router.remote.record_run(opening.run_number()));
-    Ok(Admitted { router, permit, stream, purpose: opening.purpose, keeps })
+    stream.get_mut().cut_at(router.remote.record_run(opening.run_number));
+    Ok(Admitted { router, permit, stream, purpose: opening.purpose })
 }
 
 impl Admitted {
@@ -132,23 +126,14 @@ impl Admitted {
         drop(standby);
         let permit = Arc::clone(&router.inbound).try_acquire_owned().map_err(|_| Failure::Busy)?;
         stream.get_mut().resume(None);
-        let keeps = opening.keeps();
-        Ok(Self { router, permit, stream, purpose: opening.purpose, keeps })
+        Ok(Self { router, permit, stream, purpose: opening.purpose })
     }
 
-    /// Serves the stream. Returns it if both ends keep it for another request.
-    async fn serve(self, state: &Arc<TunnelState>) -> Result<Option<(Self, OwnedSemaphorePermit)>, Failure> {
-        let Self { router, permit, stream, purpose, keeps } = self;
-        if purpose == Purpose::Fabric {
-            let served = tokio::select! {
-                biased;
-                () = router.stop.cancelled() => return Err(Failure::NoRouter),
-                served = fabric(state, &router, stream, keeps) => served?,
-            };
-            return Ok(served.map(|(stream, standby)| (Self { router, permit, stream, purpose, keeps }, standby)));
-        }
+    async fn serve(self, state: &Arc<TunnelState>) -> Result<(), Failure> {
+        let Self { router, permit, stream, purpose } = self;
         let serving = async {
             match purpose {
+                Purpose::Fabric => fabric(state, &router, stream).await,
                 Purpose::Module { digest, size } => module(state, &router, stream, digest, size).await,
                 Purpose::Port { workload, port } => {
                     connection(state, &router, permit, stream, Protocol::Tcp, workload, port).await
@@ -169,8 +154,8 @@ impl Admitted {
                     pods::report(state, &router, stream).await
                 }
                 Purpose::Refresh { workload } => pods::refresh(state, &router, stream, workload).await,
-                // It has stood by already; the other was served above.
-                Purpose::Standby | Purpose::Fabric => Err(Failure::Unexpected),
+                // It has stood by already.
+                Purpose::Standby => Err(Failure::Unexpected),
                 Purpose::Call { workload, call } => pods::call(state, &router, permit, stream, workload, call).await,
                 Purpose::Volumes { workload, write } => volumes::serve(state, &router, stream, workload, write).await,
                 Purpose::Library { workload } => library::serve(state, &router, stream, workload).await,
@@ -180,7 +165,7 @@ impl Admitted {
             biased;
             // `MeteredStream` checks this only during I/O, and a stalled stream has none.
             () = router.stop.cancelled() => Err(Failure::NoRouter),
-            served = serving => served.map(|()| None),
+            served = serving => served,
         }
     }
 }
@@ -225,17 +210,15 @@ async fn respond(
     Ok(response.unwrap_or_else(refused))
 }
 
-/// Serves one request. Returns the stream if it is to be kept, and there is room for it.
+/// Serves one request.
 async fn fabric(
     state: &Arc<TunnelState>,
     router: &Arc<Router>,
     mut stream: Secure<MeteredStream>,
-    keeps: bool,
-) -> Result<Option<(Secure<MeteredStream>, OwnedSemaphorePermit)>, Failure> {
+) -> Result<(), Failure> {
     let message: FabricRequestMessage = timeout(TRANSFER_TIMEOUT, messages::read(&mut stream, MAX_REQUEST)).await??;
     let is_regular = dial::is_regular(&message);
     let response = respond(state, router, message, &mut stream).await?;
-    let standby = if keeps { Arc::clone(&router.standby).try_acquire_owned().ok() } else { None };
     let sending = async {
         match messages::write(&mut stream, &response, MAX_ANSWER).await {
             Err(failure @ Failure::TooLarge { .. }) => {
@@ -243,14 +226,13 @@ async fn fabric(
             }
             written => written?,
         }
-        let sent = if standby.is_some() { stream.flush().await } else { stream.shutdown().await };
-        Ok::<_, Failure>(sent?)
+        Ok::<_, Failure>(stream.shutdown().await?)
     };
     timeout(TRANSFER_TIMEOUT, sending).await??;
     if !is_regular {
         standby::prepare(state, router);
     }
-    Ok(standby.map(|standby| (stream, standby)))
+    Ok(())
 }
 
 fn refused(refusal: Refusal) -> FabricResponseMessage {

@@ -2,7 +2,7 @@
 
 use kernel::Key;
 use network::networks::Permit;
-use orchestrator::services::NetworkName;
+use orchestrator::{intent::Protocol, services::NetworkName};
 use rear_proto::{
     Extensions,
     extensions::{Extended, Extension, TunnelServices, services},
@@ -17,8 +17,14 @@ pub(crate) struct ServiceList {
     /// The namespace in their full names.
     pub(crate) namespace: String,
     pub(crate) services: Vec<ListedService>,
-    /// Has the [`MoreList`](super::more_ports::MoreList), and the [`PERMIT`].
+    /// Has the [`PERMIT`].
     pub(crate) extensions: Extensions,
+}
+
+impl ServiceList {
+    pub(crate) fn service(&self, name: &str) -> Option<&ListedService> {
+        self.services.iter().find(|service| service.name == name)
+    }
 }
 
 impl Extended<TunnelServices> for ServiceList {
@@ -35,7 +41,46 @@ impl Extended<TunnelServices> for ServiceList {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ListedService {
     pub(crate) name: String,
+    /// Its TCP ports.
     pub(crate) ports: Vec<ListedPort>,
+    #[serde(default)]
+    pub(crate) udp: Vec<ListedPort>,
+    #[serde(default)]
+    pub(crate) all: Option<ListedAll>,
+}
+
+impl ListedService {
+    /// Returns a service that has only these TCP ports.
+    pub(crate) const fn tcp(name: String, ports: Vec<ListedPort>) -> Self {
+        Self { name, ports, udp: Vec::new(), all: None }
+    }
+
+    /// Returns the replicas behind a port.
+    pub(crate) fn backends(&self, protocol: Protocol, port: u16) -> Option<Vec<ListedBackend>> {
+        let ports = match (protocol, &self.all) {
+            (Protocol::Tcp, Some(all)) => {
+                return Some(all.backends.iter().map(|backend| ListedBackend { port, ..*backend }).collect());
+            }
+            (Protocol::Tcp, None) => &self.ports,
+            (Protocol::Udp, _) => &self.udp,
+        };
+        Some(ports.iter().find(|listed| listed.port == port)?.backends.clone())
+    }
+
+    /// Returns the replicas behind all its ports.
+    pub(crate) fn all_backends(&self) -> impl Iterator<Item = &ListedBackend> {
+        let listed = self.ports.iter().chain(&self.udp).flat_map(|port| &port.backends);
+        listed.chain(self.all.iter().flat_map(|all| &all.backends))
+    }
+}
+
+/// All TCP ports of a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ListedAll {
+    /// Its IPv4 address in all pods of the intent.
+    pub(crate) address: [u8; 4],
+    /// The replicas that accept connections now, each with the port 0.
+    pub(crate) backends: Vec<ListedBackend>,
 }
 
 /// A port of a service.
@@ -62,5 +107,5 @@ pub(super) fn listed_name(NetworkName { name, ports }: &NetworkName) -> ListedSe
         port,
         backends: is_ready.then_some(ListedBackend { token, port }).into_iter().collect(),
     };
-    ListedService { name: name.clone(), ports: ports.iter().map(port).collect() }
+    ListedService::tcp(name.clone(), ports.iter().map(port).collect())
 }

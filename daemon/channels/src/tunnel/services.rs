@@ -39,11 +39,10 @@ use super::{
     limits::TRANSFER_TIMEOUT,
     messages::{self, Purpose, ServicePort, Verdict},
     metered::MeteredStream,
-    more_ports::{ListedAll, ListedMore, MoreList},
     retry::{retry, while_busy},
     router::Router,
     secure::Secure,
-    service_list::{ListedBackend, ListedPort, ListedService, PERMIT, ServiceList, listed_name},
+    service_list::{ListedAll, ListedBackend, ListedPort, ListedService, PERMIT, ServiceList, listed_name},
 };
 use crate::expose::{Opener as _, max_wait, target_of};
 
@@ -80,26 +79,17 @@ impl Tunnels {
             port: *port,
             backends: backends.iter().filter_map(backend).collect(),
         };
-        let service = |ServiceView { name, ports, .. }: &ServiceView| ListedService {
-            name: name.clone(),
-            ports: ports.iter().map(port).collect(),
-        };
         let all = |AllPorts { address, backends }: &AllPorts| ListedAll {
             address: *address,
             backends: backends.iter().filter_map(backend).collect(),
         };
-        let more = services
-            .services
-            .iter()
-            .filter(|service| !service.udp_ports.is_empty() || service.all_ports.is_some())
-            .map(|service| {
-                let more = ListedMore {
-                    udp: service.udp_ports.iter().map(port).collect(),
-                    all: service.all_ports.as_ref().map(all),
-                };
-                (service.name.clone(), more)
-            });
-        let mut list = ServiceList {
+        let service = |service: &ServiceView| ListedService {
+            name: service.name.clone(),
+            ports: service.ports.iter().map(port).collect(),
+            udp: service.udp_ports.iter().map(port).collect(),
+            all: service.all_ports.as_ref().map(all),
+        };
+        ServiceList {
             namespace: services.namespace.clone(),
             services: services
                 .services
@@ -108,9 +98,7 @@ impl Tunnels {
                 .chain(services.network_names.iter().map(listed_name))
                 .collect(),
             extensions: Extensions::new(),
-        };
-        MoreList(more.collect()).add_to(&mut list);
-        list
+        }
     }
 
     /// Returns the token of a replica in the lists for workloads under the `recipient`'s contract. Both contracts end at this
@@ -153,7 +141,7 @@ impl Tunnels {
         let purpose = Purpose::Services { workload: guest.workload.clone() };
         let following = async {
             let (mut lists, mut reports) = tokio::io::split(dial::accepted(&self.0, &router, purpose, None).await?);
-            // An older customer sends no permit, and takes any data on this stream for its end.
+            // A cluster sends no permit for its remote pods, and takes any data on this stream for its end.
             let has_permit = Notify::new();
             let reporting = async {
                 has_permit.notified().await;
@@ -310,7 +298,7 @@ async fn follow_cluster_services(
             // The cluster chooses the pod, and refuses connections if none is ready.
             let token = Key::derive("service of the cluster", &[service.name.as_bytes()]);
             let port = |port: &u16| ListedPort { port: *port, backends: vec![ListedBackend { token, port: *port }] };
-            ListedService { name: service.name.clone(), ports: service.ports.iter().map(port).collect() }
+            ListedService::tcp(service.name.clone(), service.ports.iter().map(port).collect())
         };
         let list = ServiceList {
             namespace: namespace.to_owned(),

@@ -5,7 +5,7 @@
 //!     │  ◄────  handshake  ────►            │   waits a few seconds for an opening
 //!     │     … if no request has come …      │
 //!     │  encrypted: opening, Standby  ────► │   keeps the stream, apart from its limit for requests
-//!     │  ◄────  encrypted: Go               │   (an earlier version closes it)
+//!     │  ◄────  encrypted: Go               │
 //!     │            … later …                │
 //!     │  encrypted: opening           ────► │   serves it like any other stream
 //! ```

@@ -46,9 +46,6 @@ impl Tunnels {
             }
             PodPlace::There(contract) => contract,
         };
-        if environment.lacks_volume_streams(contract).await {
-            return Err(unsupported("runs an earlier version of Tombolo", "ask its operator to upgrade Tombolo, or "));
-        }
         let router = self.0.routers.of(&contract).ok_or(Failure::NoRouter)?;
         let mut stream = dial::accepted(&self.0, &router, Purpose::Volumes { workload, write }, None).await?;
         timeout(OPEN_TIMEOUT + TRANSFER_TIMEOUT, messages::verdict(&mut stream)).await.map_err(Failure::from)??;
@@ -126,18 +123,13 @@ async fn admit(agent: &AgentHandle, on: Placement, workload: String) -> Result<(
 
 fn refusal_of(error: &CallError) -> Refusal {
     match error {
-        CallError::Unsupported => {
-            unsupported("has neither a container engine nor a cluster with runtime.kube-image set", "")
-        }
+        CallError::Unsupported => Refusal::new(
+            Code::UnsupportedVersion,
+            "the provider cannot give direct access to volumes, because it has neither a container engine nor a cluster with \
+             runtime.kube-image set: use `tombolo cp` while the workload runs",
+        ),
         CallError::Invalid | CallError::Unavailable | CallError::Refused(_) => {
             Refusal::new(Code::Unavailable, format!("the provider cannot open the volumes: {error}"))
         }
     }
-}
-
-fn unsupported(reason: &str, remedy: &str) -> Refusal {
-    let text = format!(
-        "the provider cannot give direct access to volumes, because it {reason}: {remedy}use `tombolo cp` while the workload runs"
-    );
-    Refusal::new(Code::UnsupportedVersion, text)
 }

@@ -2,7 +2,7 @@
 //!
 //! A relay could repeat that message, and a stolen key of the responder would reveal it later. So it carries only two requests
 //! without secrets, and each router serves only one: the provider's the request for the peering, the consumer's a status that is
-//! bound to that handshake. Earlier versions close such a stream; the request then takes an ordinary one.
+//! bound to that handshake. If such a stream fails, the request takes an ordinary one.
 
 use std::sync::{
     OnceLock,
@@ -45,7 +45,7 @@ impl ZeroRtt {
         !self.has_served.swap(true, Ordering::Relaxed)
     }
 
-    /// Returns whether the remote end has sent one: then it is far away, and all nodes in between know them.
+    /// Returns whether the remote end has sent one: then it is far away.
     pub(super) fn has_served(&self) -> bool {
         self.has_served.load(Ordering::Relaxed)
     }

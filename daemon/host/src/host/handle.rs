@@ -8,8 +8,8 @@ use std::{
     },
 };
 
-use agent::{Agent, Batch, Command, CommandResponse, Event, Managers, Watch};
-use kernel::{ContractId, NodeId, Span, Ticket, Time};
+use agent::{Command, CommandResponse, Event, Managers, Watch};
+use kernel::{ContractId, NodeId, Span, Time};
 use network::networks;
 use rear_proto::{
     Code, Refusal, RequestMessage, ResponseMessage, Row, fabric::FabricRequestMessage, fabric::FabricResponseMessage,
@@ -46,18 +46,13 @@ pub(super) enum HostMessage {
     },
     /// A command of the operator.
     Command { command: Box<Command>, response: oneshot::Sender<Result<CommandResponse, Refusal>> },
-    /// A command that has its own method of the agent.
-    Call { call: AgentCall, response: oneshot::Sender<Result<CommandResponse, Refusal>> },
     /// Rows of an executor.
     Store { rows: Vec<Row>, response: oneshot::Sender<Result<CommandResponse, Refusal>> },
-    /// An input about the networks of federations.
-    Network(Box<networks::Input>),
     /// A read access to the tables.
     Read(TableRead),
 }
 
 type AnyQuery = Box<dyn FnOnce(&Managers, Time) -> Box<dyn Any + Send> + Send>;
-type AgentCall = Box<dyn FnOnce(&mut Agent, Time, Ticket) -> Batch + Send>;
 type Durable = oneshot::Receiver<Result<CommandResponse, Refusal>>;
 
 /// A function that reads the tables.
@@ -82,7 +77,7 @@ impl AgentHandle {
     /// Sends an input about networks; waits while the queue is full.
     pub async fn send_network_input(&self, input: networks::Input) {
         // Fails only when the node is shutting down.
-        let _ = self.queue.send(HostMessage::Network(Box::new(input))).await;
+        let _ = self.send_event(Event::Network(Box::new(input))).await;
     }
 
     /// Sends the request of another node; refuses it at once when the queue is full.
@@ -122,19 +117,6 @@ impl AgentHandle {
         let (response, receiver) = oneshot::channel();
         self.enqueue(HostMessage::Command { command: Box::new(command), response })?;
         receiver.await.map_err(|_| Refusal::from(Code::Unavailable))?
-    }
-
-    /// Runs a command that has its own method of the agent. Returns when its effect is durable.
-    ///
-    /// # Errors
-    /// Those of [`command`](Self::command).
-    pub async fn call(
-        &self,
-        call: impl FnOnce(&mut Agent, Time, Ticket) -> Batch + Send + 'static,
-    ) -> Result<(), Refusal> {
-        let (response, receiver) = oneshot::channel();
-        self.enqueue(HostMessage::Call { call: Box::new(call), response })?;
-        receiver.await.map_err(|_| Refusal::from(Code::Unavailable))?.map(drop)
     }
 
     /// Waits for space in the queue, and returns a function that queues rows at once. Its future completes when they and all

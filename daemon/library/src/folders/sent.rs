@@ -1,7 +1,7 @@
 //! The copies that providers have of this node's folders: where they are, and the secret that deletes them.
 //!
-//! Before a provider fetches a folder, it asks for its *terms*. It only keeps the folder if it gets them, so a customer with an
-//! earlier version, which couldn't delete it, leaves nothing behind.
+//! Before a provider fetches a folder, it asks for its *terms*. It only keeps the folder if it gets them, so that the customer can
+//! delete every copy.
 
 use std::{
     cmp::Reverse,

@@ -54,7 +54,7 @@ pub(super) async fn respond(library: &Library, login: &Login, request: Request) 
     let sent =
         request.headers().get(header::AUTHORIZATION).and_then(|header| header.as_bytes().strip_prefix(b"Bearer "));
     let is_sent = |token: &str| daemon_http::secrets::same(sent.unwrap_or_default(), token.as_bytes());
-    if !is_sent(&login.hub_token()) && !is_sent(&login.hub_secret()) && !is_sent(&login.token) {
+    if !is_sent(&login.hub_token()) && !is_sent(&login.token) {
         let text = "the token is missing or wrong: set HF_TOKEN to the token that `tombolo library login --hub` prints";
         return Failure::new(StatusCode::UNAUTHORIZED, text).into_response();
     }

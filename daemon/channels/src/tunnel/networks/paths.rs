@@ -42,7 +42,7 @@ impl Tunnels {
         for from in replicas.iter().filter(|replica| replica.is_running) {
             let report = networks.state.reports.0.lock().get(&from.contract).cloned();
             for to in replicas.iter().filter(|to| to.is_serving() && to.contract != from.contract) {
-                // An older provider reports nothing, but does connect the replicas on one machine itself.
+                // A provider without a permit reports nothing, but does connect the replicas on one machine itself.
                 if report.is_none() && from.provider == to.provider {
                     continue;
                 }

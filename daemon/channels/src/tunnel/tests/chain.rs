@@ -293,7 +293,7 @@ async fn every_node_counts_the_transferred_bytes() {
     chain.far.tunnels.accept(PROVIDER, Box::new(other));
     let keys = Keys { secret: SECRETS[1].into(), remote: public(&SECRETS[0]) };
     let mut stream = soon(secure::initiate(near, &keys, &LAST)).await.unwrap();
-    messages::write(&mut stream, &Opening::from(Purpose::Fabric), MAX_MESSAGE).await.unwrap();
+    messages::write(&mut stream, &Opening::new(Purpose::Fabric, RunNumber(1)), MAX_MESSAGE).await.unwrap();
     messages::write(&mut stream, &message(FabricRequest::Close), MAX_MESSAGE).await.unwrap();
     stream.flush().await.unwrap();
     assert!(matches!(chain.consumer.next_event().await, TestEvent::Request(_)));

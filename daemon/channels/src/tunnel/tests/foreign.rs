@@ -48,7 +48,7 @@ async fn a_relay_can_not_read_relayed_data() {
         assert_eq!(contains(&tape, MIDDLE.as_bytes()), out, "only the initiator must send the contract's id in clear");
         let openings =
             [Purpose::Module { digest, size: module.len() as u64 }, Purpose::Port { workload: "web".into(), port: 80 }];
-        let openings = openings.map(|purpose| codec::encode(&Opening::from(purpose)));
+        let openings = openings.map(|purpose| codec::encode(&Opening::new(purpose, RunNumber(1))));
         let [mine, theirs] = SECRETS;
         let mine_public = public(&mine);
         let theirs_public = public(&theirs);

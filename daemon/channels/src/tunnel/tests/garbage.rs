@@ -38,7 +38,7 @@ fn past() -> impl Strategy<Value = ValidUpTo> {
         Just(ValidUpTo::Header),
         Just(ValidUpTo::Handshake),
         Just(ValidUpTo::Seal),
-        purpose().prop_map(|purpose| ValidUpTo::Purpose(purpose.into())),
+        purpose().prop_map(|purpose| ValidUpTo::Purpose(Opening::new(purpose, RunNumber(1)))),
     ]
 }
 
@@ -92,16 +92,16 @@ proptest! {
 #[test]
 fn messages_keep_their_wire_format() {
     let check = |bytes: Vec<u8>, golden: &str| assert_eq!(hex::encode(bytes), golden);
-    let opening = |purpose: Purpose| codec::encode(&Opening::from(purpose));
-    check(opening(Purpose::Fabric), "0000");
+    let opening = |purpose: Purpose| codec::encode(&Opening::new(purpose, RunNumber(1)));
+    check(opening(Purpose::Fabric), "000100");
     let digest = Digest([0xab; 32]);
-    check(opening(Purpose::Module { digest, size: 1000 }), &format!("01{}fbe80300", "ab".repeat(32)));
-    check(opening(Purpose::Port { workload: "web".into(), port: 80 }), "02037765625000");
-    check(opening(Purpose::UdpPort { workload: "web".into(), port: 80 }), "0a037765625000");
-    check(codec::encode(&Answer::from(Verdict::Go)), "0000");
-    check(codec::encode(&Answer::from(Verdict::Done)), "0100");
+    check(opening(Purpose::Module { digest, size: 1000 }), &format!("01{}fbe8030100", "ab".repeat(32)));
+    check(opening(Purpose::Port { workload: "web".into(), port: 80 }), "0203776562500100");
+    check(opening(Purpose::UdpPort { workload: "web".into(), port: 80 }), "0a03776562500100");
+    check(codec::encode(&Answer::new(Verdict::Go, RunNumber(1))), "000100");
+    check(codec::encode(&Answer::new(Verdict::Done, RunNumber(1))), "010100");
     let refused = Verdict::Refused(Refusal::new(Code::TooLarge, "big"));
-    check(codec::encode(&Answer::from(refused)), "0205036269670000");
+    check(codec::encode(&Answer::new(refused, RunNumber(1))), "020503626967000100");
 }
 
 #[tokio::test]

@@ -95,7 +95,7 @@ async fn offers(provider: &End, peer: NodeId, contract: ContractId, bytes: &[u8]
     let keys = Keys { secret: SECRETS[0].into(), remote: public(&SECRETS[1]) };
     let mut stream = soon(secure::initiate(local, &keys, &contract)).await.unwrap();
     let purpose = Purpose::Module { digest: digest_of(bytes), size: bytes.len() as u64 };
-    messages::write(&mut stream, &Opening::from(purpose), MAX_MESSAGE).await.unwrap();
+    messages::write(&mut stream, &Opening::new(purpose, RunNumber(1)), MAX_MESSAGE).await.unwrap();
     stream.flush().await.unwrap();
     stream
 }

@@ -1,14 +1,7 @@
 //! Spare streams, with which a request needs no new stream.
 
-use rear_proto::extensions::{Extended as _, opening};
-use tokio::io::AsyncWriteExt as _;
-
 use super::*;
-use crate::tunnel::{
-    connect,
-    messages::{self, MAX_MESSAGE, Opening, Purpose, Verdict},
-    standby::SPARE_LIFETIME,
-};
+use crate::tunnel::standby::SPARE_LIFETIME;
 
 const MOMENT: Duration = Duration::from_millis(1);
 
@@ -54,22 +47,4 @@ async fn spare_stream_is_not_counted_and_its_refusal_fails_no_request() {
     tokio::time::sleep(Timeouts::default().opening).await;
     consumer.requests(1);
     assert_eq!(consumer.answer(1).await, Ok(done()));
-}
-
-#[tokio::test(start_paused = true)]
-async fn provider_keeps_the_stream_of_a_request_for_a_customer_of_version_0_3() {
-    let (consumer, _provider) = pair_with_spares();
-    let state = &consumer.tunnels.0;
-    let router = state.routers.of(&CONTRACT).unwrap();
-    let stream = connect::open(state, &router, None).await.unwrap();
-    let mut stream = connect::prove(state, &router, stream).await.unwrap();
-    let mut keeping = Opening::from(Purpose::Fabric);
-    keeping.mark(opening::KEEPS);
-    for _ in 0..3 {
-        messages::write(&mut stream, &keeping, MAX_MESSAGE).await.unwrap();
-        messages::write(&mut stream, &message(FabricRequest::Close), MAX_MESSAGE).await.unwrap();
-        stream.flush().await.unwrap();
-        assert_eq!(messages::read::<FabricResponseMessage>(&mut stream, MAX_MESSAGE).await.unwrap(), done());
-        assert_eq!(messages::verdict(&mut stream).await.unwrap(), Verdict::Go);
-    }
 }

@@ -76,11 +76,11 @@ async fn a_request_takes_an_ordinary_stream_if_a_relay_closes_its_own() {
     let Chain { mut consumer, near: _near, far, mut provider } = Chain::at(QUICK);
     hold_spare_stream(&consumer).await;
     exchange(&mut consumer, &mut provider, peering()).await;
-    let is_new = |part: &[u8]| part[..6] == Kind::ZeroRtt.header(&CONTRACT)[..6];
-    let earlier = Tap::new(move |at, part| vec![if at.part == 0 && is_new(&part) { Vec::new() } else { part }]);
-    provider.is_tapped(FAR, &earlier);
+    let is_zero_rtt = |part: &[u8]| part[..6] == Kind::ZeroRtt.header(&CONTRACT)[..6];
+    let closing = Tap::new(move |at, part| vec![if at.part == 0 && is_zero_rtt(&part) { Vec::new() } else { part }]);
+    provider.is_tapped(FAR, &closing);
     exchange(&mut provider, &mut consumer, running()).await;
-    assert!(is_new(&earlier.passed(true)));
+    assert!(is_zero_rtt(&closing.passed(true)));
     assert!(!has_served(&consumer));
     drop(far);
 }
