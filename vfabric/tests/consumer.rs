@@ -5,8 +5,7 @@ use manager_messages::{ToOrchestrator, ToVfabric};
 use rear_proto::{
     Code,
     fabric::{FabricRequest, FabricResponse},
-    pod::{Container, Pod},
-    workload::{Cause, Image, Reason, Status, Workload},
+    workload::{Cause, Reason, Status},
 };
 use vfabric::{Effect, Input, PeeringState};
 
@@ -401,30 +400,6 @@ fn unexpected_responses_are_ignored() {
         test.on(Input::Manager(ToVfabric::Response { id, response: Err(Code::Timeout.into()) }), &[]);
     }
     test.quiet_for(Span::secs(3600));
-}
-
-#[test]
-fn provider_of_an_earlier_version_gets_pods_that_it_can_read() {
-    let container = Container { name: "a".to_owned(), image: "b".to_owned(), stdin: true, ..Container::default() };
-    let image = Image::Pod(Pod { containers: vec![container], ..Pod::default() }.to_json());
-    for (extension, is_known) in [(2, false), (3, true)] {
-        let mut test = ManagerTest::new();
-        test.effects_of(peer());
-        let extensions = version(1, 1).into_iter().chain([(extension, Vec::new())]).collect();
-        test.responds_with("ResourceRequest", offer(), extensions, &["did ConsumerTold in Own(1)", "peered in Own(1)"]);
-        let workload = Box::new(Workload { image: image.clone(), ..workload("web") }.into());
-        let deploy =
-            Input::Manager(ToVfabric::Deploy { options: Default::default(), request: WEB, on: THERE, workload });
-        let mut out = Vec::new();
-        test.manager.handle(test.now, deploy, &mut out);
-        let sent = out.iter().any(|effect| match effect {
-            Effect::Send { message, .. } => {
-                matches!(&message.request, FabricRequest::Deploy(workload) if (workload.image == image) == is_known)
-            }
-            _ => false,
-        });
-        assert!(sent, "{out:?}");
-    }
 }
 
 #[test]

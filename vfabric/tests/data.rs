@@ -259,7 +259,7 @@ fn consumer_reports_the_limit_and_waits_for_a_long_stop() {
     test.responds_with("ResourceRequest", offer(), extensions, &["did ConsumerTold in Own(1)", "peered in Own(1)"]);
     test.on(deploy_with(THERE, pod(Some(300)), docker(0)), &["send Deploy web"]);
     let reported = effect!(test, Effect::Orchestrator(ToOrchestrator::Terms { longest_grace, .. }) => *longest_grace);
-    assert_eq!(reported, Some(Some(limit)));
+    assert_eq!(reported, Some(limit));
     test.responds("Deploy", FabricResponse::Deployed(Status::Starting), &["status 7 Starting"]);
     test.effects_of(undeploy(THERE));
     assert!(!test.advance(limit).contains(&"undeployed 7".to_owned()));
@@ -409,7 +409,7 @@ fn each_undeploy_that_wants_the_log_gets_its_end_until_the_next_start() {
         .on(gone("web"), &["reply 3 1 lines, next 5"])
         .receives_with(undeploy.clone(), wants_log, &["reply 4 1 lines, next 5"]);
 
-    // A consumer of an earlier version doesn't ask for the log.
+    // This time, the consumer doesn't ask for the log.
     test.effects_of_request(FabricRequest::Deploy(workload("web")));
     test.effects_of(status("web", Status::Running));
     test.receives(undeploy, &["stop web in 10s"]).on(lines, &[]).on(gone("web"), &["reply 6 done"]);

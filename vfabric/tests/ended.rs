@@ -106,25 +106,15 @@ fn status_report(status: Status) -> FabricRequest {
     FabricRequest::Status { workload: "job".to_owned(), status }
 }
 
-/// A consumer whose job runs at a provider that has started once; `known` are the extensions of the provider's offers
-/// besides the version.
-fn consumer(extensions: &Extensions) -> ManagerTest {
+/// A consumer whose job runs at a provider that has started once.
+fn consumer() -> ManagerTest {
     let mut test = ManagerTest::new();
     test.effects_of(peer());
     let effects = ["did ConsumerTold in Own(1)", "peered in Own(1)"];
-    test.responds_with("ResourceRequest", offer(), offer_extensions(extensions, 1), &effects);
+    test.responds_with("ResourceRequest", offer(), version(1, 1), &effects);
     let running = FabricResponse::Deployed(Status::Running);
     test.on(deploy_job(), &["send Deploy job"]).responds("Deploy", running, &["status 7 Running"]);
     test
-}
-
-fn offer_extensions(extensions: &Extensions, starts: u32) -> Extensions {
-    version(starts, 1).into_iter().chain(extensions.clone()).collect()
-}
-
-/// The extension of a provider that remembers ended workloads.
-fn remembers() -> Extensions {
-    Extensions::from([(2, Vec::new())])
 }
 
 fn lines(count: u64, next: u64) -> FabricResponse {
@@ -133,7 +123,7 @@ fn lines(count: u64, next: u64) -> FabricResponse {
 
 #[test]
 fn last_lines_are_fetched_once_and_status_is_final() {
-    let mut test = consumer(&remembers());
+    let mut test = consumer();
     test.receives(
         status_report(Status::Succeeded),
         &["status 7 Succeeded", "send Logs job from its end", "reply 1 done"],
@@ -142,7 +132,7 @@ fn last_lines_are_fetched_once_and_status_is_final() {
     .responds("Logs", lines(3, 3), &["last lines 7 3"])
     .receives(status_report(Status::Running), &["reply 2 done"])
     .on(Input::Manager(ToVfabric::PeerUp { node: PEER }), &["send ResourceRequest"])
-    .responds_with("ResourceRequest", offer(), offer_extensions(&remembers(), 2), &[])
+    .responds_with("ResourceRequest", offer(), version(2, 1), &[])
     .on(deploy_job(), &["status 7 Succeeded", "last lines 7 3"])
     .quiet_for(Span::secs(3600));
 }
@@ -150,38 +140,27 @@ fn last_lines_are_fetched_once_and_status_is_final() {
 #[test]
 fn unavailable_last_lines_are_given_up() {
     // The provider has forgotten the lines.
-    let mut test = consumer(&remembers());
+    let mut test = consumer();
     test.effects_of_request(status_report(failed("exit 1")));
     test.refuses("Logs", Code::NotFound, &["last lines 7 0"]).quiet_for(Span::secs(3600));
     // The provider has restarted, and still has the lines.
-    let mut test = consumer(&remembers());
+    let mut test = consumer();
     test.effects_of_request(status_report(failed("exit 1")));
     test.refuses("Logs", Code::Closed, &[]);
     assert_eq!(test.next_effects(), ["send ResourceRequest"]);
-    test.responds_with("ResourceRequest", offer(), offer_extensions(&remembers(), 2), &["send Logs job from its end"])
+    test.responds_with("ResourceRequest", offer(), version(2, 1), &["send Logs job from its end"])
         .responds("Logs", lines(0, 1), &["send Logs job from 0"])
         .responds("Logs", lines(1, 1), &["last lines 7 1"]);
     // The provider is gone.
-    let mut test = consumer(&remembers());
+    let mut test = consumer();
     test.effects_of_request(status_report(failed("exit 1")));
     let effects = test.advance(Span::secs(60));
     assert_eq!(effects, ["send Logs job from its end", "send Logs job from its end", "last lines 7 0"]);
 }
 
 #[test]
-fn run_once_job_is_redeployed_only_if_provider_remembers_ends() {
-    let again = |extensions: Extensions, after: Extensions, expected: &[&str]| {
-        let mut test = consumer(&extensions);
-        test.effects_of(Input::Manager(ToVfabric::PeerUp { node: PEER }));
-        test.responds_with("ResourceRequest", offer(), offer_extensions(&extensions, 1), &["send Deploy job"]);
-        test.responds("Deploy", FabricResponse::Deployed(Status::Running), &[]);
-        test.effects_of(Input::Manager(ToVfabric::PeerUp { node: PEER }));
-        test.responds_with("ResourceRequest", offer(), offer_extensions(&after, 2), expected);
-    };
-    let status = format!("status 7 Failed: {RESTARTED}");
-    let failed = [&status[..], "last lines 7 0"];
-    again(remembers(), remembers(), &["send Deploy job"]);
-    again(Extensions::new(), Extensions::new(), &failed);
-    // The provider was upgraded, and its old program stored nothing.
-    again(Extensions::new(), remembers(), &failed);
+fn run_once_job_is_deployed_again_after_a_restart_of_its_provider() {
+    let mut test = consumer();
+    test.effects_of(Input::Manager(ToVfabric::PeerUp { node: PEER }));
+    test.responds_with("ResourceRequest", offer(), version(2, 1), &["send Deploy job"]);
 }

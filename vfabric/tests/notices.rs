@@ -225,6 +225,33 @@ fn customer_hears_of_an_eviction_before_the_contract_ends() {
     }
 }
 
+/// Evictions are stored with the fingerprints of their workloads.
+#[test]
+fn fingerprints_never_change() {
+    let container = Container { name: "main".to_owned(), image: "postgres:17".to_owned(), ..Container::default() };
+    let mut privileged = container.clone();
+    privileged.request_sudo(true);
+    let mut worker = container.clone();
+    worker.env.push(Variable { name: KEY_VARIABLE.to_owned(), value: Value::Text("key".to_owned()) });
+    let pod = |container| Image::Pod(Pod { containers: vec![container], ..Pod::default() }.to_json());
+
+    let images = [workload("web").image, Image::Oci("nginx".to_owned()), pod(container), pod(privileged), pod(worker)];
+    let fingerprints = images.map(|image| {
+        let test = hosting(Workload { image, ..workload("web") });
+        test.manager.provider().fingerprints(ALLOCATION)[0].to_string()
+    });
+    assert_eq!(
+        fingerprints,
+        [
+            "94a960d2e8390c6098758b8f70ba9ad0",
+            "c919adc23d3160ca6d976abefede57c7",
+            "9fa94eddc31cc369f2d8165454cc0206",
+            "0fe87a9423ef0b7b483417e79cd8de4f",
+            "44666e1241088d31fe3752b479bb2342"
+        ]
+    );
+}
+
 #[test]
 fn evicted_workload_is_recognised_under_another_contract() {
     let fingerprint = hosting(workload("web")).manager.provider().fingerprints(ALLOCATION)[0];

@@ -52,8 +52,7 @@ fn shop() -> ManagerTest {
 /// Returns the shop, with workloads of these ranks that can't move.
 fn tied_shop(ranks: &[u8]) -> ManagerTest {
     let mut test = shop();
-    let mut options = DataOptions::default();
-    options.cannot_move = true;
+    let options = DataOptions { cannot_move: true, ..DataOptions::default() };
     for rank in ranks {
         test.effects_of(deploy_with(*rank, Placement::Local(of_rank(*rank).allocation), options));
     }
