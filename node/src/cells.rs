@@ -4,10 +4,10 @@ use std::{borrow::Cow, path::PathBuf};
 
 use daemon::{
     api::schema::{
-        Address, AllocationKind, AllocationStatus, Amounts, Condition, ContractState, Endpoint, FederationPhase,
-        FederationState, FlavourKind, GpuFault, GpuState, GpuVendor, Intent, KeptData, Limits, LoanState, NodeRole,
-        OwnZone, Partnership, PeerRealm, Phase, PortProtocol, Position, ProposalKind, Rate, Registration,
-        ReservationState, RunState, Schedule, Silent, VolumeState, Workload, ZoneState, ZoneUser,
+        AllocationKind, AllocationStatus, Amounts, Condition, ContractState, FederationPhase, FederationState,
+        FlavourKind, GpuFault, GpuState, GpuVendor, Intent, KeptData, Limits, LoanState, NodeRole, OwnZone,
+        Partnership, PeerRealm, Phase, PortProtocol, Position, ProposalKind, Rate, Registration, ReservationState,
+        RunState, Schedule, Silent, VolumeState, Workload, ZoneState, ZoneUser,
     },
     clock,
 };
@@ -292,30 +292,15 @@ pub(crate) fn schedule(Schedule { name, times, time_zone, suspended, next_run }:
     format!("{} runs at '{}' ({}); {next}", name.cell(), times.cell(), time_zone.cell())
 }
 
-/// Returns the addresses of an intent's ports. Earlier daemons have only those of single replicas.
-pub(crate) fn addresses(intent: &Intent) -> Vec<Address> {
-    if !intent.addresses.is_empty() {
-        return intent.addresses.clone();
-    }
-    let endpoints = intent
-        .workloads
-        .iter()
-        .flat_map(|workload| workload.endpoints.iter().map(|endpoint| (&workload.name, endpoint.clone())));
-    endpoints
-        .map(|(workload, Endpoint { name, url, page })| Address { workload: workload.clone(), name, url, page })
-        .collect()
-}
-
-/// Returns the state of an intent or a replica in its colour. Earlier daemons have only the `phase`.
-pub(crate) fn state(state: &Condition, phase: &str) -> String {
+/// Returns the state of an intent or a replica in its colour.
+pub(crate) fn state(state: &Condition) -> String {
     let style = match state {
         Condition::Running | Condition::Done => GOOD,
         Condition::Failed | Condition::Restarting | Condition::Silent => BAD,
         Condition::Stopped | Condition::Deleted => DIM,
         Condition::Waiting | Condition::Starting | Condition::Other(_) => UNSETTLED,
     };
-    let word = if state.name().is_empty() { phase.to_lowercase() } else { state.to_string() };
-    format!("{style}{}{style:#}", word.cell())
+    format!("{style}{}{style:#}", state.to_string().cell())
 }
 
 /// Returns whether an intent is a job that its user has stopped. The API calls such a job failed, because some of its
@@ -332,7 +317,7 @@ pub(crate) fn phase(intent: &Intent) -> String {
 /// Returns the state of an intent in its colour.
 pub(crate) fn intent_state(intent: &Intent) -> String {
     let condition = if is_stopped_job(intent) { &Condition::Stopped } else { &intent.state };
-    state(condition, intent.phase.name())
+    state(condition)
 }
 
 /// Returns the sentence about the trouble of an intent, if it has any.

@@ -58,7 +58,6 @@ use arguments::{docker_run, habits, help};
 use client::complete;
 pub use exit::{Exit, WrongUsage};
 use lending::{evict, join, lend, pool};
-use library::local_images;
 use maintenance::{
     archive,
     debug::{self, DebugArgs},
@@ -520,10 +519,6 @@ fn command_name(arguments: &[OsString]) -> Option<String> {
 
 async fn dispatch(cli: Cli) -> anyhow::Result<()> {
     let Cli { global, command } = cli;
-    if matches!(command, Command::Volume(_) | Command::Stop(_) | Command::Start(_) | Command::Move(_)) {
-        let is_earlier = client::Client::find(&global)?.predates_0_4().await?;
-        anyhow::ensure!(!is_earlier, local_images::older_daemon(&global));
-    }
     match command {
         Command::Demo(args) => crate::demo::run(&args, global.json(), global.is_verbose()).await,
         Command::Lend(args) => lend::lend(&global, *args).await,

@@ -2,18 +2,9 @@
 
 use tracing_subscriber::EnvFilter;
 
-/// Names in a filter, each with the crates that it means. `runtime::…` keeps the filters of earlier versions working.
-const NAMES: [(&str, &[&str]); 5] = [
-    ("node", &["tombolo", "daemon", "ledger"]),
-    ("runtime::wasm", &["wasm_driver"]),
-    ("runtime::containers", &["containers"]),
-    ("runtime::kubernetes", &["kubernetes"]),
-    ("runtime", &["runtime", "driver", "wasm_driver", "containers", "kubernetes"]),
-];
-
-/// The crates `daemon-…`. A filter for `daemon` matches them by the start of their names; one for its modules doesn't.
-const DAEMON_PARTS: [&str; 10] =
-    ["api", "channels", "files", "fluidos", "gateway", "host", "http", "library", "metrics", "virtual_nodes"];
+/// Names in a filter, each with the crates that it means. `daemon` also matches the crates `daemon-…`, by the start of their names.
+const NAMES: [(&str, &[&str]); 2] =
+    [("node", &["tombolo", "daemon", "ledger"]), ("runtime", &["driver", "wasm_driver", "containers", "kubernetes"])];
 
 /// Returns the user's filter if it is valid. Otherwise returns one that shows `level` for our own crates, and warnings
 /// of others.
@@ -28,29 +19,17 @@ pub fn log_filter(directives: Option<&str>, level: &str) -> EnvFilter {
     })
 }
 
-/// Replaces each directive for one of the names, or for a module such as `node::net`, with one directive per crate.
+/// Replaces each directive for one of the names with one directive per crate.
 fn expand(filter: &str) -> String {
     let expanded = filter.split(',').flat_map(|directive| {
         let named = NAMES.iter().find_map(|(name, crates)| {
             let rest = directive.strip_prefix(name)?;
-            let is_whole = rest.is_empty() || rest.starts_with([':', '=', '[']);
+            let is_whole = rest.is_empty() || rest.starts_with(['=', '[']);
             is_whole.then(|| crates.iter().map(|name| format!("{name}{rest}")).collect::<Vec<_>>())
         });
         named.unwrap_or_else(|| vec![directive.to_owned()])
     });
-    expanded.flat_map(in_parts).collect::<Vec<_>>().join(",")
-}
-
-/// Adds directives for the parts of the daemon to one for its modules: `daemon::net` is in a part, and `daemon::api` is one.
-fn in_parts(directive: String) -> Vec<String> {
-    let rest = directive.strip_prefix("daemon::").map(str::to_owned);
-    let parts = rest.into_iter().flat_map(|rest| {
-        DAEMON_PARTS.map(|part| match rest.strip_prefix(part).filter(|_| part != "host") {
-            Some(inside) => format!("daemon_{part}{inside}"),
-            None => format!("daemon_{part}::{rest}"),
-        })
-    });
-    std::iter::once(directive).chain(parts).collect()
+    expanded.collect::<Vec<_>>().join(",")
 }
 
 #[cfg(test)]
@@ -62,20 +41,7 @@ mod tests {
         assert_eq!(expand("node=debug"), "tombolo=debug,daemon=debug,ledger=debug");
         assert_eq!(expand("node[ask]=info"), "tombolo[ask]=info,daemon[ask]=info,ledger[ask]=info");
         assert_eq!(expand("node"), "tombolo,daemon,ledger");
-        assert_eq!(
-            expand("runtime=debug"),
-            "runtime=debug,driver=debug,wasm_driver=debug,containers=debug,kubernetes=debug"
-        );
-        assert_eq!(expand("runtime::containers=debug"), "containers=debug");
-    }
-
-    #[test]
-    fn modules_of_the_daemon_are_found_in_its_parts() {
-        let has = |filter, directive| expand(filter).split(',').any(|part| part == directive);
-        assert!(has("warn,node::net=trace", "daemon_channels::net=trace"));
-        assert!(has("node::net=trace", "tombolo::net=trace"));
-        assert!(has("daemon::api::events=debug", "daemon_api::events=debug"));
-        assert!(has("daemon::host=debug", "daemon_host::host=debug"));
+        assert_eq!(expand("runtime=debug"), "driver=debug,wasm_driver=debug,containers=debug,kubernetes=debug");
     }
 
     #[test]

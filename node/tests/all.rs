@@ -74,5 +74,6 @@ mod story;
 mod support;
 mod usage;
 mod users;
+mod versions;
 mod waiting;
 mod workloads;

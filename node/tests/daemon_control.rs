@@ -6,7 +6,7 @@ use std::{fs, os::unix::fs::PermissionsExt as _, process::Stdio, time::Duration}
 
 use serde_json::json;
 use tokio::{
-    io::{AsyncBufReadExt as _, BufReader},
+    io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
     process::Command,
     time::timeout,
 };
@@ -99,7 +99,7 @@ async fn a_daemon_without_an_api_is_stopped_by_a_signal() {
     let mut node = sandbox.create_domain("node", "test", "").await.unwrap();
     let holder = system::other_process::Badge::holder(&node.dir().join("daemon.lock"));
     assert_eq!(holder.map(|holder| holder.as_raw_pid().unsigned_abs()), node.process_id());
-    // Earlier versions don't have that lock.
+    // A daemon that started on a full disk may lack that lock.
     for missing in [&["api.address"][..], &["api.address", "daemon.lock"]] {
         missing.iter().for_each(|file| fs::remove_file(node.dir().join(file)).unwrap());
         node.expect(&["node", "stop"]).await.unwrap();
@@ -168,4 +168,42 @@ async fn job_run_gives_up_on_a_daemon_that_hangs_during_the_submission() {
     let output = timeout(DEADLINE, command.output()).await.unwrap().unwrap();
     assert!(String::from_utf8_lossy(&output.stderr).contains("did not answer within 10 s"), "{output:?}");
     assert_eq!(output.status.code(), Some(125));
+}
+
+/// Serves every request like a daemon with these headers. Returns its address, and the first lines of the requests.
+async fn mock_daemon(headers: &'static str) -> (String, tokio::sync::mpsc::Receiver<String>) {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let (seen, requests) = tokio::sync::mpsc::channel(64);
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let mut lines = BufReader::new(&mut stream).lines();
+            let _ = seen.try_send(lines.next_line().await.ok().flatten().unwrap_or_default());
+            while lines.next_line().await.is_ok_and(|line| line.is_some_and(|line| !line.is_empty())) {}
+            let response = format!("HTTP/1.1 200 OK\r\n{headers}connection: close\r\ncontent-length: 2\r\n\r\n[]");
+            let _ = stream.write_all(response.as_bytes()).await;
+        }
+    });
+    (address, requests)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_name_a_daemon_of_another_version_before_they_change_anything() {
+    let home = tempfile::tempdir().unwrap();
+    for (headers, advice) in [("", "restart the daemon there"), ("tombolo-version: 99.0.0\r\n", "upgrade this program")]
+    {
+        let (address, mut requests) = mock_daemon(headers).await;
+        for words in ["peers", "partner suspend ben", "doctor"] {
+            let mut command = Command::new(PROGRAM);
+            command.args(words.split(' ')).args(["--api", &address]).env_clear().kill_on_drop(true);
+            command.env("HOME", home.path()).env("TOMBOLO_TOKEN", "any");
+            let output = timeout(DEADLINE, command.output()).await.unwrap().unwrap();
+            let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+            assert!(said.contains(advice), "{words}: {said}");
+            assert_eq!(output.status.code(), Some(1), "{words}");
+        }
+        while let Ok(request) = requests.try_recv() {
+            assert!(request.is_empty() || request.starts_with("GET "), "{request}");
+        }
+    }
 }

@@ -124,7 +124,7 @@ async fn refusal_by_a_partner_is_shown_with_its_reason() {
     gamma.refuses(None);
     alpha.expect(&["partner", "secret", "gamma", "--secret", "another"]).await.unwrap();
     let is_registered =
-        |table: &Value| rows(table)[0]["registered"] == "Registered" && rows(table)[0]["toldInVain"].is_null();
+        |table: &Value| rows(table)[0]["registered"] == "Registered" && rows(table)[0]["failedNotifications"].is_null();
     let partner = alpha.until("/v1/partners", is_registered).await.unwrap()[0].clone();
     let federator = &partner["federator"];
     assert_eq!(

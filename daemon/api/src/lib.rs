@@ -23,6 +23,7 @@
 //! | `access` | the scope that each route needs, and the rights of users |
 //! | `tables` | reading the agent's tables, and resolving names |
 //! | `supernode.rs`, `labs.rs` | what a member asks its supernode; the names of labs |
+//! | `versions.rs` | the nodes whose version can't work with this one |
 //! | `answer.rs` | responses, and commands to the agent |
 //! | `operation.rs`, `openapi` | the OpenAPI description |
 //! | `ui.rs` | the dashboard's files |
@@ -46,11 +47,18 @@ mod submission;
 mod supernode;
 mod tables;
 mod ui;
+mod versions;
 mod workloads;
 
 use std::{convert::Infallible, path::PathBuf, sync::Arc, time::Duration};
 
-use axum::{Router, extract::FromRequestParts, http::request, middleware, response::Response};
+use axum::{
+    Router,
+    extract::FromRequestParts,
+    http::{HeaderValue, request},
+    middleware,
+    response::Response,
+};
 use daemon_channels::{bundles::Bundles, net::Net};
 use daemon_host::host::{AgentHandle, NodeStopping};
 use daemon_http::{
@@ -309,6 +317,7 @@ fn router(state: State) -> Router {
         .fallback(unknown)
         .layer(middleware::map_response(described))
         .layer(middleware::map_response_with_state(state.clone(), blame_shutdown))
+        .layer(middleware::map_response(add_version))
         .with_state(state)
 }
 
@@ -318,6 +327,11 @@ async fn blame_shutdown(state: State, response: Response) -> Result<Response, Pr
         return Err(NodeStopping.into());
     }
     Ok(response)
+}
+
+async fn add_version(mut response: Response) -> Response {
+    response.headers_mut().insert(schema::VERSION_HEADER, HeaderValue::from_static(env!("CARGO_PKG_VERSION")));
+    response
 }
 
 async fn unknown(uri: axum::http::Uri) -> Problem {

@@ -90,7 +90,7 @@ pub(crate) async fn login(state: State) -> Answer<LibraryLogin> {
         .library()?
         .login()
         .ok_or_else(|| Problem::not_found("the library's container registry hasn't started yet"))?;
-    let hub_token = Some(login.hub_token());
+    let hub_token = login.hub_token();
     let Login { address, user, token } = login.clone();
     Ok(axum::Json(LibraryLogin { registry: address.to_string(), user: user.to_owned(), token, hub_token }))
 }

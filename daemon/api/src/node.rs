@@ -31,7 +31,9 @@ use super::{
 
 pub(crate) async fn status(state: State) -> Result<Page<[schema::Status; 1]>, Problem> {
     let backups = state.0.surroundings.as_ref().map(|surroundings| surroundings.backups.warnings()).unwrap_or_default();
+    let report = crate::supernode::report(&state).await;
     let host = view::Host {
+        other_versions: crate::versions::known(&state, report.as_ref()),
         id: state.0.id,
         domain: state.0.domain,
         starts: state.0.starts,
@@ -40,13 +42,14 @@ pub(crate) async fn status(state: State) -> Result<Page<[schema::Status; 1]>, Pr
         cluster: state.0.surroundings.as_ref().and_then(|surroundings| Some(surroundings.cluster.as_ref()?.status())),
     };
     let page = state.0.reader.table("status", move |managers, now| view::status(managers, now, &host)).await?;
-    Ok(federations::added_to_status(&state, page).await)
+    Ok(federations::added_to_status(page, report))
 }
 
 pub(crate) async fn peers(state: State) -> Result<Page<Vec<schema::Peer>>, Problem> {
     let connections =
         state.0.surroundings.as_ref().map(|surroundings| surroundings.net.connections()).unwrap_or_default();
-    Ok(state.0.reader.table("peers", move |managers, now| view::peers(managers, now, &connections)).await?)
+    let versions = crate::versions::known(&state, crate::supernode::report(&state).await.as_ref());
+    Ok(state.0.reader.table("peers", move |managers, now| view::peers(managers, now, &connections, &versions)).await?)
 }
 
 pub(crate) async fn members(state: State) -> Result<Page<Vec<schema::Member>>, Problem> {

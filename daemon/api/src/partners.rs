@@ -30,7 +30,13 @@ pub(crate) async fn list(state: State) -> Result<Page<Vec<ListedPartner>>, Probl
     if let Some(report) = supernode::report(&state).await {
         return Ok(Page::of(&report.partners));
     }
-    Ok(state.0.reader.table("partners", |managers, now| small(daemon_views::partners::table(managers, now))).await?)
+    let known = crate::versions::known(&state, None);
+    let table = move |managers: &Managers, now| {
+        let mut partners = daemon_views::partners::table(managers, now);
+        daemon_views::versions::add_to_partners(&mut partners, &known);
+        small(partners)
+    };
+    Ok(state.0.reader.table("partners", table).await?)
 }
 
 pub(crate) async fn invite(state: State, Json(body): Json<PartnerInviteBody>) -> Answer<PartnerInvited> {
@@ -53,7 +59,13 @@ pub(crate) async fn invite(state: State, Json(body): Json<PartnerInviteBody>) ->
 pub(crate) async fn accept(state: State, Json(body): Json<AcceptBody>) -> Answer<Partner> {
     let token: PartnerToken = body.token.parse().map_err(|error| Problem::malformed(format!("{error}")))?;
     limits::partner_name(&body.name)?;
-    changed(&state, Command::PartnerAccept { token: Box::new(token), name: body.name }).await
+    accept_token(&state, token, body.name).await
+}
+
+pub(crate) async fn accept_token(state: &State, token: PartnerToken, name: String) -> Answer<Partner> {
+    let inviter = token.inviter.node;
+    let accepted = changed(state, Command::PartnerAccept { token: Box::new(token), name: name.clone() }).await;
+    accepted.map_err(|error| crate::versions::blame(state, inviter, &name, error))
 }
 
 pub(crate) async fn suspend(state: State, Path(name): Path<String>) -> Answer<Partner> {

@@ -14,8 +14,11 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Returns the report of this node's supernode. Returns `None` at a supernode, and if none gives a report.
 pub(crate) async fn report(state: &State) -> Option<Report> {
     let library = state.0.library.as_ref()?;
-    let is_supernode = state.0.agent.read(|managers, _| is_supernode(managers)).await.ok()?;
-    if is_supernode {
+    let can_ask = |managers: &Managers, _| {
+        !is_supernode(managers)
+            && managers.federation.members().any(|member| member.role == Role::Supernode && member.connected)
+    };
+    if !state.0.agent.read(can_ask).await.ok()? {
         return None;
     }
     tokio::time::timeout(REPORT_TIMEOUT, library.report()).await.ok()?.ok()

@@ -19,7 +19,6 @@ pub struct ReportedOffer {
     #[schemars(transform = crate::volatile::mark)]
     pub age_s: u64,
     /// When this node last heard about the offer, in milliseconds since 1970.
-    #[serde(default)]
     #[schemars(transform = crate::volatile::mark)]
     pub seen_at: Option<Time>,
 }
@@ -57,7 +56,6 @@ pub struct Discovered {
     /// The matching offers.
     pub candidates: Vec<Candidate>,
     /// The offers that were excluded, with the reason for each. Only filled in if the request sets `explain`.
-    #[serde(default)]
     pub ruled_out: Vec<ExcludedOffer>,
     /// Whether there may be more matches.
     pub partial: bool,
@@ -66,7 +64,6 @@ pub struct Discovered {
     /// Number of queried nodes.
     pub asked: u32,
     /// One sentence for each partner that reported having no matching offer; only if an explanation was requested.
-    #[serde(default)]
     pub remarks: Vec<String>,
 }
 
@@ -84,8 +81,4 @@ pub struct ExcludedOffer {
     /// Why the offer is not trusted; left out if a filter has excluded it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejected: Option<String>,
-    /// Former name of `rejected`.
-    #[schemars(extend("deprecated" = true))]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub disbelieved: Option<String>,
 }

@@ -4,8 +4,9 @@ use super::open_enum::open_enum;
 
 open_enum! {
     /// How far an intent has come.
+    #[derive(Default)]
     Phase from orchestrator::Phase {
-        Pending, Discovering, Reserving, Peering, Deploying, Running, Succeeded, Failed, Deleted,
+        #[default] Pending, Discovering, Reserving, Peering, Deploying, Running, Succeeded, Failed, Deleted,
     }
 }
 
@@ -46,9 +47,10 @@ open_enum! {
 
 open_enum! {
     /// The state of a workload in `tombolo ps`.
+    #[derive(Default)]
     RunState from vfabric::ProgramState {
         Starting = "starting", Running = "running", Restarting = "restarting", Stopping = "stopping",
-        Unknown = "unknown",
+        #[default] Unknown = "unknown",
     } and { Waiting = "waiting", Silent = "silent" }
 }
 

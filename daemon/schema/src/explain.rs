@@ -22,7 +22,6 @@ pub struct Explanation {
     /// The reason for the intent's phase, if there is one.
     pub reason: Option<String>,
     /// The error code if `reason` describes a refused request, such as `QuotaExceeded`; `null` otherwise.
-    #[serde(default)]
     pub refusal: Option<EnumValue>,
     /// Seconds for which the intent has waited to run; `null` once it has started running.
     pub waited_s: Option<u64>,
@@ -36,6 +35,9 @@ pub struct Explanation {
     pub schedules: Vec<super::Schedule>,
     /// The intent's workloads. Replicas with the same requirements are grouped.
     pub workloads: Vec<ExplainedWorkload>,
+    /// The nodes that the intent depends on, and whose version can't work with this node's; left out if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub incompatible: Vec<super::IncompatiblePeer>,
 }
 
 /// An explanation of which offers could run a workload, and why the others can't.
@@ -47,10 +49,8 @@ pub struct ExplainedWorkload {
     /// The nodes that run the workload's replicas.
     pub nodes: Vec<NodeId>,
     /// The nodes in `nodes` that are currently disconnected.
-    #[serde(default)]
     pub disconnected: Vec<NodeId>,
     /// The network paths from this node to the other nodes that run the workload's replicas.
-    #[serde(default)]
     pub paths: Vec<TrafficPath>,
     /// The conditions that an offer must meet, in the selector syntax of `tombolo discover`.
     pub selector: String,

@@ -33,9 +33,6 @@ pub struct Federation {
     /// The federation's former members.
     #[serde(default)]
     pub former_members: Vec<FormerMember>,
-    /// Former name of `formerMembers`.
-    #[schemars(extend("deprecated" = true))]
-    pub parted: Vec<FormerMember>,
     /// The federation's networks.
     #[serde(default)]
     pub networks: Vec<FederationNetwork>,
@@ -118,7 +115,6 @@ pub struct Proposal {
     #[schemars(transform = crate::volatile::mark)]
     pub ends_in_s: u64,
     /// When voting ends, in milliseconds since 1970.
-    #[serde(default)]
     pub ends_at: Option<Time>,
     /// Number of votes in favour.
     pub yes: usize,

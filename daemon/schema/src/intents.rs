@@ -28,13 +28,10 @@ pub struct Intent {
     /// A summary of the intent's state. If the replicas are in different states, the state that comes first in the
     /// following list is used: `failed`, `silent` (the provider isn't responding), `restarting`, `waiting`, `starting`,
     /// `running`, `done`, `stopped` or `deleted`.
-    #[serde(default)]
     pub state: Condition,
     /// The total number of restarts across the intent's replicas.
-    #[serde(default)]
     pub restarts: u32,
     /// The most urgent problem of the intent's replicas, as a human-readable sentence.
-    #[serde(default)]
     pub problem: Option<String>,
     /// Number of suitable offers that the intent's search has found at other nodes; left out if there was no such
     /// search.
@@ -45,13 +42,11 @@ pub struct Intent {
     /// several domains.
     pub story: u8,
     /// When the intent was submitted, in milliseconds since 1970.
-    #[serde(default)]
     pub created_at: Option<Time>,
     /// The intent's replicas.
     pub workloads: Vec<Workload>,
     /// One address for each port of each workload. Connections to an address are spread across the workload's ready
     /// replicas.
-    #[serde(default)]
     pub addresses: Vec<Address>,
     /// The data that providers retain from replicas that have ended or been removed; left out if there is none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -93,6 +88,10 @@ pub struct Intent {
     /// when listing all intents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sending: Option<CopyProgress>,
+    /// The nodes that the intent depends on, and whose version can't work with this node's; left out if there are none,
+    /// and in lists.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub incompatible: Vec<super::IncompatiblePeer>,
     /// The duration of each phase.
     pub phases_ms: Phases,
     /// The steps that nodes took to place the intent's workloads, oldest first. Left out when listing all intents.
@@ -126,16 +125,12 @@ pub struct Workload {
     /// The replica's name.
     pub name: String,
     /// The name of the replica's workload in the intent.
-    #[serde(default)]
     pub workload: String,
     /// A summary of the replica's state, with the same values as an intent's `state`.
-    #[serde(default)]
     pub state: Condition,
     /// Number of times that the replica's program has restarted since this node started.
-    #[serde(default)]
     pub restarts: u32,
     /// Why the replica isn't running, as a human-readable sentence.
-    #[serde(default)]
     pub problem: Option<String>,
     /// The node that runs the replica, once chosen.
     pub node: Option<NodeId>,
@@ -249,7 +244,6 @@ pub struct Endpoint {
     pub url: String,
     /// The URL to open in a browser. It has a host name of its own, so that the workload doesn't receive cookies that
     /// other local programs have set in the browser.
-    #[serde(default)]
     pub page: Option<String>,
 }
 
@@ -264,7 +258,6 @@ pub struct Address {
     pub url: String,
     /// The URL to open in a browser. It has a host name of its own, so that the workload doesn't receive cookies that
     /// other local programs have set in the browser.
-    #[serde(default)]
     pub page: Option<String>,
 }
 

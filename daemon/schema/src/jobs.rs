@@ -20,7 +20,6 @@ pub struct Tasks {
     /// Number of tasks that have failed and have no retries left.
     pub failed: u32,
     /// How often providers have interrupted tasks to take their machines back.
-    #[serde(default)]
     pub interruptions: u32,
     /// The running tasks.
     pub running: Vec<RunningTask>,
@@ -161,17 +160,14 @@ pub struct TaskResult {
     pub archive: Option<ResultArchive>,
     /// Whether the user or the provider stopped the attempt. If so, `failure.cause` is `Lost`, and the task may run
     /// again with the same attempt number.
-    #[serde(default)]
     pub interrupted: bool,
-    /// Whether the output is known to go back to the start of the task. Providers with Tombolo 0.3 leave out what a
+    /// Whether the output is known to go back to the start of the task. Results stored by Tombolo 0.3 lack what a
     /// resumed task had printed before its checkpoint.
-    #[serde(default)]
     pub whole_output: bool,
     /// The peak memory use of the attempt's container in bytes; `null` if it wasn't measured.
     pub peak_memory: Option<u64>,
     /// Notes on how the attempt differed from running the command locally. They may come from the provider, so escape
     /// them before displaying them.
-    #[serde(default)]
     pub notes: Vec<String>,
 }
 

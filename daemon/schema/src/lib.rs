@@ -2,11 +2,10 @@
 //!
 //! The daemon writes these structs, and all its clients read them. Names, positions and absence of fields are a stable
 //! interface:
-//! - New fields must be an `Option` or have `#[serde(default)]`, so that clients can read responses of older daemons.
-//! - Responses ignore unknown fields, so that clients can read those of newer daemons. Bodies reject them: a misspelt
-//!   option must not be ignored.
+//! - Responses ignore unknown fields, so that a command that follows a job outlasts an upgrade of its daemon. Bodies reject
+//!   them: a misspelt option must not be ignored.
 //! - An `Option` without a value is `null`, unless its field is documented as left out.
-//! - Enumerations must accept the values of newer daemons. Declare one in `enums.rs` if code makes decisions on it, and use
+//! - Enumerations accept unknown values for the same reason. Declare one in `enums.rs` if code makes decisions on it, and use
 //!   [`EnumValue`] if it is only printed.
 //!
 //! | file | contents |
@@ -30,6 +29,7 @@
 //! | `tokens.rs`, `sessions.rs` | rights, and how a browser gets them |
 //! | `users.rs` | users and their limits |
 //! | `process.rs` | the daemon's process |
+//! | `versions.rs` | nodes whose version can't work with this one |
 //! | `enums.rs`, `open_enum.rs` | phases, states and other enumerations; the macro that declares them |
 //! | `rows.rs` | the key and the state of each kind of row |
 //! | `volatile.rs` | the mark of ages, and of other fields that change by themselves |
@@ -80,6 +80,7 @@ mod tasks;
 mod tokens;
 mod usage;
 mod users;
+mod versions;
 pub mod volatile;
 mod volumes;
 mod zones;
@@ -145,7 +146,7 @@ pub use partners::{
 pub use peers::{Connection, Peer, Reachability};
 pub use pools::{FormerLab, Pool, PoolBody, PoolInvitation, PoolInvitationBody, PoolLab, PoolRemoval};
 pub use problem::{ApiError, STOPPING};
-pub use process::DaemonProcess;
+pub use process::{DaemonProcess, VERSION_HEADER};
 pub use ps::{RunningWorkload, StoredWorkload};
 pub use ratings::Rating;
 pub use receipts::{Receipt, ReceiptQuery, ReceiptSide, SignedHours, SignedUse, UsageSigned};
@@ -162,6 +163,7 @@ pub use tasks::{OutputTail, TaskDetails, TaskPage, TaskStatus};
 pub use tokens::{NewToken, Revoked, Scope, Token, TokenBody};
 pub use usage::{Capacity, Lending, NodePoint, ReplicaUsage, Usage, UsagePoint};
 pub use users::User;
+pub use versions::{IncompatiblePeer, OtherVersion, StrandedIntent};
 pub use volumes::{
     ApplicationBackups, Backup, BackupBody, CopyProgress, HostedVolume, ResizeBody, VOLUME_PROTOCOL, Volume,
     VolumeMount,

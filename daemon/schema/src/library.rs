@@ -169,7 +169,7 @@ pub struct LocalImagesBody {
 pub struct Architectures {
     /// The architectures of the suitable providers that can mount packages, starting with the one that has the most cores.
     pub architectures: Vec<String>,
-    /// Whether a suitable provider can't mount packages.
+    /// Always `false`.
     pub has_older_providers: bool,
 }
 
@@ -182,11 +182,9 @@ pub struct LocalImages {
     pub import: Vec<String>,
     /// The images that needn't be imported, because they will only run on this node. Each name maps to a reference that
     /// identifies the image's current build.
-    #[serde(default)]
     pub pinned: std::collections::BTreeMap<String, String>,
     /// The architectures for which the client can build the `buildable` images, such as `amd64`, starting with the best
     /// choice. The list is empty if no suitable provider is known.
-    #[serde(default)]
     pub architectures: Vec<String>,
 }
 
@@ -254,16 +252,12 @@ pub struct LibrarySubscription {
     /// Selects items by name; `*` matches any characters.
     pub pattern: String,
     /// Selects revisions with one of these licences, such as `MIT` or `BSD-*`; all if empty.
-    #[serde(default)]
     pub licences: Vec<String>,
     /// Selects revisions of one of these kinds: `files`, `image` or `component`; all if empty.
-    #[serde(default)]
     pub kinds: Vec<String>,
     /// Selects revisions with a file of this name; `*` matches any characters.
-    #[serde(default)]
     pub with_file: Option<String>,
     /// Selects revisions of at most this size.
-    #[serde(default)]
     pub max_bytes: Option<u64>,
     /// How often to check for new revisions.
     pub interval: String,
@@ -275,7 +269,6 @@ pub struct LibrarySubscription {
     #[schemars(transform = crate::volatile::mark)]
     pub asked_s_ago: Option<u64>,
     /// When the partner was last asked for new revisions, in milliseconds since 1970.
-    #[serde(default)]
     pub asked_at: Option<Time>,
     /// Why the last check for new revisions failed.
     pub failure: Option<String>,
@@ -321,6 +314,5 @@ pub struct LibraryLogin {
     /// The password.
     pub token: String,
     /// A read-only token that lets Hugging Face clients download from the library.
-    #[serde(default)]
-    pub hub_token: Option<String>,
+    pub hub_token: String,
 }

@@ -58,7 +58,6 @@ pub struct Loan {
     /// When the borrower's unused invitation expires, in milliseconds since 1970.
     pub invited_until: Option<Time>,
     /// Whether the borrower is a pool, whose name is then in `to`.
-    #[serde(default)]
     pub is_pool: bool,
 }
 
@@ -73,18 +72,14 @@ pub struct Lent {
     pub token: Option<String>,
     /// A token that the borrower can pass to `tombolo join` to learn this node's current addresses. Only set if the
     /// borrower has already joined.
-    #[serde(default)]
     pub reconnection: Option<Reconnection>,
     /// Whether the borrower's key is being replaced, so that whoever accepts the invitation gets the data that was
     /// stored under the previous key.
-    #[serde(default)]
     pub inherits: bool,
     /// Whether the borrower already had an unused invitation, which no longer works.
-    #[serde(default)]
     pub was_invited: bool,
     /// Whether the borrower already had an unused invitation, which still works and has the new limit. Only one of the
     /// invitations can be used.
-    #[serde(default)]
     pub kept_invitation: bool,
     /// Why the borrower might be unable to reach this node.
     pub warning: Option<String>,
@@ -132,22 +127,17 @@ pub struct LoanEnded {
     /// Your name for the borrower.
     pub to: String,
     /// Whether the borrower is a pool, whose name is then in `to`.
-    #[serde(default)]
     pub is_pool: bool,
     /// Number of the borrower's contracts that have ended with the loan.
     pub contracts: usize,
     /// Number of the borrower's allocations whose data this node still keeps; `null` if the lent machine isn't this
     /// node.
-    #[serde(default)]
     pub kept: Option<usize>,
     /// Number of the borrower's allocations and kept folders whose data this call has deleted.
-    #[serde(default)]
     pub deleted: usize,
     /// The pool through which the borrower can still use the machine.
-    #[serde(default)]
     pub through_pool: Option<String>,
     /// If the ended loan was to a pool, the borrowers that still have an individual loan of the machine.
-    #[serde(default)]
     pub still_lent_to: Vec<String>,
     /// Zones through which the borrower can still use the machine.
     pub other_zones: Vec<String>,
@@ -173,10 +163,8 @@ pub struct TokenAccepted {
     pub partner: Partner,
     /// The kind of token that was accepted: an `invitation`, a `reply` to an invitation that you sent, or a
     /// `reconnection` token with a partner's new addresses.
-    #[serde(default)]
     pub token_kind: Option<AcceptedKind>,
     /// The id of the pool that the invitation is for.
-    #[serde(default)]
     pub pool: Option<FederationId>,
 }
 
@@ -213,17 +201,14 @@ pub struct LoanStatus {
     pub used: Amounts,
     /// The disk space that the borrower's data and images actually use, in bytes. Only reported if this node runs on
     /// the lent machine, and the loan has a storage limit.
-    #[serde(default)]
     pub stored_bytes: Option<u64>,
     /// When the unused invitation expires, in milliseconds since 1970.
     pub invited_until: Option<Time>,
     /// When a paused loan resumes, if that is known, in milliseconds since 1970.
     pub resumes_at: Option<Time>,
     /// The pool through which this domain lends the zone; `null` if the borrower has an individual loan of the zone.
-    #[serde(default)]
     pub pool: Option<String>,
     /// The price of each of the loan's offers that isn't free of charge. A workload pays for its share of the offer.
-    #[serde(default)]
     pub prices: Vec<Rate>,
 }
 

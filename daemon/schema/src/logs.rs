@@ -13,7 +13,6 @@ pub struct Logs {
     /// The number of the next line. Pass it as `from` to continue reading.
     pub next: u64,
     /// Whether the log is complete, because the replica has ended or is stopped.
-    #[serde(default)]
     pub ended: bool,
     /// The replica that has printed the lines.
     pub workload: Option<String>,

@@ -14,7 +14,6 @@ pub struct Member {
     /// The member's node id.
     pub node: NodeId,
     /// The member's name, if it has announced one.
-    #[serde(default)]
     pub name: Option<String>,
     /// The user for whom the member was invited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -29,14 +28,12 @@ pub struct Member {
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_s: Option<u64>,
     /// The time of the member's last message, in milliseconds since 1970.
-    #[serde(default)]
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_at: Option<Time>,
     /// Seconds until the member's certificate expires.
     #[schemars(transform = crate::volatile::mark)]
     pub expires_in_s: u64,
     /// When the member's certificate expires, in milliseconds since 1970.
-    #[serde(default)]
     pub expires_at: Option<Time>,
     /// Whether the member was removed from the domain.
     pub revoked: bool,
@@ -90,10 +87,8 @@ pub struct Invited {
     /// The node that will admit the new member.
     pub issuer: NodeId,
     /// The command to run on the machine that is joining.
-    #[serde(default)]
     pub command: Option<String>,
     /// Why the other machine might be unable to reach this one.
-    #[serde(default)]
     pub warning: Option<String>,
 }
 

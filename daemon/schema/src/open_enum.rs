@@ -1,4 +1,4 @@
-//! Declares enums that are strings in JSON, and that keep the values of other versions.
+//! Declares enums that are strings in JSON, and that keep unknown values.
 
 /// Declares an enum with the given variants and `Other`. A variant's name in JSON is its own, unless `= "name"` follows.
 ///
@@ -6,9 +6,9 @@
 /// variants, so a new one there doesn't compile until the API has it.
 macro_rules! open_enum {
     ($(#[$doc:meta])* $name:ident from $source:path {
-        $($variant:ident $(= $text:literal)?),* $(,)?
+        $($(#[$mark:meta])* $variant:ident $(= $text:literal)?),* $(,)?
     } $(and { $($more:tt)* })?) => {
-        open_enum! { $(#[$doc])* $name { $($variant $(= $text)?,)* $($($more)*)? } }
+        open_enum! { $(#[$doc])* $name { $($(#[$mark])* $variant $(= $text)?,)* $($($more)*)? } }
 
         impl From<&$source> for $name {
             fn from(source: &$source) -> Self {
@@ -25,12 +25,12 @@ macro_rules! open_enum {
             }
         }
     };
-    ($(#[$doc:meta])* $name:ident { $($variant:ident $(= $text:literal)?),* $(,)? }) => {
+    ($(#[$doc:meta])* $name:ident { $($(#[$mark:meta])* $variant:ident $(= $text:literal)?),* $(,)? }) => {
         $(#[$doc])*
         #[derive(Debug, Clone, PartialEq, Eq)]
         pub enum $name {
-            $(#[doc = concat!("`", open_enum!(@text $variant $($text)?), "`.")] $variant,)*
-            /// A value that this version doesn't know. It is empty if an older daemon lacks the field.
+            $(#[doc = concat!("`", open_enum!(@text $variant $($text)?), "`.")] $(#[$mark])* $variant,)*
+            /// A value that this version doesn't know.
             Other(String),
         }
 
@@ -49,12 +49,6 @@ macro_rules! open_enum {
                     $(Self::$variant => open_enum!(@text $variant $($text)?),)*
                     Self::Other(name) => name,
                 }
-            }
-        }
-
-        impl Default for $name {
-            fn default() -> Self {
-                Self::Other(String::new())
             }
         }
 

@@ -24,7 +24,6 @@ pub struct Partner {
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_s: Option<u64>,
     /// The time of the partner's last message, in milliseconds since 1970.
-    #[serde(default)]
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_at: Option<Time>,
     /// Whether this domain may use the offers that the partner shows it, as last reported by the partner.
@@ -76,6 +75,9 @@ pub struct Supernode {
     pub addresses: Vec<String>,
     /// Whether the supernode is connected to this node or, if this node isn't a supernode, to its domain's.
     pub connected: bool,
+    /// The supernode's version, if it can't work with this node's; left out otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub other_version: Option<super::OtherVersion>,
 }
 
 /// A partner domain, as returned by `GET /v1/partners`.
@@ -86,11 +88,7 @@ pub struct ListedPartner {
     #[serde(flatten)]
     pub partner: Partner,
     /// Number of failed attempts to send the partner pending changes; `null` if none are pending.
-    #[serde(default)]
     pub failed_notifications: Option<u32>,
-    /// Former name of `failedNotifications`.
-    #[schemars(extend("deprecated" = true))]
-    pub told_in_vain: Option<u32>,
     /// A problem in communicating with the partner: either the latest changes couldn't be delivered, or part of its
     /// response couldn't be used.
     pub trouble: Option<String>,
@@ -143,10 +141,8 @@ pub struct PartnerInvited {
     /// The supernode that will accept the partner.
     pub inviter: NodeId,
     /// The command that accepts the invitation. Run it on a supernode of the other domain.
-    #[serde(default)]
     pub command: Option<String>,
     /// Why the other domain might be unable to reach this one.
-    #[serde(default)]
     pub warning: Option<String>,
 }
 
@@ -229,7 +225,6 @@ pub struct PartnershipRequest {
     #[schemars(transform = crate::volatile::mark)]
     pub since_s: u64,
     /// The time of the request, in milliseconds since 1970.
-    #[serde(default)]
     pub since: Option<Time>,
     /// `Waiting` or `Rejected`.
     pub state: EnumValue,

@@ -13,7 +13,6 @@ pub struct Peer {
     /// The peer's node id.
     pub node: NodeId,
     /// The peer's name, if it belongs to this domain and has announced one.
-    #[serde(default)]
     pub name: Option<String>,
     /// `node`, `supernode` or `catalogue`.
     pub role: EnumValue,
@@ -30,15 +29,15 @@ pub struct Peer {
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_s: Option<u64>,
     /// The time of the peer's last message, in milliseconds since 1970.
-    #[serde(default)]
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_at: Option<Time>,
     /// The connection to the peer, if there is one.
-    #[serde(default)]
     pub connection: Option<Connection>,
     /// Your name for the partner that relays the connection, if one does.
-    #[serde(default)]
     pub through: Option<String>,
+    /// The peer's version, if it can't work with this node's; left out otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub other_version: Option<super::OtherVersion>,
 }
 
 /// Whether another node can open connections to this one.
@@ -62,10 +61,8 @@ pub struct Connection {
     /// Whether this node opened the connection.
     pub dialled: bool,
     /// Whether the connection was established by NAT hole punching, with the help of a supernode.
-    #[serde(default)]
     pub punched: bool,
     /// The member of a pool that relays the connection, if the two nodes can't connect directly.
-    #[serde(default)]
     pub relay: Option<NodeId>,
 }
 

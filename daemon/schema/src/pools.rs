@@ -33,16 +33,12 @@ pub struct Pool {
     /// The zones that this supernode lends to the pool.
     pub zones: Vec<String>,
     /// The name under which the members know this domain; `null` until it has been admitted.
-    #[serde(default)]
     pub own_name: Option<String>,
     /// The members, including this domain, and the domains that are invited or joining.
-    #[serde(default)]
     pub labs: Vec<PoolLab>,
     /// The domains that have left the pool or were removed from it, the latest first.
-    #[serde(default)]
     pub former_labs: Vec<FormerLab>,
     /// The open proposals to remove a member.
-    #[serde(default)]
     pub removals: Vec<PoolRemoval>,
 }
 

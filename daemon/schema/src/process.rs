@@ -3,6 +3,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// The header in which every response of the API has the daemon's version.
+pub const VERSION_HEADER: &str = "tombolo-version";
+
 /// The daemon's process, and how it was started.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

@@ -13,7 +13,7 @@ pub struct RunningWorkload {
     /// `APPLICATION/WORKLOAD`, or only the workload's name if the application has the same name or is unknown.
     /// It can be empty in the state `unknown`.
     pub name: String,
-    /// The name of the application or job; `null` if it was submitted to a node that runs Tombolo 0.3.
+    /// The name of the application or job; `null` if the owner's node hasn't reported it.
     pub application: Option<String>,
     /// The name of the replica within its application.
     pub workload: String,
@@ -28,7 +28,6 @@ pub struct RunningWorkload {
     /// The name of the partner or node that runs the workload; `null` if it runs on this machine.
     pub provider: Option<String>,
     /// The machine that the workload is assigned to, if this node runs the workload in a Kubernetes cluster.
-    #[serde(default)]
     pub machine: Option<String>,
     /// The workload's allocation, if it runs on this machine.
     pub allocation: Option<AllocationId>,

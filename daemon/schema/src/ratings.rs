@@ -22,7 +22,6 @@ pub struct Rating {
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_s: u64,
     /// The time of the node's last message, in milliseconds since 1970; none if it has never sent one.
-    #[serde(default)]
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_at: Option<Time>,
 }

@@ -86,8 +86,7 @@ pub struct SignedHours {
 /// The response to `POST /v1/receipts`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct UsageSigned {
-    /// The partners that haven't signed a receipt for their latest usage, because they are offline or run an earlier
-    /// version.
+    /// The partners that haven't signed a receipt for their latest usage, because they are unreachable.
     pub unsigned: Vec<String>,
 }
 

@@ -24,7 +24,6 @@ pub struct Reservation {
     #[schemars(transform = crate::volatile::mark)]
     pub purchase_within_s: u64,
     /// The deadline for purchasing the reservation, in milliseconds since 1970.
-    #[serde(default)]
     pub purchase_by: Option<Time>,
     /// `Held`, `Purchased`, `Released` or `Expired`.
     pub state: ReservationState,

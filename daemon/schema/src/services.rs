@@ -16,7 +16,6 @@ pub struct IntentServices {
     /// The ports that the services publish.
     pub ports: Vec<PublishedPort>,
     /// The paths between the workloads that run at providers.
-    #[serde(default)]
     pub paths: Vec<ServicePath>,
 }
 

@@ -67,6 +67,5 @@ pub struct Session {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// Whether the session is read-only, because the node has restarted since the browser got its key.
-    #[serde(default)]
     pub reduced: bool,
 }

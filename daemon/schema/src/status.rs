@@ -15,7 +15,6 @@ pub struct Status {
     /// The node's id.
     pub id: NodeId,
     /// The node's name, if it has one.
-    #[serde(default)]
     pub name: Option<String>,
     /// `node`, `supernode` or `catalogue`.
     pub role: Option<NodeRole>,
@@ -27,20 +26,17 @@ pub struct Status {
     #[schemars(transform = crate::volatile::mark)]
     pub certificate_expires_in_s: Option<u64>,
     /// When the node's certificate expires, in milliseconds since 1970.
-    #[serde(default)]
     pub certificate_expires_at: Option<Time>,
     /// The problems that the node's operator should solve, combined into one string. Examples are an expiring
     /// certificate, a wrong clock, a full disk, or the node's removal from the domain.
     pub warning: Option<String>,
     /// The problems in `warning`, as separate entries.
-    #[serde(default)]
     pub warnings: Vec<Warning>,
+    /// The known nodes whose version can't work with this node's; left out if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub incompatible: Vec<super::IncompatiblePeer>,
     /// Another node that uses this node's key.
-    #[serde(default)]
     pub duplicate: Option<DuplicateNode>,
-    /// Former name of `duplicate`.
-    #[schemars(extend("deprecated" = true))]
-    pub twin: Option<DuplicateNode>,
     /// Number of members of the domain, including this node.
     pub members: usize,
     /// The domain's other supernodes.
@@ -48,10 +44,8 @@ pub struct Status {
     /// Number of the domain's partners.
     pub partners: usize,
     /// The federations that the domain belongs to, according to its supernodes.
-    #[serde(default)]
     pub federations: Vec<FederationState>,
     /// The pools that the domain belongs to or is joining, according to its supernodes.
-    #[serde(default)]
     pub pools: Vec<Pool>,
     /// If the node is a catalogue, the number of offers that it stores for other domains.
     pub catalogued: usize,
@@ -60,43 +54,29 @@ pub struct Status {
     /// Number of the node's intents.
     pub intents: usize,
     /// Number of intents in each `state`, excluding deleted ones.
-    #[serde(default)]
     pub states: BTreeMap<String, usize>,
     /// Number of the node's unfinished jobs, including those that run in the background.
-    #[serde(default)]
     pub unfinished_jobs: usize,
     /// The node's ten oldest unfinished jobs.
-    #[serde(default)]
     pub jobs: Vec<UnfinishedJob>,
     /// Number of ended contracts and intents whose data the node keeps.
-    #[serde(default)]
     pub kept: usize,
     /// The size of the data that the node keeps for ended contracts and intents, as far as it is known.
-    #[serde(default)]
     pub kept_bytes: u64,
     /// The GPUs that the node's container engine can give to workloads.
-    #[serde(default)]
     pub gpus: Vec<Gpu>,
     /// The state of Docker or Podman, if the node uses one of them: `testing`, `ready` or `unusable`.
-    #[serde(default)]
     pub engine: Option<EngineState>,
     /// A description of how Docker or Podman isolates other domains' containers, once `engine` is `ready`.
-    #[serde(default)]
     pub isolation: Option<String>,
     /// The state of the Kubernetes cluster, if the node offers one.
-    #[serde(default)]
     pub cluster: Option<ClusterStatus>,
     /// When other domains can use this machine, and which of them are using it.
-    #[serde(default)]
     pub lending: Option<LendingStatus>,
     /// Number of times that the node has started.
     pub starts: u32,
     /// Number of requests refused because of overload.
-    #[serde(default)]
     pub refused_requests: u64,
-    /// Former name of `refusedRequests`.
-    #[schemars(extend("deprecated" = true))]
-    pub turned_away: u64,
     /// The version of the program.
     pub version: EnumValue,
 }
@@ -181,17 +161,14 @@ pub struct DuplicateNode {
     pub refused: bool,
     /// The node that detected the duplicate, which may be this node itself.
     pub reported_by: NodeId,
-    /// Former name of `reportedBy`.
-    #[schemars(extend("deprecated" = true))]
-    pub said_by: NodeId,
 }
 
 /// A problem that the operator should solve.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Warning {
     /// `removed`, `duplicate-key`, `issuers`, `certificate`, `clock`, `replication`, `disk`, `draining`, `connections`, `ports`,
-    /// `supernodes`, `partners`, `access`, `proposals`, `intents`, `schedules`, `silence`, `data`, `repaired`, `engine` or
-    /// `gpus`.
+    /// `supernodes`, `partners`, `access`, `proposals`, `intents`, `schedules`, `silence`, `data`, `repaired`, `engine`,
+    /// `gpus` or `version`.
     pub kind: EnumValue,
     /// The problem.
     pub text: String,

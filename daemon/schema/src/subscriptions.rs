@@ -26,7 +26,6 @@ pub struct Subscription {
     #[schemars(transform = crate::volatile::mark)]
     pub ran_s_ago: Option<u64>,
     /// The time of the latest run, in milliseconds since 1970.
-    #[serde(default)]
     pub ran_at: Option<Time>,
     /// Number of fetched offers.
     pub offers: usize,

@@ -12,7 +12,6 @@ pub struct TaskPage {
     /// The tasks on this page.
     pub tasks: Vec<TaskStatus>,
     /// The words of the command that each task runs, with placeholders such as `{}`; empty if that is the image's own.
-    #[serde(default)]
     pub command: Vec<String>,
 }
 

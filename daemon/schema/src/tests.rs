@@ -1,4 +1,4 @@
-//! Tests that responses of older and newer daemons can be read, and that the JSON format stays the same.
+//! Tests that responses can be read with unknown fields, and that the JSON format stays the same.
 
 #![allow(clippy::unwrap_used)]
 
@@ -93,23 +93,6 @@ fn responses_of_a_newer_daemon_are_read_without_their_new_fields() {
         serde_json::from_value::<AmountsBody>(json!({ "fpga": "2" })).is_err(),
         "a body says no more than is understood"
     );
-}
-
-#[test]
-fn responses_of_an_older_daemon_are_read_without_later_fields() {
-    let node = NodeId([2; 32]);
-    let member: Member = read(json!({
-        "node": node, "role": "node", "addresses": [], "connected": true, "lastHeardS": 1, "expiresInS": 9, "revoked": false,
-    }));
-    assert!(!member.is_self);
-    let partner: ListedPartner = read(json!({
-        "name": "beta", "domain": "beta", "key": kernel::DomainKey([3; 32]), "state": "Active", "lastHeardS": 1, "uses": true,
-        "usedBy": true, "supernodes": [],
-    }));
-    assert_eq!((partner.partner.dealings, partner.trouble), (Registrations::default(), None));
-    let logs: Logs = read(json!({ "lines": [], "next": 4 }));
-    assert!(!logs.ended);
-    assert!(logs.workload.is_none());
 }
 
 #[test]

@@ -175,7 +175,6 @@ fn federation(governance: &GovernanceState, now: Time, id: &FederationId, state:
         is_pool: known.is_some_and(|federation| federation.is_pool),
         least_term: statute.as_ref().map(|statute| statute.least_term),
         members: members.collect(),
-        parted: former_members.clone(),
         former_members,
         networks,
         proposals: proposals.collect(),

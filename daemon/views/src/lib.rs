@@ -5,7 +5,7 @@
 //! | tables as JSON | `tables.rs`, `jobs.rs`, `ps.rs`, `federations.rs`, `gpus.rs`, `volumes.rs`, `page.rs` |
 //! | the tables that sled holds | `listings.rs`, `stored_listings.rs` |
 //! | events of intents | `events.rs` |
-//! | warnings | `warnings.rs`, `kept.rs`, `lost_access.rs` |
+//! | warnings | `warnings.rs`, `kept.rs`, `lost_access.rs`, `versions.rs` |
 //! | capacity | `capacity.rs`, `survey.rs`, `machines.rs`, `lending.rs` |
 //! | other domains, and what a supernode tells its members about them | `partners.rs`, `loans.rs`, `pools.rs`, `report.rs` |
 //! | hours and costs | `accounting.rs` |
@@ -34,5 +34,6 @@ pub mod report;
 pub mod stored_listings;
 pub mod survey;
 pub mod tables;
+pub mod versions;
 pub mod volumes;
 pub mod warnings;

@@ -22,7 +22,6 @@ pub fn table(managers: &Managers, now: Time) -> Vec<ListedPartner> {
         let failed_notifications = managers.federation.zones().failed_notifications(&partner.key);
         ListedPartner {
             failed_notifications,
-            told_in_vain: failed_notifications,
             trouble: (managers.federation.zones().trouble(&partner.key).map(str::to_owned))
                 .or_else(|| certificate_end(interconnect.link(&partner.key)?, now))
                 // Anybody can cause this one, so it hides no other.
@@ -112,6 +111,7 @@ fn partner(view: &PartnerView, link: Option<&PartnerLink>, here: Option<Role>, n
         node: party.node,
         addresses: party.addresses.clone(),
         connected: *connected,
+        other_version: None,
     });
     Partner {
         name: view.name.clone(),

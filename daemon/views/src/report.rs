@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{federations, loans, partners, pools, survey};
 
-/// Nodes of different versions exchange this as JSON, so every field has a default.
+/// Travels as JSON.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Report {

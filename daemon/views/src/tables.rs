@@ -23,7 +23,8 @@ use rear_proto::{
 
 use super::{
     page::{Render, deferred, rows, small},
-    warnings::{warnings, with_intents},
+    versions::{self, OtherVersions},
+    warnings::{warnings_besides, with_intents},
 };
 use crate::{connections::Connections, federations};
 
@@ -40,6 +41,7 @@ pub struct Host {
     /// The warnings that don't come from the agent: damaged files and failed backups.
     pub warnings: Vec<Warning>,
     pub cluster: Option<schema::ClusterStatus>,
+    pub other_versions: OtherVersions,
 }
 
 /// Returns the node's identity and state, as a table with one row.
@@ -50,10 +52,13 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         address: duplicate.address.clone(),
         refused: duplicate.refused,
         reported_by: duplicate.by,
-        said_by: duplicate.by,
     });
-    let mut warnings = warnings(managers, now, own.iter().flat_map(|own| own.warnings.clone()));
-    warnings.extend(host.warnings.clone());
+    let intents: Vec<_> =
+        if host.other_versions.is_empty() { Vec::new() } else { managers.orchestrator.intents().collect() };
+    let incompatible = versions::peers(managers, now, &host.other_versions, &intents);
+    let others = warnings_besides(managers, now, own.iter().flat_map(|own| own.warnings.clone()), &incompatible);
+    let others = others.into_iter().chain(host.warnings.clone()).map(|warning| with_intents(managers, now, warning));
+    let warnings: Vec<_> = incompatible.iter().map(versions::warning).chain(others).collect();
     let jobs = managers.orchestrator.unfinished_jobs();
     let job = |id| {
         let name = managers.orchestrator.full_name(&id)?;
@@ -74,8 +79,8 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         certificate_expires_in_s: own.as_ref().map(|own| now.until(own.expires).as_secs()),
         certificate_expires_at: own.as_ref().map(|own| own.expires),
         warning: joined(&warnings),
-        warnings: warnings.into_iter().map(|warning| with_intents(managers, now, warning)).collect(),
-        twin: duplicate.clone(),
+        warnings,
+        incompatible,
         duplicate,
         members,
         supernodes: supernodes(managers, own.as_ref().map(|own| own.node)),
@@ -101,7 +106,6 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         lending: Some(crate::lending::status(managers, now, host.id)),
         starts: host.starts,
         refused_requests: host.refused_requests,
-        turned_away: host.refused_requests,
         version: env!("CARGO_PKG_VERSION").into(),
     }])
 }
@@ -113,8 +117,8 @@ fn states(managers: &Managers) -> BTreeMap<String, usize> {
     counts.into_iter().map(|(condition, count)| (condition.name().to_owned(), count)).collect()
 }
 
-fn joined(warnings: &[Warning]) -> Option<String> {
-    let texts: Vec<_> = warnings.iter().map(ToString::to_string).collect();
+fn joined(warnings: &[schema::Warning]) -> Option<String> {
+    let texts: Vec<_> = warnings.iter().map(|warning| format!("{}: {}", warning.text, warning.remedy)).collect();
     (!texts.is_empty()).then(|| texts.join("; "))
 }
 
@@ -173,7 +177,12 @@ pub fn names(managers: &Managers, _now: Time) -> Render<BTreeMap<NodeId, String>
 
 /// Returns the nodes to which this one is or was connected: those of its own domain, supernodes of partners, and
 /// catalogues of other domains.
-pub fn peers(managers: &Managers, now: Time, connections: &Connections) -> Render<Vec<schema::Peer>> {
+pub fn peers(
+    managers: &Managers,
+    now: Time,
+    connections: &Connections,
+    versions: &OtherVersions,
+) -> Render<Vec<schema::Peer>> {
     let own = managers.federation.status(now).map(|own| own.domain.name);
     let members = managers.federation.members().filter(|member| !member.revoked).map(|member| schema::Peer {
         node: member.node,
@@ -187,6 +196,7 @@ pub fn peers(managers: &Managers, now: Time, connections: &Connections) -> Rende
         last_heard_at: member.last_heard,
         connection: None,
         through: None,
+        other_version: None,
     });
     let abroad = managers.federation.partners(now).flat_map(|partner| {
         // Many domains call themselves `home`, so commands and intents use this domain's name for a partner.
@@ -203,6 +213,7 @@ pub fn peers(managers: &Managers, now: Time, connections: &Connections) -> Rende
             last_heard_at: None,
             connection: None,
             through: None,
+            other_version: None,
         })
     });
     let known: BTreeSet<_> = managers.federation.members().map(|member| member.node).collect();
@@ -222,6 +233,7 @@ pub fn peers(managers: &Managers, now: Time, connections: &Connections) -> Rende
             last_heard_at: endpoint.last_heard,
             connection: None,
             through: None,
+            other_version: None,
         });
     let connected = |peer: schema::Peer| {
         let connection = connections.with(&peer.node);
@@ -229,7 +241,7 @@ pub fn peers(managers: &Managers, now: Time, connections: &Connections) -> Rende
             let mut partners = managers.federation.partners(now);
             Some(partners.find(|partner| partner.supernodes.iter().any(|(party, _)| party.node == relay))?.name)
         });
-        schema::Peer { connection, through, ..peer }
+        schema::Peer { connection, through, other_version: versions.get(&peer.node).cloned(), ..peer }
     };
     small(members.chain(abroad).chain(catalogues).map(connected).collect::<Vec<_>>())
 }
@@ -275,7 +287,6 @@ fn ruled_out(out: &Candidate, why: &Why, now: Time) -> schema::ExcludedOffer {
         candidate: seen(out, now),
         filter: mismatch.map(|mismatch| mismatch.wanted.clone()),
         has: mismatch.map(|mismatch| mismatch.has.clone()),
-        disbelieved: rejected.clone(),
         rejected,
     }
 }
@@ -483,6 +494,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         queue_deadline: view.standing.deadline,
         expects_capacity: view.standing.expects_capacity,
         sending: None,
+        incompatible: Vec::new(),
         phases_ms: schema::Phases {
             discover: duration("discover"),
             reserve: duration("reserve"),

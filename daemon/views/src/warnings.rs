@@ -3,7 +3,7 @@
 use agent::Managers;
 use daemon_schema as schema;
 use federation::{Warning, WarningKind};
-use kernel::{IntentId, Span, Time};
+use kernel::{IntentId, NodeId, Span, Time};
 use orchestrator::view::{DataRisk, Obstacle};
 use rear_proto::{Code, membership::Role, partner::PartnerState};
 
@@ -16,6 +16,17 @@ const MAX_NAMES: usize = 3;
 
 /// Returns the warnings; `membership` are those about the node's membership.
 pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item = Warning>) -> Vec<Warning> {
+    warnings_besides(managers, now, membership, &[])
+}
+
+/// Returns the warnings, without those that would advise starting a node whose version is the real problem.
+pub(crate) fn warnings_besides(
+    managers: &Managers,
+    now: Time,
+    membership: impl Iterator<Item = Warning>,
+    incompatible: &[schema::IncompatiblePeer],
+) -> Vec<Warning> {
+    let is_incompatible = |node: &NodeId| incompatible.iter().any(|peer| peer.node == *node);
     let disk = || {
         let text = "this node's disk is nearly full, so the node is refusing new contracts, and commands will wait until \
              there is space";
@@ -48,8 +59,8 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
         .chain(crate::volumes::warning(managers))
         .chain(crate::ports::warning(managers));
     let warnings = warnings
-        .chain(supernode(managers, now))
-        .chain(partners(managers, now))
+        .chain(supernode(managers, now, is_incompatible))
+        .chain(partners(managers, now, is_incompatible))
         .chain(crate::lost_access::warnings(managers, now))
         .chain(crate::gpus::warnings(managers));
     let of_intents = intents(managers, now).into_iter().chain(schedules(managers)).chain(silence(managers, now));
@@ -72,8 +83,8 @@ fn data_at_risk(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
         (
             DataRisk::NotKept,
             "will be deleted when its contract ends",
-            "save the files with `tombolo cp`; to have the data kept instead, ask the provider to run a current \
-             version of Tombolo and to set rear.keep-data above 0s",
+            "save the files with `tombolo cp`; to have the data kept instead, ask the provider to set \
+             rear.keep-data above 0s",
         ),
     ];
     risks.into_iter().filter_map(move |(risk, text, remedy)| {
@@ -85,11 +96,11 @@ fn data_at_risk(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
 }
 
 /// A node without a supernode finds no offers of partners, and can't renew its certificate.
-fn supernode(managers: &Managers, now: Time) -> Option<Warning> {
+fn supernode(managers: &Managers, now: Time, is_incompatible: impl Fn(&NodeId) -> bool) -> Option<Warning> {
     let members = managers.federation.members().filter(|member| !member.revoked && member.role == Role::Supernode);
     let supernodes: Vec<_> = members.collect();
     let is_lost = managers.federation.own_domain().role() == Role::Node
-        && !supernodes.is_empty()
+        && supernodes.iter().any(|supernode| !is_incompatible(&supernode.node))
         && supernodes
             .iter()
             .all(|supernode| !supernode.connected && supernode.last_heard.is_some_and(|at| now.since(at) >= PATIENCE));
@@ -99,13 +110,15 @@ fn supernode(managers: &Managers, now: Time) -> Option<Warning> {
     })
 }
 
-fn partners(managers: &Managers, now: Time) -> Option<Warning> {
+fn partners(managers: &Managers, now: Time, is_incompatible: impl Fn(&NodeId) -> bool) -> Option<Warning> {
     // Only supernodes connect to partners.
     let partners =
         managers.federation.partners(now).filter(|_| managers.federation.own_domain().role() == Role::Supernode);
     let is_silent = |at: Option<Time>| at.is_some_and(|at| now.since(at) >= PATIENCE);
     let lost = partners.filter(|partner| partner.state == PartnerState::On && is_silent(partner.last_heard));
-    let lost = lost.filter(|partner| partner.supernodes.iter().all(|(_, is_connected)| !is_connected));
+    let lost = lost.filter(|partner| {
+        partner.supernodes.iter().all(|(party, is_connected)| !is_connected && !is_incompatible(&party.node))
+    });
     let names: Vec<_> = lost.map(|partner| partner.name).collect();
     let text = match &names[..] {
         [] => return None,
@@ -213,7 +226,7 @@ fn silence(managers: &Managers, now: Time) -> Option<Warning> {
     ))
 }
 
-fn listed(names: &[String]) -> String {
+pub(crate) fn listed(names: &[String]) -> String {
     let more = names.len().saturating_sub(MAX_NAMES);
     let shown = names[..names.len().min(MAX_NAMES)].join(", ");
     if more == 0 { shown } else { format!("{shown} and {more} more") }

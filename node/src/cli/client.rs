@@ -7,6 +7,7 @@ mod hanging;
 pub(super) mod patient;
 pub(super) mod response;
 pub(super) mod stamps;
+mod version;
 
 use std::{
     collections::BTreeMap,
@@ -30,7 +31,11 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 pub(super) use self::hanging::{OUTAGE_LIMIT, Unresponsive};
-use self::hanging::{stay_awake, until_hung};
+pub(super) use self::version::VersionMismatch;
+use self::{
+    hanging::{stay_awake, until_hung},
+    version::VersionCheck,
+};
 use super::{Global, exit::NoDaemon, names, terminal};
 use api_path::ApiPath;
 
@@ -50,6 +55,8 @@ pub(crate) struct Client {
     token: String,
     /// Whether this user only belongs to the group of the system's node.
     is_shared: bool,
+    /// `None` if a daemon of any version will do.
+    version_check: Option<VersionCheck>,
 }
 
 /// The body of a response, for a thread that may block.
@@ -81,8 +88,13 @@ fn own_token() -> Option<String> {
 }
 
 impl Client {
-    /// Finds the daemon's address in the data directory, unless `--api` gives it.
+    /// Finds the daemon's address in the data directory, unless `--api` gives it. Requests fail if it has another version.
     pub(crate) fn find(global: &Global) -> anyhow::Result<Self> {
+        Ok(Self { version_check: Some(VersionCheck::new(global)), ..Self::find_any_version(global)? })
+    }
+
+    /// Finds the daemon for the commands that start, stop or examine it, which must work whatever its version is.
+    pub(super) fn find_any_version(global: &Global) -> anyhow::Result<Self> {
         if let Some(shared) = global.shared_node() {
             return Self::of_system(shared);
         }
@@ -132,7 +144,7 @@ impl Client {
     fn new(base: Url, token: String, is_shared: bool) -> anyhow::Result<Self> {
         // Use no proxy from the environment: it would receive the token, and could not reach this machine anyway.
         let http = reqwest::Client::builder().no_proxy().connect_timeout(Duration::from_secs(5)).build()?;
-        Ok(Self { http, base, token, is_shared })
+        Ok(Self { http, base, token, is_shared, version_check: None })
     }
 
     /// Finds the system's node, which members of its group may use.
@@ -230,6 +242,8 @@ impl Client {
         path: ApiPath,
         headers: impl IntoIterator<Item = (&'static str, String)>,
     ) -> anyhow::Result<reqwest::Upgraded> {
+        // Such a request starts a program.
+        self.check_version().await?;
         let request = self.request(Method::GET, path);
         let request = headers.into_iter().fold(request, |request, (name, value)| request.header(name, value));
         self.accepted(request)
@@ -240,7 +254,7 @@ impl Client {
     }
 
     async fn accepted(&self, request: RequestBuilder) -> anyhow::Result<reqwest::Response> {
-        let response = self.unless_hung(request.send()).await?.context("the daemon did not answer")?;
+        let response = self.exchange(request).await?;
         if !response.status().is_success() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
             let status = response.status();
             let bytes = response.bytes().await?;
@@ -257,7 +271,7 @@ impl Client {
     /// Sends a GET request whose response is text.
     pub(crate) async fn text(&self, path: impl Into<ApiPath>) -> anyhow::Result<String> {
         let request = self.request(Method::GET, path);
-        let response = self.unless_hung(request.send()).await?.context("the daemon did not answer")?;
+        let response = self.exchange(request).await?;
         Ok(response.error_for_status()?.text().await?)
     }
 
@@ -287,17 +301,19 @@ impl Client {
     /// Returns whether the daemon has something at a path.
     pub(crate) async fn has(&self, path: impl Into<ApiPath>) -> anyhow::Result<bool> {
         let request = self.request(Method::HEAD, path);
-        let response = self.unless_hung(request.send()).await?.context("the daemon did not answer")?;
+        let response = self.exchange(request).await?;
         Ok(response.status().is_success())
     }
 
-    /// Returns whether the daemon is older than 0.4, which added the engine to its status.
-    pub(crate) async fn predates_0_4(&self) -> anyhow::Result<bool> {
-        Ok(self.get("/v1/status").await?.pointer("/0/engine").is_none())
+    /// Fails if the daemon has another version. Only asks it if no response has told that yet.
+    pub(super) async fn check_version(&self) -> anyhow::Result<()> {
+        match self.version_check.as_ref().filter(|_| VersionCheck::is_due()) {
+            Some(check) => Ok(check.apply(&self.execute(self.request(Method::GET, "/healthz")).await?)?),
+            None => Ok(()),
+        }
     }
 
-    /// Learns the names of nodes, for tables and stories. Earlier daemons know none. Supernodes of partners are called like their
-    /// domain.
+    /// Learns the names of nodes, for tables and stories. Supernodes of partners are called like their domain.
     pub(crate) async fn learn_names(&self) {
         let (own, partners) = tokio::join!(self.read("/v1/domain/names"), self.read::<Vec<Partner>>("/v1/partners"));
         let mut all: BTreeMap<String, String> = own.unwrap_or_default();
@@ -330,15 +346,35 @@ impl Client {
         })
     }
 
-    async fn send(&self, request: RequestBuilder) -> anyhow::Result<Value> {
-        let at = self.base.as_str().trim_end_matches('/');
-        let response = self.unless_hung(request.send()).await?.map_err(|error| {
+    /// Sends a request and checks the daemon's version: beforehand if the request changes something, or else in its response.
+    async fn exchange(&self, request: RequestBuilder) -> anyhow::Result<reqwest::Response> {
+        // Only the requests that stream a body can't be cloned, and those are all changes.
+        let is_read =
+            request.try_clone().and_then(|copy| copy.build().ok()).is_some_and(|copy| copy.method().is_safe());
+        if !is_read {
+            self.check_version().await?;
+            return self.execute(request).await;
+        }
+        let response = self.execute(request).await?;
+        if let Some(check) = self.version_check.as_ref().filter(|_| VersionCheck::is_due()) {
+            check.apply(&response)?;
+        }
+        Ok(response)
+    }
+
+    async fn execute(&self, request: RequestBuilder) -> anyhow::Result<reqwest::Response> {
+        let at = self.address();
+        self.unless_hung(request.send()).await?.map_err(|error| {
             if error.is_connect() {
                 anyhow::Error::from(NoDaemon(format!("no daemon is responding at {at}")))
             } else {
                 anyhow::Error::from(error).context(format!("the daemon at {at} did not answer"))
             }
-        })?;
+        })
+    }
+
+    async fn send(&self, request: RequestBuilder) -> anyhow::Result<Value> {
+        let response = self.exchange(request).await?;
         let status = response.status();
         let bytes = self.unless_hung(response.bytes()).await?.context("cannot read the daemon's response")?;
         if status == StatusCode::NO_CONTENT || bytes.is_empty() {

@@ -276,8 +276,7 @@ async fn login(global: &Global, client: &Client, is_for_hub: bool) -> anyhow::Re
     let LibraryLogin { registry, user, token, hub_token } = read(&response)?;
     let login = format!("docker login {registry} --username {user} --password {token}");
     let text = if is_for_hub {
-        let token = hub_token.context("the running daemon is too old to serve Hugging Face clients: restart it")?;
-        format!("export HF_ENDPOINT=http://{registry} HF_TOKEN={token}")
+        format!("export HF_ENDPOINT=http://{registry} HF_TOKEN={hub_token}")
     } else if io::stdout().is_terminal() {
         format!(
             "{login}\ndocker tag NAME:TAG {registry}/NAME:TAG\ndocker push {registry}/NAME:TAG\n\
@@ -298,7 +297,6 @@ async fn import(global: &Global, client: &Client, image: &str, revision: Option<
     let default = || name.map(library_name).and_then(|(item, tag)| format!("{item}:{tag}").parse().ok());
     let revision =
         revision.or_else(default).context("the image needs a name in the library: add `--as ITEM:REVISION`")?;
-    anyhow::ensure!(!client.predates_0_4().await?, local_images::older_daemon(global));
     let imported = local_images::import(client, input, &revision.item, &revision.revision).await;
     imported.with_context(|| format!("cannot import {image}"))?;
     let done = serde_json::to_value(Done { done: true, reason: None, note: None })?;

@@ -37,7 +37,7 @@ pub(crate) struct AuditArgs {
 pub(crate) fn audit(global: &Global, args: &AuditArgs) -> anyhow::Result<()> {
     let data = global.files("audit")?;
     data.node_secret()?;
-    let report = audit::audit_with(&data.path().join(LEDGER), args.against.as_deref(), &args.archives)?;
+    let report = audit::audit(&data.path().join(LEDGER), args.against.as_deref(), &args.archives)?;
     if global.json() {
         terminal::print_json(&report)?;
     } else {

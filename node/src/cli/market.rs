@@ -264,7 +264,6 @@ mod tests {
             filter: filter.map(str::to_owned),
             has: has.map(str::to_owned),
             rejected: rejected.map(str::to_owned),
-            disbelieved: None,
         };
         let found = Discovered {
             candidates: Vec::new(),

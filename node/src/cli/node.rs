@@ -20,7 +20,7 @@ use daemon::{
     api::ProcessControl,
     config::Config,
     config::ContainerEngine,
-    containers::{self, ApptainerProgram},
+    containers::ApptainerProgram,
     data_dir::DataDir,
     host::AgentHandle,
     init::{self, Domain, Programs},
@@ -190,7 +190,7 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
     }
     let wants_engine = !is_chosen && role != Some(Role::Catalogue);
     let needs_trial = wants_engine || runtimes.contains(&RuntimeArg::Docker);
-    let trial = if needs_trial { Some(containers::try_engine(&Config::default()).await) } else { None };
+    let trial = if needs_trial { Some(daemon::containers::try_engine(&Config::default()).await) } else { None };
     if matches!(trial, Some(Ok(_))) {
         runtimes.insert(RuntimeArg::Docker);
     }
@@ -222,7 +222,7 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
         engine = ContainerEngine::Kubernetes;
     } else if apptainer.is_some() {
         engine = ContainerEngine::Apptainer;
-        gpus.devices = containers::find_apptainer_gpus().await;
+        gpus.devices = daemon::containers::find_apptainer_gpus().await;
     }
     let programs = Programs {
         gpus: gpus.devices.clone(),
@@ -230,7 +230,9 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
             .into_iter()
             .map(|runtime| match runtime {
                 RuntimeArg::Wasm => "wasm".to_owned(),
-                RuntimeArg::Docker | RuntimeArg::Kubernetes | RuntimeArg::Apptainer => containers::RUNTIME.to_owned(),
+                RuntimeArg::Docker | RuntimeArg::Kubernetes | RuntimeArg::Apptainer => {
+                    daemon::containers::RUNTIME.to_owned()
+                }
             })
             .collect(),
         containers: engine,
@@ -317,7 +319,7 @@ pub(super) fn note_gpu_problems(MachineGpus { devices, problems }: &MachineGpus)
 
 /// Adds containers to an existing node.
 async fn add_containers(global: &Global, data: &DataDir) -> anyhow::Result<()> {
-    containers::try_engine(&Config::default()).await?;
+    daemon::containers::try_engine(&Config::default()).await?;
     let is_new = init::add_containers(data)?;
     let text =
         if is_new { "this node will run containers after a restart" } else { "this node already runs containers" };

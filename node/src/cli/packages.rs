@@ -25,13 +25,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::{Context as _, bail};
-use daemon::api::schema::{ApiError, Architectures, SubmitBody};
+use anyhow::Context as _;
+use daemon::api::schema::{Architectures, SubmitBody};
 use orchestrator::intent::{Intent, PACKAGES_FOLDER, Workload};
-use rear_proto::{
-    Code,
-    pod::{Mount, Value, Variable, Volume, VolumeSource},
-};
+use rear_proto::pod::{Mount, Value, Variable, Volume, VolumeSource};
 use tokio::task::block_in_place;
 
 use self::{
@@ -88,23 +85,15 @@ impl Packages {
         Ok(Self { source: Source::named(file)?, image, is_required: true, sent, place: place.to_owned() })
     }
 
-    /// Installs the packages unless that has been done, and stores them in the library. Returns `None` if they are optional, and
-    /// no provider could mount them.
+    /// Installs the packages unless that has been done, and stores them in the library.
     pub(crate) async fn prepare(
         self,
         client: &Client,
         intent: &Intent,
         note: impl Fn(&str),
-    ) -> anyhow::Result<Option<Environment>> {
+    ) -> anyhow::Result<Environment> {
         let Self { source, image, is_required, sent, place } = self;
-        let architecture = match choose_architecture(client, intent).await? {
-            Ok(architecture) => architecture,
-            Err(obstacle) if is_required => bail!("cannot bring the packages of {}: {obstacle}", source.shown),
-            Err(obstacle) => {
-                note(&format!("running without the packages of {}, because {obstacle}", source.shown));
-                return Ok(None);
-            }
-        };
+        let architecture = choose_architecture(client, intent).await?;
         let has_gpu = intent.workloads.iter().any(|component| !component.workload.resources.gpu.is_zero());
         let target = Target { architecture, has_gpu, python: image.as_deref().and_then(python_of_image), sent, place };
 
@@ -121,7 +110,7 @@ impl Packages {
             package.warning().inspect(|warning| note(warning));
         }
         let reference = installation.store(client, &mut record).await?;
-        Ok(Some(Environment { reference, target, record, folder: installation.folder }))
+        Ok(Environment { reference, target, record, folder: installation.folder })
     }
 }
 
@@ -170,26 +159,14 @@ impl Environment {
     }
 }
 
-/// Returns the architecture with the most capacity for an intent, or why its providers can't get packages.
-async fn choose_architecture(client: &Client, intent: &Intent) -> anyhow::Result<Result<String, &'static str>> {
+/// Returns the architecture with the most capacity for an intent.
+async fn choose_architecture(client: &Client, intent: &Intent) -> anyhow::Result<String> {
     let body = SubmitBody { intent: serde_json::to_value(intent)?, contract: None };
-    let response = match client.post("/v1/architectures", &body).await {
-        Err(error) if is_unknown_call(&error) => {
-            return Ok(Err("the running daemon is older than this command: restart it"));
-        }
-        response => response?,
-    };
-    let Architectures { architectures, has_older_providers } = read(&response)?;
-    Ok(match architectures.into_iter().next() {
-        Some(architecture) => Ok(architecture),
-        None if has_older_providers => Err("its providers can't mount packed folders: ask them to upgrade Tombolo"),
-        // The providers are offline, and most are of this kind.
-        None => Ok(intent.place.architecture.clone().unwrap_or_else(|| "amd64".to_owned())),
-    })
-}
-
-fn is_unknown_call(error: &anyhow::Error) -> bool {
-    error.downcast_ref().and_then(ApiError::code) == Some(Code::NotFound)
+    let response = client.post("/v1/architectures", &body).await?;
+    let Architectures { architectures, .. } = read(&response)?;
+    // Without one, the providers are offline, and most are of this kind.
+    let chosen = architectures.into_iter().next().or_else(|| intent.place.architecture.clone());
+    Ok(chosen.unwrap_or_else(|| "amd64".to_owned()))
 }
 
 /// Returns the version in a name such as `python:3.12-slim`.

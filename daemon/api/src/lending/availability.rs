@@ -1,5 +1,6 @@
 //! The calls with which the owner of this machine decides when it is lent.
 
+use agent::Command;
 use daemon_http::body::{Json, parsed};
 use rear::LendingChange;
 
@@ -27,7 +28,7 @@ pub(crate) async fn resume(state: State) -> Answer<LendingStatus> {
 
 async fn change(state: &State, changes: Vec<LendingChange>) -> Answer<LendingStatus> {
     for change in changes {
-        state.0.agent.call(move |agent, now, ticket| agent.change_lending(now, ticket, change)).await?;
+        state.0.agent.command(Command::Lending(change)).await?;
     }
     let me = state.0.id;
     Ok(axum::Json(state.0.agent.read(move |managers, now| daemon_views::lending::status(managers, now, me)).await?))

@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use agent::{Agent, Managers};
+use agent::{Command, Managers};
 use daemon_http::{
     body::{Json, Path},
     problem::Problem,
 };
 use futures::future::join_all;
-use rear::{EvictionCommand, EvictionOrder};
 use rear_proto::{Code, Refusal};
 
 use crate::{
@@ -60,11 +59,7 @@ pub(crate) async fn undo(state: State, Path(name): Path<String>) -> Answer<Vec<E
         return Err(Problem::not_found(format!("no workload '{name}' has been evicted: see `tombolo evict --list`")));
     }
     for &Eviction { id, .. } in &chosen {
-        state
-            .0
-            .agent
-            .call(move |agent, now, ticket| agent.change_evictions(now, ticket, EvictionCommand::Undo(id)))
-            .await?;
+        state.0.agent.command(Command::UndoEviction(id)).await?;
     }
     Ok(axum::Json(chosen))
 }
@@ -113,11 +108,7 @@ async fn stop(
         workloads.iter().filter_map(|workload| Some((workload.allocation?, workload.clone()))).collect();
     let calls = by_allocation.into_iter().map(|(allocation, RunningWorkload { owner, name, .. })| {
         let reason = reason.clone();
-        state.0.agent.call(move |agent: &mut Agent, now, ticket| {
-            let fingerprints = agent.managers().vfabric.provider().fingerprints(allocation);
-            let order = EvictionOrder { allocation, owner, name, fingerprints, reason };
-            agent.change_evictions(now, ticket, EvictionCommand::Evict(order))
-        })
+        state.0.agent.command(Command::Evict { allocation, owner, name, reason })
     });
     // A replica may have left meanwhile, through the eviction of another one.
     let mut refusals: Vec<_> = join_all(calls).await.into_iter().filter_map(Result::err).collect();

@@ -1,6 +1,6 @@
 //! Accepts the tokens of other nodes: an invitation to borrow or to join a pool, or a new membership in this node's domain.
 
-use agent::{Command, Managers};
+use agent::Managers;
 use daemon_http::{
     body::{Json, parsed},
     problem::Problem,
@@ -22,8 +22,7 @@ pub(crate) async fn accept(state: State, Json(body): Json<BorrowBody>) -> Answer
     let copy = token.clone();
     let kind = state.0.agent.read(move |managers, _| managers.federation.token_kind(&copy)).await?;
     let copy = token.clone();
-    let axum::Json(partner) =
-        partners::changed(&state, Command::PartnerAccept { token: Box::new(token), name }).await?;
+    let axum::Json(partner) = partners::accept_token(&state, token, name).await?;
     let pool = state.0.agent.read(move |managers, _| managers.federation.pool_of_token(&copy)).await?;
     // Members of a pool register each other's zones anyway.
     if kind == TokenKind::Invitation && pool.is_none() {

@@ -74,7 +74,7 @@ pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Len
     let token = invitations::issue(&state, command).await?;
     if is_first_loan {
         let notice = rear::LendingChange::Notice(Some(rear::DEFAULT_NOTICE));
-        state.0.agent.call(move |agent, now, ticket| agent.change_lending(now, ticket, notice)).await?;
+        state.0.agent.command(Command::Lending(notice)).await?;
     }
     let (loan, others) = find(&state, &id, borrower).await?;
     let loan = loan.ok_or_else(unexpected_result)?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use agent::Managers;
+use agent::{Command, Managers};
 use daemon_http::{
     body::{Json, UrlQuery},
     problem::Problem,
@@ -27,7 +27,7 @@ pub(crate) async fn report(state: State, UrlQuery(query): UrlQuery<UsageQuery>) 
 pub(crate) async fn archive(state: State, Json(body): Json<ArchiveBody>) -> Answer<Deal> {
     let malformed = |_| Refusal::new(Code::Malformed, "the manifest must consist of hexadecimal digits");
     let manifest = hex::decode(body.manifest).map_err(malformed)?;
-    state.0.agent.call(move |agent, now, ticket| agent.remove_archived(now, ticket, &manifest)).await?;
+    state.0.agent.command(Command::RemoveArchived(manifest)).await?;
     Ok(axum::Json(Deal::Released { released: true, evicted: Vec::new() }))
 }
 

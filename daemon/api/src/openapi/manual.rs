@@ -116,7 +116,7 @@ fn objects(document: &Value) -> String {
 fn fields(schema: &Value) -> String {
     let is_needed = |name: &str| schema["required"].as_array().into_iter().flatten().any(|needed| needed == name);
     let fields = schema["properties"].as_object().into_iter().flatten();
-    let rows = fields.filter(|(_, field)| field["deprecated"] != true).map(|(name, field)| {
+    let rows = fields.map(|(name, field)| {
         let (kind, is_nullable) = kind(field, "");
         let mark = if is_nullable || !is_needed(name) { "?" } else { "" };
         format!("| `{name}`{mark} | {kind} | {} |\n", sentence(field))

@@ -10,6 +10,7 @@ use daemon_http::{
 use daemon_views::{
     federations::{all_proposals, membership, name_of, table, with_record},
     page::{Page, small},
+    report::Report,
 };
 use federation::{commands::FederationAction, governance::State as Standing};
 use kernel::{Digest, DomainKey, FederationId, Span, Time};
@@ -25,8 +26,8 @@ use crate::{
     State,
     answer::{Answer, unexpected},
     schema::{
-        CreateFederationBody, Federation, FederationDeleted, FederationPhase, FederationState, NodeRole, ProposeBody,
-        Proposed, Status, StatuteBody, VoteBody,
+        CreateFederationBody, Federation, FederationDeleted, FederationPhase, ProposeBody, Proposed, Status,
+        StatuteBody, VoteBody,
     },
     supernode,
     tables::resolve::{self, NamedObject},
@@ -34,8 +35,6 @@ use crate::{
 
 /// How long a supernode may take to answer.
 const SUPERNODE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
-/// The same for `status`, which users call when something hangs.
-const STATUS_TIMEOUT: std::time::Duration = std::time::Duration::from_millis(500);
 /// Default duration of a vote.
 const LASTS: Span = Span::secs(86_400);
 
@@ -59,35 +58,18 @@ async fn of_supernode(state: &State, which: Option<FederationId>) -> Result<Opti
         )
         .into());
     };
-    // Without a supernode, and with one of an earlier version, this node knows none.
+    // Without a supernode, this node knows none.
     Ok(Some(federations.unwrap_or_else(|refusal| {
         tracing::debug!(%refusal, "cannot read the federations of this domain");
         Vec::new()
     })))
 }
 
-/// Adds the federations and pools to the status of a node that is no supernode, if one tells them at once.
-pub(crate) async fn added_to_status(state: &State, page: Page<[Status; 1]>) -> Page<[Status; 1]> {
-    let rows: serde_json::Value = serde_json::from_slice(&page.clone().into_bytes()).unwrap_or_default();
-    let Ok(mut status) = Status::deserialize(&rows[0]) else { return page };
-    let can_ask =
-        status.role != Some(NodeRole::Supernode) && status.supernodes.iter().any(|supernode| supernode.connected);
-    if !can_ask {
-        return page;
-    }
-    if let Some(report) = supernode::report(state).await {
-        status.federations = report.federations;
-        status.pools = report.pools;
-    } else if let Ok(Ok(Some(known))) = tokio::time::timeout(STATUS_TIMEOUT, of_supernode(state, None)).await {
-        // A supernode of an earlier version gives no report.
-        let state = |federation: Federation| FederationState {
-            name: federation.name,
-            state: federation.state,
-            has_left: false,
-        };
-        status.federations = known.into_iter().map(state).collect();
-    }
-    Page::of(&[status])
+/// Adds the federations and pools in its supernode's report to the status of a node.
+pub(crate) fn added_to_status(page: Page<[Status; 1]>, report: Option<Report>) -> Page<[Status; 1]> {
+    let Some(Report { federations, pools, .. }) = report else { return page };
+    let Ok(status) = Status::deserialize(&page.to_value()[0]) else { return page };
+    Page::of(&[Status { federations, pools, ..status }])
 }
 
 /// Returns one federation with its signed decisions, so that anybody can verify them.

@@ -9,7 +9,7 @@ use kernel::Digest;
 use orchestrator::{
     Destination, build_architectures,
     intent::LocalBuild,
-    job_providers::{PackageTargets, package_targets},
+    job_providers::package_targets,
     local_images::{Route, route},
 };
 
@@ -68,9 +68,8 @@ pub(crate) async fn plan(state: State, Json(body): Json<LocalImagesBody>) -> Ans
 
 pub(crate) async fn architectures(state: State, Json(body): Json<SubmitBody>) -> Answer<Architectures> {
     let intent = posted_intent::parsed(&state, body.intent).await?;
-    let PackageTargets { architectures, has_older_providers } =
-        package_targets(&intent, &survey::recall(&state).await?);
-    Ok(axum::Json(Architectures { architectures, has_older_providers }))
+    let architectures = package_targets(&intent, &survey::recall(&state).await?);
+    Ok(axum::Json(Architectures { architectures, has_older_providers: false }))
 }
 
 /// Returns the client's build of an image if this node has it, too. The node may use another engine, or a cluster.

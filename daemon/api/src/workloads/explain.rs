@@ -90,7 +90,10 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
     let position = state.0.agent.read(position).await?;
     let has_diagnosis = state.0.agent.read(move |managers, _| managers.orchestrator.has_diagnosis(&id)).await?;
     let lacks_offer = (view.tasks.is_some() || has_diagnosis) && view.refusal() == Some(Code::Unavailable);
+    let seeks_place = !view.phase.has_ended() && view.workloads.iter().any(|replica| replica.node.is_none());
+    let incompatible = crate::versions::of_intent(state, id, seeks_place).await?;
     Ok(axum::Json(Explanation {
+        incompatible,
         id,
         phase: view.phase.into(),
         stopped: view.tasks.as_ref().is_some_and(|tasks| tasks.is_stopped),

@@ -75,14 +75,7 @@ impl Target {
     async fn call(&self, state: &State, call: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
         let here = state.0.surroundings.as_ref().ok_or(Code::Unavailable)?;
         let called = here.tunnels.call_pod_at(self.place, &self.workload, call).await;
-        let (answer, stream) = suspension::explain(state, self.intent, called).await.map_err(|refusal| {
-            // Earlier versions can't read a new call.
-            if refusal.code() == Code::Malformed {
-                Refusal::new(Code::UnsupportedVersion, refusal.text())
-            } else {
-                refusal
-            }
-        })?;
+        let (answer, stream) = suspension::explain(state, self.intent, called).await?;
         let code = match answer.status {
             101 | 200 => return Ok((answer, stream)),
             404 => Code::NotFound,
@@ -94,15 +87,7 @@ impl Target {
     }
 
     async fn copy(&self, state: &State, action: PodAction) -> Result<Box<dyn Stream>, Refusal> {
-        match self.call(state, PodCall { action, upgrade: None }.into()).await {
-            Ok((_, stream)) => Ok(stream),
-            Err(refusal) if refusal.code() == Code::UnsupportedVersion => Err(Refusal::new(
-                Code::UnsupportedVersion,
-                "the provider runs an earlier version of Tombolo, so it can't copy files: use `tombolo exec` with `tar` \
-                 or `cat`",
-            )),
-            Err(refusal) => Err(refusal),
-        }
+        Ok(self.call(state, PodCall { action, upgrade: None }.into()).await?.1)
     }
 }
 
@@ -289,8 +274,8 @@ pub(crate) async fn exec(
     // A one-off container ends with its connection, and the node's own token can't be revoked.
     let mark = if new || caller.name.is_none() { None } else { Mark::put_on(&state, &target, &mut request).await };
     let (answer, pod) = target.call(&state, request.into()).await.map_err(|refusal| {
-        let text = "the provider is a Kubernetes cluster or runs an earlier version of Tombolo, so it doesn't support this \
-             request: leave out --user and --new";
+        let text =
+            "the provider is a Kubernetes cluster, so it doesn't support this request: leave out --user and --new";
         if refusal.code() == Code::UnsupportedVersion { Refusal::new(refusal.code(), text) } else { refusal }
     })?;
     tokio::spawn(state.0.stop.clone().run_until_cancelled_owned(async move {

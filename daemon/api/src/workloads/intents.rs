@@ -63,6 +63,10 @@ pub(crate) async fn show(
         return Err(Problem::not_found(format!("there is no workload {id}")));
     };
     intent.sending = state.0.library.as_ref().and_then(|library| library.sending(id));
+    // Commands that follow an intent must not wait for the supernode's report at each change.
+    if wait.after.is_none() && (intent.state != schema::Condition::Running || !intent.kept.is_empty()) {
+        intent.incompatible = crate::versions::of_intent(&state, id, false).await?;
+    }
     Ok(axum::Json(intent))
 }
 

@@ -40,9 +40,6 @@ use crate::{
 
 /// How long a request waits for a check of the results, which a full disk or many modified archives can delay.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
-/// The note for results of workers that don't undo the changes of a task.
-const OLD_WORKER: &str = "warning: some tasks ran under Tombolo 0.3, so they may have seen each other's files; if that \
-                          matters, run the job again on providers with 0.4 or later";
 
 pub(crate) fn jobs(state: &State) -> Result<&Jobs, Problem> {
     state
@@ -206,7 +203,7 @@ pub(crate) async fn results(
     let jobs = jobs(&state)?;
     let version = state.0.seen.of(&id);
     let wait = Duration::from_millis(wait_ms).min(MAX_WAIT);
-    let TasksView { has_ended, resets_folder, count, .. } = tasks(&state, id).await?;
+    let TasksView { has_ended, .. } = tasks(&state, id).await?;
     let page = if has_ended {
         // The response follows all orders to store ends that the agent has counted.
         state.0.agent.command(Command::Control(id, ExecutorReport::Workers(Vec::new()).into())).await?;
@@ -220,17 +217,14 @@ pub(crate) async fn results(
         }
     };
     let page = page.map_err(|error| Refusal::new(Code::Storage, format!("cannot read the results: {error}")))?;
-    let results = page.entries.into_iter().map(|entry| result(entry, resets_folder && count > 1)).collect();
+    let results = page.entries.into_iter().map(result).collect();
     Ok(axum::Json(Results { results, next: page.next, more: page.has_more, ended: has_ended && !page.has_more }))
 }
 
-pub(crate) fn result(Entry { outcome, node, inline }: Entry, needs_reset: bool) -> TaskResult {
+pub(crate) fn result(Entry { outcome, node, inline }: Entry) -> TaskResult {
     let data = (!inline.is_empty()).then(|| BASE64_STANDARD.encode(inline));
-    let mut details = outcome.details;
+    let details = outcome.details;
     let failure = outcome.end.failure.map(daemon_views::jobs::failure);
-    if needs_reset && details.version.is_none() && failure.is_none() {
-        details.notes.push(OLD_WORKER.to_owned());
-    }
     let interruption = |failure| Failure { reason: "was interrupted".to_owned(), ..failure };
     TaskResult {
         task: outcome.end.attempt.task,

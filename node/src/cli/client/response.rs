@@ -33,7 +33,7 @@ pub(crate) fn print_response<T: DeserializeOwned>(
 pub(crate) struct Invitation {
     /// The token.
     pub(crate) token: String,
-    /// The command that takes it, unless the daemon is too old to write it.
+    /// The command that takes it.
     pub(crate) command: Option<String>,
     /// Why the invited may not reach this node.
     pub(crate) warning: Option<String>,

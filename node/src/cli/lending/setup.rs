@@ -8,7 +8,6 @@ use daemon::{
     api::schema::{ClusterStatus, EngineState, NodeRole, Status},
     clock::Stopwatch,
     config::{Config, ContainerEngine},
-    containers,
     data_dir::DataDir,
     init::{self, Domain, Programs},
     measure,
@@ -86,12 +85,6 @@ impl<'a> ReadyNode<'a> {
             started = background::ensure_running(global, data).await?;
         }
         let status = status(global).await?;
-        if status.version != env!("CARGO_PKG_VERSION") {
-            let version = status.version.cell();
-            terminal::eprint_line(&format!(
-                "note: the daemon is running version {version}: restart it if this command fails"
-            ));
-        }
         Ok(Self { global, data, status, started, offers_autostart: true })
     }
 
@@ -240,12 +233,12 @@ pub(super) async fn programs(has_engine: bool, config: &Config) -> Programs {
         Programs { runtimes: vec!["wasm".to_owned()], containers: ContainerEngine::Docker, gpus: Vec::new() };
     if has_engine && config.runtime.containers == ContainerEngine::Apptainer {
         programs.containers = ContainerEngine::Apptainer;
-        programs.runtimes.push(containers::RUNTIME.to_owned());
-        programs.gpus = containers::find_apptainer_gpus().await;
+        programs.runtimes.push(daemon::containers::RUNTIME.to_owned());
+        programs.gpus = daemon::containers::find_apptainer_gpus().await;
     } else if has_engine {
         let gpus = containers::find_gpus(config.runtime.cdi_dirs.clone()).await;
         node::note_gpu_problems(&gpus);
-        programs.runtimes.push(containers::RUNTIME.to_owned());
+        programs.runtimes.push(daemon::containers::RUNTIME.to_owned());
         programs.gpus = gpus.devices;
     }
     programs

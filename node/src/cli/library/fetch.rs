@@ -40,7 +40,7 @@ pub(super) async fn fetch(
         return print_confirmation(global, &done, &format!("copied {revision} to this machine"));
     };
 
-    let FolderParts { files, archives } = parts_of(client, revision).await?;
+    let FolderParts { files, archives } = read(&client.post("/v1/library/parts", &revision.body()).await?)?;
     for LibraryFile { name, digest } in &files {
         // The daemon has checked the names: they have neither `..` nor empty parts.
         let path = to.join(name);
@@ -54,17 +54,6 @@ pub(super) async fn fetch(
         written += unpack(client, digest, to.to_owned()).await?;
     }
     print_confirmation(global, &done, &format!("wrote {written} files of {revision} to {}", to.display()))
-}
-
-async fn parts_of(client: &Client, revision: &RevisionArg) -> anyhow::Result<FolderParts> {
-    match client.post("/v1/library/parts", &revision.body()).await {
-        // The daemon may be too old to know archives.
-        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| matches!(error.status, 403 | 404)) => {
-            let files = read(&client.post("/v1/library/files", &revision.body()).await?)?;
-            Ok(FolderParts { files, archives: Vec::new() })
-        }
-        response => read(&response?),
-    }
 }
 
 /// Writes the files of an archive, and returns their number.

@@ -32,10 +32,8 @@ use rear_proto::library::REGISTRY;
 use self::engine::Engine;
 pub(crate) use self::import::{Input, import};
 use crate::cli::{
-    Global,
     cells::{Cell as _, size},
     client::{Client, response::read},
-    system_node::restart_command,
     terminal,
 };
 
@@ -131,16 +129,7 @@ impl Plan {
     }
 
     /// Builds and imports the images that providers need, and makes the intent refer to the copies.
-    pub(crate) async fn apply(
-        self,
-        global: &Global,
-        client: &Client,
-        intent: &mut Intent,
-        replaces: Replaces,
-    ) -> anyhow::Result<()> {
-        if !self.images.is_empty() && client.predates_0_4().await? {
-            return self.keep_names(global);
-        }
+    pub(crate) async fn apply(self, client: &Client, intent: &mut Intent, replaces: Replaces) -> anyhow::Result<()> {
         let LocalImages { import: needed, pinned, architectures } = self.ask(client, intent, replaces).await?;
         let built = self.build(&needed, &architectures).await?;
         let mut references = BTreeMap::new();
@@ -184,26 +173,6 @@ impl Plan {
         for (name, is_always_pulled) in intent.image_names_mut() {
             let pinned = pinned.get(name).filter(|_| !is_always_pulled);
             references.get(name).or(pinned).inspect(|reference| name.clone_from(reference));
-        }
-        Ok(())
-    }
-
-    /// Leaves all names to the providers, for a daemon without local images. Fails if an image can only come from this machine.
-    fn keep_names(&self, global: &Global) -> anyhow::Result<()> {
-        let why = older_daemon(global);
-        ensure!(self.builds.iter().all(|build| build.is_optional), why);
-        for (name, local) in &self.images {
-            match local {
-                Local::Archive(_) | Local::Requested(_) => bail!(why),
-                Local::Present(_) | Local::Built(_) => {
-                    terminal::eprint_line(&format!(
-                        "note: providers will look up the image {} themselves instead of receiving your local image, \
-                         because {why}",
-                        name.cell()
-                    ));
-                }
-                Local::Missing => {}
-            }
         }
         Ok(())
     }
@@ -259,11 +228,6 @@ impl Plan {
 fn platform(architectures: &[String], own: &str) -> Option<String> {
     let chosen = architectures.iter().find(|architecture| *architecture == own).or(architectures.first())?;
     Some(format!("linux/{chosen}"))
-}
-
-pub(crate) fn older_daemon(global: &Global) -> String {
-    let restart = restart_command(global);
-    format!("the running daemon is older than this command: restart it with `{restart}`")
 }
 
 async fn send(

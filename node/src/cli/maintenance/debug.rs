@@ -116,7 +116,7 @@ fn about() -> Entry {
 /// Reads the tables, the metrics, the log and the steps of intents from the daemon. Also returns the missing files, with
 /// the reasons.
 async fn ask(global: &Global) -> (Vec<Entry>, Vec<String>) {
-    let client = &match Client::find(global) {
+    let client = &match Client::find_any_version(global) {
         Ok(client) => client,
         Err(error) => return (Vec::new(), vec![format!("all tables and the log: {error:#}")]),
     };

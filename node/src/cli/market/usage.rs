@@ -62,7 +62,6 @@ enum Group {
     Month,
     Day,
     Partner,
-    #[value(alias = "member")]
     User,
 }
 

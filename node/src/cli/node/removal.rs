@@ -25,7 +25,7 @@ use serde_json::json;
 use crate::cli::{
     Global,
     cells::{Cell as _, count, listed},
-    client::Client,
+    client::{CHECK_TIMEOUT, Client, VersionMismatch},
     exit::WrongUsage,
     process::{autostart, background, local_daemon::LocalDaemon, presence},
     system_node, terminal,
@@ -61,6 +61,14 @@ pub(crate) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<
          run `tombolo node drain`, then `helm uninstall`, and follow the chart's notes to delete the borrowers' data"
     );
     let is_running = daemon.is_some();
+    // A daemon that hangs can be removed, but one that only needs a restart should first end its business with other nodes.
+    if is_running
+        && let Ok(client) = Client::find(global)
+        && let Ok(Err(error)) = tokio::time::timeout(CHECK_TIMEOUT, client.check_version()).await
+        && error.is::<VersionMismatch>()
+    {
+        return Err(error);
+    }
     let holdings = Holdings::read(&data);
     let is_in_cluster =
         Config::read(&data.used_config()).is_ok_and(|config| config.runtime.containers == ContainerEngine::Kubernetes);

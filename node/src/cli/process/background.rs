@@ -27,7 +27,7 @@ use super::{
 use crate::cli::{
     Global,
     cells::{Cell as _, listed},
-    client::Client,
+    client::{Client, VersionMismatch},
     system_node, terminal,
 };
 
@@ -104,18 +104,18 @@ pub(crate) async fn start_command(global: &Global) -> anyhow::Result<()> {
     let started = ensure_running(global, &data).await?;
     let state = started.map_or_else(|| "is already running".to_owned(), |started| started.describe(global));
     terminal::print_line(&format!("the daemon {state}"))?;
-    if is_drained(global).await {
-        let end = global.command("tombolo node drain --end");
-        terminal::eprint_line(&format!("note: this node is drained, and won't accept workloads until you run `{end}`"));
+    let status = async { Client::find(global)?.read::<Vec<Status>>("/v1/status").await };
+    match timeout(STATUS_TIMEOUT, status).await {
+        Ok(Ok(status)) if status.iter().any(Status::is_drained) => {
+            let end = global.command("tombolo node drain --end");
+            terminal::eprint_line(&format!(
+                "note: this node is drained, and won't accept workloads until you run `{end}`"
+            ));
+        }
+        Ok(Err(error)) if error.is::<VersionMismatch>() => terminal::eprint_line(&format!("warning: {error}")),
+        _ => {}
     }
     Ok(())
-}
-
-/// Returns whether the daemon reports that its node is drained.
-async fn is_drained(global: &Global) -> bool {
-    let Ok(client) = Client::find(global) else { return false };
-    let Ok(Ok(status)) = timeout(STATUS_TIMEOUT, client.read::<Vec<Status>>("/v1/status")).await else { return false };
-    status.iter().any(Status::is_drained)
 }
 
 /// Runs `tombolo node stop`.
@@ -294,7 +294,7 @@ async fn start(
 
 async fn wait_until_ready(global: &Global, data: &DataDir, mut child: Option<Child>) -> anyhow::Result<()> {
     let ready = async {
-        while async { Client::find(global)?.get("/v1/status").await }.await.is_err() {
+        while async { Client::find_any_version(global)?.get("/v1/status").await }.await.is_err() {
             // If the command's parent ignores SIGCHLD, the exit status is lost.
             if let Some(status) = child.as_mut().and_then(|child| child.try_wait().transpose()) {
                 let log = fs::read(data.log()).unwrap_or_default();
@@ -367,7 +367,7 @@ async fn follow_shutdowns(global: &Global, process: Option<Pid>, latest: &mut Op
 }
 
 async fn workloads(global: &Global) -> Option<Vec<RunningWorkload>> {
-    timeout(STATUS_TIMEOUT, async { Client::find(global)?.read("/v1/ps").await }).await.ok()?.ok()
+    timeout(STATUS_TIMEOUT, async { Client::find_any_version(global)?.read("/v1/ps").await }).await.ok()?.ok()
 }
 
 /// Separates the daemon from its terminal, and limits the size of its log.

@@ -1,4 +1,4 @@
-//! The daemon that has locked a data directory. Its API controls it, unless it hangs, is still starting, or predates 0.4.
+//! The daemon that has locked a data directory. Its API controls it, unless it hangs or is still starting.
 
 use std::{fs, time::Duration};
 

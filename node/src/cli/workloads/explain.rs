@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use daemon::api::schema::{ExplainedWorkload, Explanation, PathKind};
+use daemon::api::schema::{ExplainedWorkload, Explanation, IncompatiblePeer, PathKind};
 use kernel::Span;
 
 use super::intents;
@@ -39,6 +39,7 @@ fn lines(explanation: &Explanation, is_verbose: bool) -> Vec<String> {
             None => format!("It has been waiting for {waited}, and is still trying."),
         });
     }
+    lines.extend(explanation.incompatible.iter().map(|peer| format!("{}.", peer.sentence().cell())));
     lines.extend(position.as_ref().map(|position| format!("It is {}.", crate::cli::cells::position(position))));
     lines.extend(reason.as_ref().map(|reason| format!("Reason: {}", names::in_text(&reason.cell()))));
     lines.extend(
@@ -47,7 +48,7 @@ fn lines(explanation: &Explanation, is_verbose: bool) -> Vec<String> {
     let has_ended = phase.has_ended();
     for workload in workloads {
         lines.push(String::new());
-        lines.extend(workload_lines(workload, has_ended, is_verbose));
+        lines.extend(workload_lines(workload, &explanation.incompatible, has_ended, is_verbose));
     }
     if !has_ended && workloads.iter().any(|workload| !workload.remedies.is_empty()) {
         lines.push(
@@ -58,7 +59,12 @@ fn lines(explanation: &Explanation, is_verbose: bool) -> Vec<String> {
     lines
 }
 
-fn workload_lines(workload: &ExplainedWorkload, has_ended: bool, is_verbose: bool) -> Vec<String> {
+fn workload_lines(
+    workload: &ExplainedWorkload,
+    incompatible: &[IncompatiblePeer],
+    has_ended: bool,
+    is_verbose: bool,
+) -> Vec<String> {
     let ExplainedWorkload { replicas, nodes, disconnected, paths, selector, offers, matching, failed, remedies } =
         workload;
     let name_of = |node: &kernel::NodeId| names::of(&node.to_string()).unwrap_or_else(|| node.to_string());
@@ -86,7 +92,8 @@ fn workload_lines(workload: &ExplainedWorkload, has_ended: bool, is_verbose: boo
             (PathKind::Punched, via) => format!("  traffic goes directly to {via}, using hole punching"),
             (PathKind::Direct | PathKind::Other(_), via) => format!("  traffic goes directly to {via}"),
         }));
-        let lost: BTreeSet<_> = disconnected.iter().map(name_of).collect();
+        let lost = disconnected.iter().filter(|node| incompatible.iter().all(|peer| peer.node != **node));
+        let lost: BTreeSet<_> = lost.map(name_of).collect();
         lines.extend(lost.into_iter().map(|node| format!("  {node} is not connected now: start its daemon")));
     }
     lines.push(match (matching.len(), offers) {

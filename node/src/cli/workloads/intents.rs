@@ -132,7 +132,10 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
         terminal::print_line(&format!("user: {user}"))?;
     }
     if let Some(problem) = cells::problem(&intent) {
-        terminal::print_line(&format!("{}: {problem}", cells::state(&intent.state, "reason")))?;
+        terminal::print_line(&format!("{}: {problem}", cells::state(&intent.state)))?;
+    }
+    for peer in &intent.incompatible {
+        terminal::print_line(&format!("warning: {}", peer.sentence().cell()))?;
     }
     intent.position.iter().try_for_each(|position| {
         terminal::print_line(&format!("position: {}", crate::cli::cells::position(position)))
@@ -143,7 +146,7 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     if intent.tasks.is_some() {
         terminal::print_line(&format!("tasks: {}", crate::cli::output::job_state::state(&intent)))?;
     }
-    // Earlier daemons don't have the calls for use, GPUs and events.
+    // The rest is still shown if a provider doesn't report its use, or the token may not read a part.
     let usage: Option<Usage> = client.read(path(id)?.push("usage")).await.ok();
     let services = services::of(&client, intent.id).await;
     for workload in &intent.workloads {
@@ -203,10 +206,7 @@ pub(crate) fn notes_of_kept(intent: &Intent) -> Vec<String> {
 
 /// Returns the intents of this name.
 pub(crate) async fn named(client: &Client, name: &str) -> anyhow::Result<Vec<Intent>> {
-    let mut all: Vec<Intent> = client.read(ApiPath::from("/v1/intents").with_query("name", name)?).await?;
-    // The daemon of an earlier version sends all of them.
-    all.retain(|intent| intent.name == name);
-    Ok(all)
+    client.read(ApiPath::from("/v1/intents").with_query("name", name)?).await
 }
 
 /// One that is still being deleted has its earlier phase, but only stopped replicas.
@@ -251,7 +251,7 @@ fn describe(replica: &Workload, usage: Option<&ReplicaUsage>) -> String {
     });
     let details: String = [restarts, cpu, memory].into_iter().flatten().map(|detail| format!(", {detail}")).collect();
     let reason = replica.reason.as_ref().map(|reason| format!(": {}", reason.cell())).unwrap_or_default();
-    format!("{}{place}{details}{reason}", cells::state(&replica.state, replica.status.name()))
+    format!("{}{place}{details}{reason}", cells::state(&replica.state))
 }
 
 fn print_event(IntentEvent { at, text, count, .. }: &IntentEvent) -> anyhow::Result<()> {
@@ -271,7 +271,7 @@ pub(crate) fn print_step(step: &Step) -> anyhow::Result<()> {
 
 /// Prints the addresses of an intent's ports on this machine.
 pub(crate) fn print_addresses(intent: &Intent) -> anyhow::Result<()> {
-    for address in cells::addresses(intent) {
+    for address in &intent.addresses {
         let name = format!("{} {}", address.workload.cell(), address.name.cell());
         // Only browsers and curl find the names of pages, so other programs need the bare address.
         let is_page = address.name.contains("http") || address.name.contains("web");

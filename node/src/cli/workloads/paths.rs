@@ -39,7 +39,7 @@ pub(super) async fn note_dependence(client: &Client, id: IntentId) {
         if looks == LOOKS {
             return terminal::eprint_line(&format!(
                 "note: the application depends on this machine: traffic between {pairs} goes through it, because their \
-                 providers aren't partners, can't reach each other, or run an older version; `--where LAB` keeps all \
+                 providers aren't partners or can't reach each other; `--where LAB` keeps all \
                  services at one lab"
             ));
         }

@@ -12,7 +12,7 @@ use crate::cli::{
     terminal,
 };
 
-/// Returns the services of an intent; none if the daemon is too old to list them.
+/// Returns the services of an intent; none if they can't be read, which doesn't fail the command.
 pub(super) async fn of(client: &Client, id: IntentId) -> IntentServices {
     let Ok(path) = ApiPath::from("/v1/intents").push_name("ID", &id.to_string()) else {
         return IntentServices::default();

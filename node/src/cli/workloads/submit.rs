@@ -228,17 +228,14 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         }
     }
     for (Described { intent, .. }, packages) in intents.iter_mut().zip(packages) {
-        if let Some(packages) = packages
-            && let Some(environment) =
-                packages.prepare(&client, intent, |text| terminal::eprint_line(&text.cell())).await?
-        {
+        if let Some(packages) = packages {
+            let environment = packages.prepare(&client, intent, |text| terminal::eprint_line(&text.cell())).await?;
             environment.add_to(intent)?;
         }
     }
     for (Described { intent, origin, .. }, images) in intents.iter_mut().zip(images) {
-        images.apply(global, &client, intent, args.replaces(origin)).await?;
+        images.apply(&client, intent, args.replaces(origin)).await?;
         args.logins.attach(&client, intent).await;
-        adapt_to_earlier_daemon(&client, intent).await?;
     }
     for (Described { intent, .. }, mounts) in intents.iter_mut().zip(mounts) {
         for mount in mounts {
@@ -525,33 +522,4 @@ fn valid_name(text: &str) -> String {
     let name: String = text.to_lowercase().chars().map(letter).take(63).collect();
     let name = name.trim_matches('-');
     if name.is_empty() { "app".to_owned() } else { name.to_owned() }
-}
-
-/// Removes the requests for privileges if the daemon hasn't been restarted since an upgrade. It would take them for a
-/// change, and replace the containers.
-async fn adapt_to_earlier_daemon(client: &Client, intent: &mut Intent) -> anyhow::Result<()> {
-    let mut plain = without_privilege_requests(intent.clone());
-    // It would refuse these fields.
-    for component in
-        plain.workloads.iter_mut().chain(plain.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads))
-    {
-        component.depends_on.clear();
-        component.port_sources.clear();
-        component.volume_names.clear();
-        component.burstable.clear();
-    }
-    if plain != *intent && client.predates_0_4().await? {
-        *intent = plain;
-    }
-    Ok(())
-}
-
-fn without_privilege_requests(mut intent: Intent) -> Intent {
-    for workload in intent.all_workloads_mut() {
-        let Image::Pod(pod) = &mut workload.image else { continue };
-        for container in pod.init_containers.iter_mut().chain(&mut pod.containers) {
-            *container = std::mem::take(container).without_privilege_requests();
-        }
-    }
-    intent
 }

@@ -146,9 +146,8 @@ impl Snapshot {
         };
         let running = self.view.running.iter().find(|run| run.task == task);
         let node = running.map(|run| run.node).or_else(|| entry.as_ref()?.node);
-        let needs_reset = self.view.resets_folder && self.view.count > 1;
         let value = self.values.as_ref().map(|values| task_values::text(values, task));
         let value = value.or_else(|| Some(entry.as_ref()?.outcome.value.clone())).unwrap_or_default();
-        TaskStatus { task, value, state: state.into(), node, result: entry.map(|entry| result(entry, needs_reset)) }
+        TaskStatus { task, value, state: state.into(), node, result: entry.map(result) }
     }
 }

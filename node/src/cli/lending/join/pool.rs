@@ -32,7 +32,7 @@ pub(super) async fn joined(
     lends: bool,
 ) -> anyhow::Result<()> {
     let id = id.to_string();
-    let loan = if lends { Some(lend::to_joined_pool(global, node, id.clone()).await?) } else { None };
+    let loan = if lends { Some(Box::pin(lend::to_joined_pool(global, node, id.clone())).await?) } else { None };
     let (pool, lenders) = settled(&node.client()?, &id).await?;
     if global.json() {
         return terminal::print_json(&json!({ "lender": founder, "offers": [], "pool": pool, "loan": loan }));

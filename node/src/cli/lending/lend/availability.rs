@@ -25,8 +25,6 @@ use crate::cli::{
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Time after a guest's deadline in which even a busy engine has removed its containers.
 const REMOVAL_TIMEOUT: Span = Span::secs(60);
-const OLD_DAEMON: &str =
-    "the running daemon is too old to support notice periods, lending hours and pauses: restart it";
 const NOT_FREED: &str = "borrowers' containers may still be running";
 /// The options that can't be combined with a pause or its end.
 const OTHERS: [&str; 18] = [
@@ -75,7 +73,6 @@ impl AvailabilityArgs {
     pub(super) async fn apply(&self, node: &mut ReadyNode<'_>) -> anyhow::Result<()> {
         let is_first = node.status.lending.as_ref().is_some_and(|lending| !lending.lent);
         if is_first || self.has_terms() {
-            ensure!(node.status.lending.is_some(), OLD_DAEMON);
             let notice = self.notice.clone().or_else(|| is_first.then(|| DEFAULT_NOTICE.to_string()));
             let body = LendingTermsBody { notice, hours: self.hours.clone() };
             node.status.lending = response::read(&node.client()?.post("/v1/loans/terms", &body).await?)?;
@@ -113,7 +110,6 @@ pub(super) async fn pause(global: &Global, duration: Option<Span>) -> anyhow::Re
 
 /// Starts a pause, and waits until all guests that can be preempted have left.
 async fn preempt_all(client: &Client, duration: Option<Span>) -> anyhow::Result<LendingStatus> {
-    read(client).await?;
     require_machine(client).await?;
     let mut lending: LendingStatus = response::read(&client.post("/v1/loans/pause", &PauseBody { duration }).await?)?;
     if let Some(leaving) = guests::leaving(&lending) {
@@ -157,7 +153,12 @@ pub(super) async fn require_machine(client: &Client) -> anyhow::Result<()> {
 }
 
 async fn read(client: &Client) -> anyhow::Result<LendingStatus> {
-    client.read::<Vec<Status>>("/v1/status").await?.pop().and_then(|status| status.lending).context(OLD_DAEMON)
+    client
+        .read::<Vec<Status>>("/v1/status")
+        .await?
+        .pop()
+        .and_then(|status| status.lending)
+        .context("the daemon did not report its status")
 }
 
 fn notice(text: &str) -> Result<String, String> {

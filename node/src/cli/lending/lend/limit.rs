@@ -19,10 +19,6 @@ pub(super) async fn is_ambiguous(client: &Client) -> bool {
 
 /// Names the limits that a request would lift by leaving them out, and asks on a terminal.
 pub(super) async fn check(client: &Client, body: &LoanBody, is_confirmed: bool) -> anyhow::Result<()> {
-    ensure!(
-        body.change.unwrap_or_default().given().next().is_none() || !client.predates_0_4().await?,
-        "the running daemon is too old to support --cpu, --memory, --gpu and --storage: restart it"
-    );
     let Some(new) = body.limit else { return Ok(()) };
     let mut path = ApiPath::from("/v1/loans/limit");
     for (field, value) in [("node", &body.node), ("to", &body.to), ("pool", &body.pool)] {
@@ -30,11 +26,7 @@ pub(super) async fn check(client: &Client, body: &LoanBody, is_confirmed: bool) 
             path = path.with_query(field, value)?;
         }
     }
-    let mut lifted = match client.read::<LoanLimit>(path).await {
-        Ok(before) => before.limit,
-        Err(error) if error.is::<ApiError>() && client.predates_0_4().await? => return Ok(()),
-        Err(error) => return Err(error),
-    };
+    let mut lifted = client.read::<LoanLimit>(path).await?.limit;
     for (resource, _) in new.given().chain(body.change.unwrap_or_default().given()) {
         lifted.remove(resource.name());
     }

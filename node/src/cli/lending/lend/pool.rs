@@ -33,7 +33,6 @@ pub(in crate::cli) async fn find(client: &Client, name: &str) -> anyhow::Result<
 
 /// Returns whether a pool has to be founded. If the domain is in other pools, the name may be mistyped, so it asks first.
 pub(super) async fn is_new(client: &Client, name: &str, is_confirmed: bool) -> anyhow::Result<bool> {
-    ensure!(!client.predates_0_4().await?, "the running daemon is too old to support pools: restart it");
     let pools: Vec<Pool> = client.read("/v1/pools").await?;
     if pools.iter().any(|pool| is_meant(pool, name)) {
         return Ok(false);

@@ -5,8 +5,8 @@ use std::{net::SocketAddr, time::Duration};
 use anyhow::{Context as _, anyhow};
 use daemon::{
     api::schema::{
-        Flavour, FlavourKind, ListedPartner, NodeRole, Partnership, Peer, PeerRealm, Reachability, Status, VirtualNode,
-        Warning, WarningKind,
+        Flavour, FlavourKind, IncompatiblePeer, ListedPartner, NodeRole, Partnership, Peer, PeerRealm, Reachability,
+        Status, VirtualNode, Warning, WarningKind,
     },
     config::{Config, ContainerEngine},
     measure,
@@ -21,7 +21,7 @@ use serde_json::Value;
 use super::{Check, limits, network};
 use crate::cli::{
     Global,
-    client::{CHECK_TIMEOUT, Client},
+    client::{CHECK_TIMEOUT, Client, VersionMismatch},
     exit::NoDaemon,
     system_node::start_command,
 };
@@ -41,14 +41,12 @@ pub(super) async fn checks(global: &Global, config: Option<&Config>) -> Vec<Chec
         let status: Vec<Status> = client.read("/v1/status").await?;
         let status = status.into_iter().next().context("the daemon doesn't belong to a domain")?;
         let zones: Vec<Value> = client.read("/v1/zones").await?;
-        // Earlier daemons don't have this table.
-        let virtual_nodes = client.read("/v1/virtual-nodes").await.unwrap_or_default();
+        let virtual_nodes = client.read("/v1/virtual-nodes").await?;
         let flavours: Vec<Flavour> = client.read("/v1/flavours").await?;
         let partners = client.read("/v1/partners").await?;
         let peers = client.read("/v1/peers").await?;
         Ok::<_, anyhow::Error>((status, partners, peers, zones, virtual_nodes, flavours))
     };
-    // Earlier daemons can't have their addresses tested.
     let test = async { Client::find(global).ok()?.read::<Vec<Reachability>>("/v1/reachability").await.ok() };
     let (read, tests) =
         tokio::join!(tokio::time::timeout(CHECK_TIMEOUT, read), tokio::time::timeout(REACHABILITY_TIMEOUT, test));
@@ -68,14 +66,18 @@ pub(super) async fn checks(global: &Global, config: Option<&Config>) -> Vec<Chec
             return checks;
         }
         Err(error) => {
-            return vec![Check::failed("daemon", format!("{error:#}"), "read the daemon's log, and start it again")];
+            return vec![match error.downcast_ref() {
+                Some(VersionMismatch { found, remedy }) => Check::failed("daemon", found, remedy),
+                None => Check::failed("daemon", format!("{error:#}"), "read the daemon's log, and start it again"),
+            }];
         }
     };
-    let mut checks = vec![version(&status)];
+    let mut checks = vec![Check::ok("daemon", format!("version {} runs", status.version))];
     // These have checks of their own.
     let others = [WarningKind::Disk, WarningKind::Partners, WarningKind::Supernodes];
     let kinds = WarningKind::ALL.iter().filter(|kind| !others.contains(kind));
     checks.extend(kinds.map(|kind| warning(*kind, &status.warnings)));
+    checks.extend(status.incompatible.iter().map(|peer| Check::warning("version", &peer.text, &peer.remedy)));
     checks.extend([supernodes(&status), members(&status, &peers), overload(&status), restart(global)]);
     checks.extend(super::gpus::of_daemon(&status.gpus));
     let uses_machine = config.is_none_or(|config| config.runtime.containers != ContainerEngine::Kubernetes);
@@ -83,7 +85,10 @@ pub(super) async fn checks(global: &Global, config: Option<&Config>) -> Vec<Chec
     checks.extend((!uses_machine).then(|| isolation(&flavours)));
     checks.extend(network::checks(&status, &peers, &tests));
     checks.extend(config.map(|config| limits::check(config, &status, &peers)));
-    checks.extend(partners.iter().map(partner));
+    // The check `version` covers the others.
+    let is_compatible =
+        |listed: &&ListedPartner| listed.partner.supernodes.iter().all(|node| node.other_version.is_none());
+    checks.extend(partners.iter().filter(is_compatible).map(partner));
     checks.extend(self::zones(&zones));
     checks.extend(virtual_nodes.iter().filter(|node| !node.ready).map(virtual_node));
     checks
@@ -116,15 +121,6 @@ fn free(protocol: &str, address: SocketAddr, setting: &str) -> Option<Check> {
     bound.err().map(|error| Check::failed("listen", found(error), remedy))
 }
 
-fn version(status: &Status) -> Check {
-    let own = env!("CARGO_PKG_VERSION");
-    if status.version == own {
-        return Check::ok("daemon", format!("version {own} runs"));
-    }
-    let found = format!("the daemon has version {}, but this command has version {own}", status.version);
-    Check::warning("daemon", found, "restart the daemon so that it runs the same version")
-}
-
 fn warning(kind: WarningKind, warnings: &[Warning]) -> Check {
     let id = kind.name();
     match warnings.iter().find(|warning| warning.is(kind)) {
@@ -147,7 +143,11 @@ fn supernodes(status: &Status) -> Check {
     if connected > 0 {
         return Check::ok(ID, found);
     }
-    Check::failed(ID, found, "start one of them; `tombolo peers` lists their addresses")
+    let is_supernode = |peer: &&IncompatiblePeer| status.supernodes.iter().any(|supernode| supernode.node == peer.node);
+    match status.incompatible.iter().find(is_supernode) {
+        Some(peer) => Check::failed(ID, format!("{found}, because {}", peer.text), peer.other.remedy()),
+        None => Check::failed(ID, found, "start one of them; `tombolo peers` lists their addresses"),
+    }
 }
 
 /// Checks at a supernode whether the nodes of its domain are connected.
@@ -159,8 +159,14 @@ fn members(status: &Status, peers: &[Peer]) -> Check {
     let is_lost = |peer: &&Peer| {
         peer.realm == PeerRealm::Own && !peer.connected && peer.last_heard_s.is_some_and(|seconds| seconds >= PATIENCE)
     };
-    let lost: Vec<_> = peers.iter().filter(is_lost).collect();
-    let Some(first) = lost.first() else { return Check::ok(ID, "all are connected") };
+    let (incompatible, lost): (Vec<_>, Vec<_>) =
+        peers.iter().filter(is_lost).partition(|peer| peer.other_version.is_some());
+    let Some(first) = lost.first() else {
+        return Check::ok(
+            ID,
+            if incompatible.is_empty() { "all are connected" } else { "all with a compatible version are connected" },
+        );
+    };
     let name = first.name.clone().unwrap_or_else(|| first.node.to_string());
     let found = match lost.len() {
         1 => format!("{name} is not connected"),
@@ -174,7 +180,7 @@ fn members(status: &Status, peers: &[Peer]) -> Check {
 }
 
 fn overload(status: &Status) -> Check {
-    match status.refused_requests.max(status.turned_away) {
+    match status.refused_requests {
         0 => Check::ok("overload", "no requests have been refused"),
         count => {
             let found = format!("{count} requests were refused since the daemon started, because its queue was full");
@@ -281,7 +287,8 @@ mod tests {
             let status = json!({
                 "id": kernel::NodeId([1; 32]), "role": role, "domain": { "name": "a", "key": "07".repeat(32) }, "issuer": true,
                 "members": 2, "supernodes": supernodes, "partners": 0, "catalogued": 0, "contracts": 0, "intents": 0, "starts": 1,
-                "turnedAway": 3, "version": "1",
+                "version": "1", "refusedRequests": 3, "warnings": [], "federations": [],
+                "pools": [], "states": {}, "unfinishedJobs": 0, "jobs": [], "kept": 0, "keptBytes": 0, "gpus": [],
             });
             serde_json::from_value(status).unwrap()
         };

@@ -93,7 +93,8 @@ mod tests {
         let status = json!({
             "id": NodeId([7; 32]), "role": role, "domain": { "name": "alpha", "key": "07".repeat(32) }, "issuer": false,
             "members": 2, "supernodes": [], "partners": 0, "catalogued": 0, "contracts": 0, "intents": 0, "starts": 1,
-            "turnedAway": 0, "version": "1",
+            "version": "1", "refusedRequests": 0, "warnings": [], "federations": [],
+            "pools": [], "states": {}, "unfinishedJobs": 0, "jobs": [], "kept": 0, "keptBytes": 0, "gpus": [],
         });
         serde_json::from_value(status).unwrap()
     }
@@ -102,7 +103,7 @@ mod tests {
         let peer = json!({
             "node": NodeId([7; 32]), "role": "supernode", "realm": "partner", "connected": true,
             "addresses": ["/ip4/192.0.2.1/udp/7401/quic-v1", "/ip4/192.0.2.1/tcp/7401"],
-            "connection": { "address": connection.0, "dialled": connection.1 },
+            "connection": { "address": connection.0, "dialled": connection.1, "punched": false },
         });
         let peers = vec![serde_json::from_value(peer).unwrap(); count];
         checks(&status("supernode"), &peers, &[])[1].result

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, bail};
 use daemon::{
     api::schema::{ApiError, Partner, Receipt, ReceiptSide, SignedHours, UsageSigned},
     text,
@@ -33,7 +33,6 @@ const NARROWINGS: &[Narrowing] =
 /// Has the usage up to now signed, and prints the receipts at a path. `partner` is the one that the path selects.
 pub(super) async fn show(global: &Global, path: ApiPath, partner: Option<&str>) -> anyhow::Result<()> {
     let client = Client::find(global)?;
-    ensure!(!client.predates_0_4().await?, "the running daemon is too old to support receipts: restart it");
     let unsigned = match client.post_empty("/v1/receipts").await {
         Ok(response) => response::read::<UsageSigned>(&response)?.unsigned,
         // A token that may only read gets the receipts of the last hourly signing.
@@ -43,8 +42,7 @@ pub(super) async fn show(global: &Global, path: ApiPath, partner: Option<&str>) 
     let response = client.get(path).await?;
     for name in unsigned.iter().filter(|name| partner.is_none_or(|partner| partner == *name)) {
         terminal::eprint_line(&format!(
-            "note: {} hasn't signed the latest usage receipt, because it is offline, is no longer a partner, or runs \
-             a version of Tombolo older than 0.4",
+            "note: {} hasn't signed the latest usage receipt, because it is unreachable or no longer a partner",
             name.cell()
         ));
     }

@@ -94,7 +94,8 @@ mod tests {
             let status = json!({
                 "id": NodeId([8; 32]), "role": role, "domain": { "name": "alpha", "key": DomainKey([9; 32]) }, "issuer": false,
                 "members": 2, "supernodes": [{ "node": supernode, "connected": true }], "partners": 0, "catalogued": 0,
-                "contracts": 0, "intents": 0, "starts": 1, "turnedAway": 0, "version": "0.1.0",
+                "contracts": 0, "intents": 0, "starts": 1, "version": "0.1.0", "refusedRequests": 0, "warnings": [], "federations": [],
+                "pools": [], "states": {}, "unfinishedJobs": 0, "jobs": [], "kept": 0, "keptBytes": 0, "gpus": [],
             });
             serde_json::from_value(status).unwrap()
         };

@@ -8,7 +8,7 @@ use kernel::Time;
 
 use super::{NOTHING, Table, empty::EmptyTable};
 use crate::{
-    cells::{Cell, addresses, duration, intent_state, phase, places_of_kept, problem, short_id, silence, waiting},
+    cells::{Cell, duration, intent_state, phase, places_of_kept, problem, short_id, silence, waiting},
     cli::output::{job_state, port_address},
     terminal::Narrowing::{Cut, Hide},
 };
@@ -76,7 +76,8 @@ fn details(intent: &Intent) -> String {
     let kept =
         || (!intent.kept.is_empty() && intent.state != Condition::Running).then(|| places_of_kept(intent).join("; "));
     let urls = || {
-        addresses(intent)
+        intent
+            .addresses
             .iter()
             .map(|address| port_address::shown(&address.name, &address.url))
             .collect::<Vec<_>>()

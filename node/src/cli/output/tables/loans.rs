@@ -102,7 +102,7 @@ mod tests {
         let amounts = json!({ "cpu": "127500m", "memory": "1000Gi", "gpu": "16", "storage": "1536Gi" });
         let loan = json!({
             "direction": "borrowed", "partner": "p".repeat(63), "zone": "z".repeat(63), "state": "suspended",
-            "limit": amounts, "used": amounts,
+            "limit": amounts, "used": amounts, "prices": [], "isPool": false,
         });
         let lines = LOANS.lines(&[serde_json::from_value(loan).unwrap()], 80);
         assert!(lines[1].ends_with("suspended  127.5/127.5  1000Gi/1000Gi  16/16  1.5Ti/1.5Ti"), "{lines:?}");

@@ -61,6 +61,7 @@ pub(crate) const PEERS: Table<Peer> = Table {
         ("ADDRESSES", |peer| peer.addresses.cell()),
     ],
     narrowings: &[Hide("ADDRESSES"), Hide("NODE"), Hide("REALM"), Cut("NAME", 16)],
+    note: |peer| Some(peer.other_version.as_ref()?.sentence(&name_or_id(peer.name.as_deref(), peer.node)).cell()),
     ..Table::PLAIN
 };
 

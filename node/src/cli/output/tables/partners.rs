@@ -32,6 +32,9 @@ pub(crate) const PARTNERS: Table<ListedPartner> = Table {
     ],
     narrowings: &[Hide("SUPERNODES UP"), Hide("DOMAIN")],
     note: |row| match (trouble(row), &row.former_pool) {
+        _ if let Some(other) = row.partner.supernodes.iter().find_map(|node| node.other_version.as_ref()) => {
+            Some(other.sentence(&row.partner.name).cell())
+        }
         (Some(trouble), _) => Some(format!("{}: {}", row.partner.name, trouble.cell())),
         (None, Some(pool)) => Some(format!("{}: you no longer share pool {}", row.partner.name, pool.cell())),
         (None, None) => None,

@@ -74,7 +74,7 @@ fn state(workload: &RunningWorkload) -> String {
     if workload.state == RunState::Running {
         workload.state.cell()
     } else {
-        cells::state(&Condition::from_name(workload.state.name()), "")
+        cells::state(&Condition::from_name(workload.state.name()))
     }
 }
 

@@ -18,9 +18,8 @@ pub(super) async fn locate(
     service: Option<&str>,
     path: &Path,
 ) -> anyhow::Result<Option<(Volume, PathBuf)>> {
-    let intent = client.read::<Intent>(intents::path(application)?).await;
-    // Earlier daemons have no such list.
-    let (Ok(intent), Ok(volumes)) = (intent, client.read::<Vec<Volume>>("/v1/volumes").await) else { return Ok(None) };
+    let Ok(intent) = client.read::<Intent>(intents::path(application)?).await else { return Ok(None) };
+    let volumes: Vec<Volume> = client.read("/v1/volumes").await?;
     let own = volumes.iter().filter(|volume| volume.intent == intent.id);
     let mut mounts: Vec<_> = own.flat_map(|volume| volume.mounts.iter().map(move |mount| (volume, mount))).collect();
     match service.map(label) {

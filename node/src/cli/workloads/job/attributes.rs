@@ -27,7 +27,7 @@ pub(super) struct Attributes {
 
 impl Attributes {
     pub(super) fn of(entry: &archive::Entry<'_>) -> Self {
-        // Workers of version 0.3 send no times for folders and links.
+        // The stored results of version 0.3 have no times for folders and links.
         let modified = entry.modified.filter(|time| *time > 0 || entry.kind == archive::Kind::File);
         Self { mode: entry.mode, modified }
     }

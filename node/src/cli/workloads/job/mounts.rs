@@ -135,9 +135,7 @@ impl Mounts {
             }
         }
         for packages in self.packages {
-            if let Some(environment) = packages.prepare(client, job, |text| preview::note(&job.name, text)).await? {
-                environment.add_to(job)?;
-            }
+            packages.prepare(client, job, |text| preview::note(&job.name, text)).await?.add_to(job)?;
         }
         Ok(())
     }

@@ -83,9 +83,7 @@ pub(super) async fn bring(
 ) -> anyhow::Result<String> {
     let usual = defaults::image(command);
     let Some(packages) = packages else { return Ok(usual.to_owned()) };
-    let Some(environment) = packages.prepare(client, job, |text| preview::note(&job.name, text)).await? else {
-        return Ok(usual.to_owned());
-    };
+    let environment = packages.prepare(client, job, |text| preview::note(&job.name, text)).await?;
     environment.add_to(job)?;
     if let Some(version) = environment.python() {
         return Ok(format!("python:{version}-slim"));

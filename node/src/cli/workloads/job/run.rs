@@ -233,7 +233,7 @@ pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Opt
         intent.image_names_mut().for_each(|(reference, _)| reference.clone_from(&image));
         note_image(&name, &image);
     }
-    images.apply(global, &client, &mut intent, Replaces::Nothing).await?;
+    images.apply(&client, &mut intent, Replaces::Nothing).await?;
     args.logins.attach(&client, &mut intent).await;
     if let Some(bytes) = component {
         client.upload("/v1/modules", bytes).await?;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::ensure;
-use daemon::api::schema::{ApiError, ScatteredInput};
+use daemon::api::schema::ScatteredInput;
 use worker::{
     messages::SUPPLY_COPIES,
     values::{List, Values, as_path},
@@ -77,9 +77,6 @@ pub(super) fn missing(files: &[File], paths: &BTreeSet<PathBuf>) -> Option<Strin
 
 /// Returns the paths that an existing job scatters.
 pub(super) async fn paths_of(client: &Client, job: &str) -> anyhow::Result<BTreeSet<PathBuf>> {
-    match client.read(intents::path(job)?.push("scattered")).await {
-        // The daemon is too old to scatter files.
-        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| error.status == 404) => Ok(BTreeSet::new()),
-        found => found.map(|ScatteredInput { paths }| paths.into_iter().map(PathBuf::from).collect()),
-    }
+    let ScatteredInput { paths } = client.read(intents::path(job)?.push("scattered")).await?;
+    Ok(paths.into_iter().map(PathBuf::from).collect())
 }

@@ -18,10 +18,10 @@ pub(super) fn path(job: &str, suspect: Option<Digest>) -> anyhow::Result<ApiPath
     Ok(if let Some(digest) = suspect { path.with_query("verify", &digest.to_string())? } else { path })
 }
 
-/// Reads the response. It is empty if the daemon is too old to check, or the token may only read the job's status.
+/// Reads the response. It is empty if the token may only read the job's status.
 pub(super) fn parse(response: anyhow::Result<serde_json::Value>) -> anyhow::Result<StoredResults> {
     match response {
-        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| matches!(error.status, 403 | 404)) => {
+        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| error.status == 403) => {
             Ok(StoredResults::default())
         }
         response => read(&response?),

@@ -149,7 +149,7 @@ pub(crate) async fn wait_until_running(
             _ if !remaining.is_zero() || is_extended => continue,
             _ if is_queued => "is queued".to_owned(),
             _ if watch.elapsed() >= deadline => {
-                format!("is still {} after {}", cells::state(&intent.state, phase.name()), patience.timeout)
+                format!("is still {} after {}", cells::state(&intent.state), patience.timeout)
             }
             _ => continue,
         };
@@ -193,7 +193,7 @@ impl Printed {
         let may_be_explained = intent.state == Condition::Waiting && !intent.expects_capacity;
         let is_new = |problem: &String| (may_be_explained || trouble != self.trouble) && *problem != self.problem;
         if let Some(problem) = cells::problem(intent).filter(|problem| !has_ended && is_new(problem)) {
-            terminal::eprint_line(&format!("{}: {problem}", cells::state(&intent.state, "waiting")));
+            terminal::eprint_line(&format!("{}: {problem}", cells::state(&intent.state)));
             (self.trouble, self.problem) = (trouble, problem);
         }
         Ok(())
@@ -302,6 +302,7 @@ mod tests {
         let price = bought.map(|(_, amount)| json!({ "amount": amount, "currency": "EUR", "period": "hour" }));
         let replica = json!({
             "name": "any", "workload": workload, "node": NodeId([1; 32]), "status": "Running", "endpoints": [], "price": price,
+            "state": "running", "restarts": 0,
             "contract": bought.map(|_| ContractId([2; 16])), "provider": bought.map(|(provider, _)| provider),
         });
         serde_json::from_value(replica).unwrap()

@@ -102,13 +102,7 @@ pub(super) async fn import(global: &Global, args: ImportArgs) -> anyhow::Result<
         ),
         _ => {}
     }
-    let mut old_files = if old.has_files && !in_place { OldFiles::Kept } else { OldFiles::Overwritten };
-    if old_files == OldFiles::Kept && !old.can_be_kept {
-        terminal::eprint_line(
-            "warning: the provider runs an earlier version of Tombolo, so the old files are lost if this import fails",
-        );
-        old_files = OldFiles::Overwritten;
-    }
+    let old_files = if old.has_files && !in_place { OldFiles::Kept } else { OldFiles::Overwritten };
     writer.write(global, &volume, &source, old_files).await?;
     if writer.owner.is_none()
         && let Some(before) = old.owner
@@ -167,8 +161,6 @@ pub(super) async fn restore(global: &Global, args: RestoreArgs) -> anyhow::Resul
 /// What a volume is like before an import.
 struct OldState {
     has_files: bool,
-    /// Whether the provider can keep those files during the copy.
-    can_be_kept: bool,
     /// `None` if the volume doesn't exist, or is incomplete.
     owner: Option<(u32, u32)>,
 }
@@ -243,10 +235,9 @@ impl Writer {
 
     async fn inspect(&self, global: &Global, volume: &Volume) -> anyhow::Result<OldState> {
         let attempt = async |client: &Client, _: &_| {
-            let mut provider = remote::connect(client, volume, false).await?;
+            let provider = remote::connect(client, volume, false).await?;
             Ok(OldState {
                 has_files: has_files(&provider, volume).await?,
-                can_be_kept: provider.keep_old_files().await?,
                 owner: provider.owner_of(VolumeId::of(&volume.key)).await.ok(),
             })
         };
@@ -280,8 +271,10 @@ impl Writer {
                 Self::check_empty(&sink, volume).await?;
             }
             // A provider that crashed while it exchanged the files has nothing left to keep.
-            let is_staged =
-                old_files == OldFiles::Kept && has_files(&sink, volume).await? && sink.keep_old_files().await?;
+            let is_staged = old_files == OldFiles::Kept && has_files(&sink, volume).await?;
+            if is_staged {
+                sink.keep_old_files();
+            }
             let source = &match self.owner {
                 Some((user, group)) => source.open().with_owner(user, group),
                 None => source.open(),
