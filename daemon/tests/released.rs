@@ -3,8 +3,9 @@
 
 use std::{fs, io, net::SocketAddr, os::unix::fs::PermissionsExt as _, path::Path, sync::Arc, time::Duration};
 
+use blob_store::manifest::Manifest;
 use daemon::{
-    api,
+    api::{self, schema::Receipt},
     audit::audit,
     backup::{Extras, backup, restore},
     bundles::Bundles,
@@ -41,8 +42,13 @@ const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
 const STOPPED: u64 = 1_797_705_701_222;
 const PODS_STOPPED: u64 = 1_797_874_087_553;
 const LOAN_STOPPED: u64 = 1_799_061_507_630;
+const LIBRARY_STOPPED: u64 = 1_799_157_244_927;
+const JOBS_STOPPED: u64 = 1_799_157_158_443;
+const POOL_STOPPED: u64 = 1_799_157_299_170;
+const POOL: [&str; 2] = ["pool-founder", "pool-member"];
 /// Cache size for components, of which the directories have none.
 const MODULES: u64 = 1 << 20;
+const LIBRARY: blob_store::Limits = blob_store::Limits { bytes: 1 << 30, floor: 0 };
 
 /// A clock that continues from that time, since the stored certificates expire after 30 days.
 struct ReleaseClock(SystemClocks, u64);
@@ -92,35 +98,110 @@ async fn both_sides_of_a_loan_start_with_their_usage_and_receipts() {
 }
 
 #[tokio::test]
-async fn the_results_of_a_job_can_be_read() {
-    let dir = copy_of("borrowing");
-    let (node, _) = start(&DataDir::new(dir.path()), LOAN_STOPPED).await;
-
-    let job = "bcf40f7684cb73756d84d265d124ee7c".parse().unwrap();
-    let page = node.jobs.results(job, 0, None, Duration::ZERO).await.unwrap();
-    assert_eq!(page.entries.len(), 2);
-    for entry in page.entries {
-        assert_eq!(file_in(&entry.inline, "answer"), "done\n");
+async fn a_publisher_and_its_subscriber_start_with_their_library() {
+    for name in ["publisher", "subscriber"] {
+        opens_whole(name, LIBRARY_STOPPED).await;
     }
-    node.end().await.unwrap();
+}
+
+#[tokio::test]
+async fn both_sides_of_the_first_jobs_start() {
+    for name in ["jobs-provider", "jobs-borrower"] {
+        opens_whole(name, JOBS_STOPPED).await;
+    }
+}
+
+#[tokio::test]
+async fn both_labs_of_a_pool_start() {
+    for name in POOL {
+        opens_whole(name, POOL_STOPPED).await;
+    }
+}
+
+#[tokio::test]
+async fn stored_receipts_verify() {
+    for (name, stopped) in [("lending", LOAN_STOPPED), ("pool-founder", POOL_STOPPED), ("pool-member", POOL_STOPPED)] {
+        let dir = copy_of(name);
+        let (node, api) = start(&DataDir::new(dir.path()), stopped).await;
+
+        let receipts: Vec<Receipt> = serde_json::from_value(get(api, "/v1/receipts").await).unwrap();
+        let [receipt] = receipts.as_slice() else { panic!("{name} has {receipts:?}") };
+        receipt.verify().unwrap();
+        node.end().await.unwrap();
+    }
+}
+
+#[test]
+fn archived_contracts_verify_and_match_those_of_the_other_party() {
+    let [founder, member] = POOL.map(copy_of);
+    for (own, other) in [(&founder, &member), (&member, &founder)] {
+        let report = audit(&own.path().join(LEDGER), Some(&other.path().join(LEDGER)), &[]).unwrap();
+        assert!(report.ok, "{:?}", report.problems);
+        let archived: Vec<_> = report.archives.iter().map(|archive| archive.contracts).collect();
+        assert_eq!((report.contracts, archived, report.not_compared), (3, vec![1], 0));
+    }
+}
+
+#[tokio::test]
+async fn the_results_of_a_job_can_be_read() {
+    for (name, stopped, job, answer) in [
+        ("jobs-borrower", JOBS_STOPPED, "1cc8a55536746674070244a6dc93e33f", "done\n"),
+        ("borrowing", LOAN_STOPPED, "bcf40f7684cb73756d84d265d124ee7c", "done\n"),
+        ("pool-member", POOL_STOPPED, "730b4ae172a1b6779145e68e1448f785", "two\n"),
+    ] {
+        let dir = copy_of(name);
+        let (node, _) = start(&DataDir::new(dir.path()), stopped).await;
+
+        let page = node.jobs.results(job.parse().unwrap(), 0, None, Duration::ZERO).await.unwrap();
+        assert_eq!(page.entries.len(), 2, "{name}");
+        for entry in page.entries {
+            assert_eq!(file_in(&entry.inline, "answer"), answer);
+        }
+        node.end().await.unwrap();
+    }
 }
 
 #[tokio::test]
 async fn a_volume_backup_keeps_its_files_and_its_schedule() {
-    let dir = copy_of("borrowing");
-    let data = DataDir::new(dir.path());
-    let (node, _) = start(&data, LOAN_STOPPED).await;
-    let providers = Providers { agent: node.agent_handle.clone(), tunnels: node.tunnels.clone() };
-    let backups = Backups::open(providers, data.volume_backups(), 0);
+    for (name, stopped, stock) in [("borrowing", LOAN_STOPPED, "apples\n"), ("pool-member", POOL_STOPPED, "pears\n")] {
+        let dir = copy_of(name);
+        let data = DataDir::new(dir.path());
+        let (node, _) = start(&data, stopped).await;
+        let providers = Providers { agent: node.agent_handle.clone(), tunnels: node.tunnels.clone() };
+        let backups = Backups::open(providers, data.volume_backups(), 0);
 
-    let listed = json!(backups.list());
-    let expected = json!([{ "application": "shop", "every": "1d", "keep": 3, "backups": [{ "number": 1 }] }]);
-    assert!(holds(&listed, &expected), "{listed:#}");
-    let mut archive = Vec::new();
-    let write_archive = backups.archive("shop", 1, "data", daemon_volumes::Holes::Zeros).unwrap();
-    write_archive(&mut archive).unwrap();
-    assert_eq!(file_in(&archive, "stock"), "apples\n");
-    node.end().await.unwrap();
+        let listed = json!(backups.list());
+        let expected = json!([{ "application": "shop", "every": "1d", "keep": 3, "backups": [{ "number": 1 }] }]);
+        assert!(holds(&listed, &expected), "{name}: {listed:#}");
+        let mut archive = Vec::new();
+        let write_archive = backups.archive("shop", 1, "data", daemon_volumes::Holes::Zeros).unwrap();
+        write_archive(&mut archive).unwrap();
+        assert_eq!(file_in(&archive, "stock"), stock);
+        node.end().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_packed_folder_unpacks() {
+    for name in POOL {
+        let dir = copy_of(name);
+        let (node, _) = start(&DataDir::new(dir.path()), POOL_STOPPED).await;
+        let library = node.library.as_ref().unwrap();
+        let digest = library.folders().await[0].manifest;
+        let store = library.store();
+
+        let manifest = Manifest::parse(&fs::read(store.file(digest).unwrap()).unwrap()).unwrap();
+        assert!(manifest.is_packed());
+        let unpacking = store.begin_unpacking(digest, usize::MAX).unwrap();
+        for part in &manifest.parts {
+            unpacking.add(part, |_| ()).unwrap();
+        }
+        let folder = unpacking.finish().unwrap();
+        assert_eq!(fs::read_to_string(folder.join("first")).unwrap(), "one\n");
+        assert_eq!(fs::read_to_string(folder.join("more/second")).unwrap(), "two\n");
+        assert_eq!(fs::read_link(folder.join("link")).unwrap(), Path::new("more/second"));
+        node.end().await.unwrap();
+    }
 }
 
 /// Returns the text of the file with this name in a tar archive.
@@ -154,7 +235,7 @@ async fn old_files_of_a_backup_move_into_the_ledger() {
     assert!(recreate(&data, true).unwrap().warning(kernel::Time(STOPPED)).is_none());
 
     let ledger = data.path().join(LEDGER);
-    assert!(audit(&ledger, None).unwrap().ok);
+    assert!(audit(&ledger, None, &[]).unwrap().ok);
     let password = account["values"]["PASSWORD"].as_str().unwrap();
     assert!(!String::from_utf8_lossy(&fs::read(ledger).unwrap()).contains(password));
     assert!(Prefix::ACCOUNTS.read::<String, Value>(&Signer::from_secret(&[1; 32]), &rows).is_err());
@@ -240,7 +321,7 @@ async fn opens_whole(name: &str, stopped: u64) {
     let expected: Map<String, Value> =
         serde_json::from_slice(&fs::read(format!("{RELEASED}/{name}.json")).unwrap()).unwrap();
 
-    let report = audit(&dir.path().join(LEDGER), None).unwrap();
+    let report = audit(&dir.path().join(LEDGER), None, &[]).unwrap();
     assert!(report.ok, "{:?}", report.problems);
 
     let data = DataDir::new(dir.path());
@@ -281,7 +362,7 @@ async fn start(data: &DataDir, stopped: u64) -> (RunningNode, SocketAddr) {
         pods: None,
         cluster: None,
         reports,
-        library: None,
+        library: Some(blob_store::Store::open(data.library(), LIBRARY).unwrap()),
         modules: Arc::new(Arc::clone(&cache)),
         bundles: Arc::clone(&bundles),
         folder: data.path().to_owned(),
@@ -301,7 +382,8 @@ async fn start(data: &DataDir, stopped: u64) -> (RunningNode, SocketAddr) {
     let domain = body.domain.key;
     let tokens = api::Tokens::open(TOKEN.to_owned(), data.api_tokens(), Arc::new(kernel::Time::default)).unwrap();
     let bare = api::Parts::bare(agent, cache, bundles, tokens);
-    let state = api::State::new(api::Parts { id: body.id, domain, starts: number, stop: body.stop(), ..bare });
+    let library = body.library.clone();
+    let state = api::State::new(api::Parts { id: body.id, domain, starts: number, stop: body.stop(), library, ..bare });
     body.tasks.spawn(api::serve(listener, state, body.stop()));
     (body, api)
 }
