@@ -39,7 +39,8 @@ struct TrackedIntent {
     id: Option<IntentId>,
     /// Whether the user has deleted it.
     deleted: bool,
-    phase: Phase,
+    /// Its phase, once the daemon has stated one.
+    phase: Option<Phase>,
     /// The reason for the phase, if the daemon gives one.
     reason: String,
     /// The last reason why it did not run.
@@ -50,6 +51,12 @@ struct TrackedIntent {
 
 /// A violation: the node, and a sentence about an intent that is lost, or should have ended.
 pub(crate) type IntentViolation = (usize, String);
+
+impl TrackedIntent {
+    fn phase_name(&self) -> &str {
+        self.phase.as_ref().map_or("unreported", Phase::name)
+    }
+}
 
 impl SimulatedUsers {
     /// Records an intent that is about to be submitted.
@@ -77,7 +84,7 @@ impl SimulatedUsers {
     /// Returns the names and nodes of all intents that may still exist.
     pub(crate) fn remaining(&self) -> Vec<(String, usize)> {
         let remaining =
-            self.intents.iter().filter(|(_, tracked)| tracked.id.is_some() && tracked.phase != Phase::Deleted);
+            self.intents.iter().filter(|(_, tracked)| tracked.id.is_some() && tracked.phase != Some(Phase::Deleted));
         remaining.map(|(name, tracked)| (name.clone(), tracked.node)).collect()
     }
 
@@ -96,15 +103,14 @@ impl SimulatedUsers {
                 continue;
             };
             tracked.id = Some(intent.id);
-            tracked.phase.clone_from(&intent.phase);
+            tracked.phase = Some(intent.phase.clone());
             tracked.reason = intent.reason.clone().unwrap_or_default();
             // Deleted intents no longer give a reason, so keep the last one.
-            if !matches!(tracked.phase, Phase::Deleted | Phase::Running | Phase::Succeeded)
-                && !tracked.reason.is_empty()
+            if !matches!(intent.phase, Phase::Deleted | Phase::Running | Phase::Succeeded) && !tracked.reason.is_empty()
             {
                 tracked.failed_for.clone_from(&tracked.reason);
             }
-            if tracked.phase == Phase::Running {
+            if intent.phase == Phase::Running {
                 tracked.ran_after.get_or_insert(at.minus(tracked.submitted_at));
             }
             listed.insert(&intent.name);
@@ -115,7 +121,7 @@ impl SimulatedUsers {
         {
             if tracked.deleted {
                 // Nodes list deleted intents only for a while.
-                tracked.phase = Phase::Deleted;
+                tracked.phase = Some(Phase::Deleted);
             } else if tracked.accepted_at.is_some_and(|taken| taken < requested_at) {
                 forgotten.push((node, format!("intent {name} was accepted, but no longer exists")));
             }
@@ -131,12 +137,13 @@ impl SimulatedUsers {
         let mut undecided = Vec::new();
         for (name, tracked) in self.intents.iter().filter(|(_, tracked)| tracked.id.is_some() && !tracked.deleted) {
             let is_stated = match tracked.phase {
-                Phase::Running | Phase::Succeeded | Phase::Deleted => true,
-                Phase::Failed => !tracked.reason.is_empty(),
+                Some(Phase::Running | Phase::Succeeded | Phase::Deleted) => true,
+                Some(Phase::Failed) => !tracked.reason.is_empty(),
                 _ => is_refusal(&tracked.reason) && !fits(name),
             };
             if !is_stated {
-                undecided.push((tracked.node, format!("intent {name} is {}: {}", tracked.phase, tracked.reason)));
+                undecided
+                    .push((tracked.node, format!("intent {name} is {}: {}", tracked.phase_name(), tracked.reason)));
             }
         }
         undecided
@@ -147,10 +154,10 @@ impl SimulatedUsers {
         let undeleted = self
             .intents
             .iter()
-            .filter(|(_, intent)| intent.deleted && intent.id.is_some() && intent.phase != Phase::Deleted);
+            .filter(|(_, intent)| intent.deleted && intent.id.is_some() && intent.phase != Some(Phase::Deleted));
         undeleted
             .map(|(name, intent)| {
-                (intent.node, format!("intent {name} was deleted, but is {}: {}", intent.phase, intent.reason))
+                (intent.node, format!("intent {name} was deleted, but is {}: {}", intent.phase_name(), intent.reason))
             })
             .collect()
     }
