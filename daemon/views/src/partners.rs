@@ -9,6 +9,8 @@ use federation::{
 use kernel::{DomainKey, Time};
 use rear_proto::{membership::Role, partner::PartnerState};
 
+use crate::versions::OtherVersions;
+
 /// Returns the rows of the table of partners.
 pub fn table(managers: &Managers, now: Time) -> Vec<ListedPartner> {
     let role = role(managers, now);
@@ -39,20 +41,23 @@ pub fn one(managers: &Managers, now: Time, view: &PartnerView) -> Partner {
 }
 
 /// Returns a remedy for each partner whose offers this domain can't use now. Only supernodes know the reasons.
-pub fn remedies(managers: &Managers, now: Time) -> Vec<String> {
+pub fn remedies(managers: &Managers, now: Time, versions: &OtherVersions) -> Vec<String> {
     let mut remedies: Vec<_> = crate::lost_access::warnings(managers, now).map(|warning| warning.to_string()).collect();
     if managers.federation.own_domain().role() == Role::Supernode {
-        remedies.extend(managers.federation.partners(now).filter_map(|partner| remedy(&partner)));
+        remedies.extend(managers.federation.partners(now).filter_map(|partner| remedy(&partner, versions)));
     }
     remedies
 }
 
-fn remedy(partner: &PartnerView) -> Option<String> {
+fn remedy(partner: &PartnerView, versions: &OtherVersions) -> Option<String> {
     let PartnerView { name, state, grants_access, supernodes, ban_reason, .. } = partner;
     if ban_reason.is_some() {
         return Some(format!(
             "change the rules of the federation that forbids contracts with {name} (see `tombolo federation show`)"
         ));
+    }
+    if let Some(other) = supernodes.iter().find_map(|(party, _)| versions.get(&party.node)) {
+        return Some(if other.is_older { format!("ask partner {name} to upgrade") } else { other.remedy().to_owned() });
     }
     let is_lost = *state == PartnerState::On
         && *grants_access != Some(false)

@@ -6,7 +6,7 @@ use daemon_schema::{FederationState, ListedPartner, LoanStatus, Pool};
 use kernel::Time;
 use serde::{Deserialize, Serialize};
 
-use crate::{federations, loans, partners, pools, survey};
+use crate::{federations, loans, partners, pools, survey, versions::OtherVersions};
 
 /// Travels as JSON.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -29,7 +29,7 @@ impl Report {
             pools: pools::table(managers, now),
             federations: federations::states(managers, now),
             providers: survey::terms(managers, now),
-            remedies: partners::remedies(managers, now),
+            remedies: partners::remedies(managers, now, &OtherVersions::new()),
         }
     }
 }

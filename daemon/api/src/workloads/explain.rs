@@ -149,6 +149,7 @@ async fn workload(
         Some(report) => (Some(report.remedies), report.providers),
         None => (None, Vec::new()),
     };
+    let versions = crate::versions::known(state, None);
     let wanted = selector.clone();
     let matching = candidates.clone();
     let read = move |managers: &Managers, now: Time| {
@@ -165,7 +166,9 @@ async fn workload(
             lost: lost.map(|member| member.node).collect(),
             names: managers.federation.own_domain().names(),
             latencies,
-            partners: removal.chain(partner_remedies.unwrap_or_else(|| partners::remedies(managers, now))).collect(),
+            partners: removal
+                .chain(partner_remedies.unwrap_or_else(|| partners::remedies(managers, now, &versions)))
+                .collect(),
         };
         // An intent that waits uses own capacity as soon as it is free, but one that has given up doesn't.
         let own = managers.rear.flavours().filter(|_| has_given_up);
