@@ -303,6 +303,7 @@ async fn join(secret: &[u8; 32], signer: &Signer, token: &Token) -> anyhow::Resu
         response = net::ask_once(&handle, issuer, request, JOIN_DEADLINE) => response,
         () = draining => bail!("the connection to the domain was lost"),
     };
+    let other_version = handle.incompatible_peers().remove(&issuer);
     let stopped = tokio::time::timeout(Duration::from_secs(3), handle.stop()).await;
     if stopped.is_err() {
         tracing::debug!("the connection used to join the domain did not close in time");
@@ -310,7 +311,11 @@ async fn join(secret: &[u8; 32], signer: &Signer, token: &Token) -> anyhow::Resu
     let response = response.map_err(|refusal| {
         tracing::debug!(%refusal, "the join request failed");
         let is_silent = matches!(refusal.code(), Code::Unavailable | Code::Timeout);
-        let why = if is_silent { silence(&token.issuer.addresses) } else { refusal.to_string() };
+        let why = match other_version {
+            Some(other) => format!("it {other}"),
+            None if is_silent => silence(&token.issuer.addresses),
+            None => refusal.to_string(),
+        };
         anyhow::anyhow!("cannot join at {issuer}: {why}")
     })?;
     match response.answer {
