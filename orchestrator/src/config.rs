@@ -9,7 +9,7 @@ kernel::settings! {
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Config {
         /// Maximum number of intents that the node stores; each takes about 20 KiB. At the limit, a new intent replaces
-        /// the oldest one that has ended.
+        /// the oldest one that has ended, unless that has kept data or unfetched results.
         ///
         /// The default fits in the memory of a small machine.
         pub intents: usize,

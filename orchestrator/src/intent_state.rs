@@ -163,6 +163,11 @@ impl IntentState {
         }
     }
 
+    /// Returns when the intent's job has ended, if its results have yet to be fetched.
+    pub(crate) fn unfetched_since(&self) -> Option<Time> {
+        self.batch.as_ref()?.unfetched_since(&self.set)
+    }
+
     /// Returns the parts that a command about tasks acts on.
     ///
     /// # Errors

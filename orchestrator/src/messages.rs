@@ -179,6 +179,8 @@ pub enum UserCommand {
     UpdateDeletingData(Box<Intent>),
     /// Stop the job; its results stay.
     StopTasks,
+    /// Note that the user has fetched all results of the ended job, so that they may expire.
+    NoteFetched,
     /// Run the failed tasks again, and those that a stopped job has left.
     RetryTasks(Repair),
     /// Set the numbers of replicas of these workloads.

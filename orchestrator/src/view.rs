@@ -178,6 +178,12 @@ pub struct TasksView {
     pub has_ended: bool,
     /// Whether the job has ended early because its user stopped it.
     pub is_stopped: bool,
+    /// Whether the job has ended, and its results have yet to be fetched.
+    #[serde(default)]
+    pub is_unfetched: bool,
+    /// Whether the job has ended with results that are still at a provider.
+    #[serde(default)]
+    pub has_uncollected_results: bool,
     /// The parts of the working folder that come back.
     pub out: Vec<Out>,
     /// The library reference of the job's input.

@@ -199,6 +199,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             jobs::output,
             "New output of a running task; waits up to a second if there is none",
         )
+        .post(Operate, "/v1/intents/{id}/fetched", jobs::fetched, "Marks a job's results as fetched, so that the job expires in seven days")
         .post(Operate, "/v1/intents/{id}/stop", jobs::stop, "Stops a job, but keeps its results")
         .post(Operate, "/v1/intents/{id}/retry", jobs::retry, "Retries the tasks of a job that have not succeeded")
         .group("Offers and contracts")
@@ -348,6 +349,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .get(Admin, "/v1/library/login", library::login, "The credentials for the library's container registry")
         .get(Operate, "/v1/library/blobs/{digest}", library::download, "Downloads a file from the library")
         .post(Operate, "/v1/library/check", library::check, "Checks that the item name, revision name and file names are valid before you upload")
+        .post(Operate, "/v1/library/room", library::folders::room, "Checks whether files would fit in the library before you upload them")
         .post(Operate, "/v1/library/revisions", library::publish, "Creates a draft revision from uploaded files")
         .post(Operate, "/v1/library/images", library::import, "Creates a draft revision from an uploaded image")
         .post(

@@ -45,7 +45,7 @@ const OPERATE: &str = "
     GET    /v1/intents/{id}/tasks /v1/intents/{id}/tasks/{task}
     GET    /v1/intents/{id}/scattered /v1/intents/{id}/stored /v1/intents/{id}/checkpoints/{task}
     POST   /v1/intents/{id}/restore /v1/intents/{id}/files /v1/intents/{id}/restart /v1/intents/{id}/scale
-    POST   /v1/intents/{id}/stop /v1/intents/{id}/retry
+    POST   /v1/intents/{id}/stop /v1/intents/{id}/retry /v1/intents/{id}/fetched
     POST   /v1/intents/{id}/services/stop /v1/intents/{id}/services/start /v1/intents/{id}/move
     GET    /v1/volumes/{id}/stream /v1/backups/{name}/{number}
     PUT    /v1/volumes/{id}/size
@@ -58,7 +58,7 @@ const OPERATE: &str = "
     POST   /v1/subscriptions /v1/subscriptions/{id}/run /v1/library/subscriptions /v1/library/subscriptions/{id}/run
     DELETE /v1/subscriptions/{id} /v1/library/subscriptions/{id}
     GET    /v1/library/blobs/{digest}
-    POST   /v1/library/images /v1/local-images /v1/library/parts /v1/library/folders /v1/architectures
+    POST   /v1/library/images /v1/local-images /v1/library/parts /v1/library/room /v1/library/folders /v1/architectures
     POST   /v1/library/blobs /v1/library/check /v1/library/revisions /v1/library/files /v1/library/fetch";
 
 /// Returns the API of a node without an agent, where permitted calls fail at once; and tokens to read and to operate.

@@ -33,6 +33,12 @@ pub struct Tasks {
     /// `Failed`, because some tasks haven't succeeded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopped: bool,
+    /// Whether the job has ended, and nobody has fetched all of its results; left out if not. Such a job never expires.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unfetched: bool,
+    /// Whether the job has ended with results that are still at a provider; left out if not. A retry collects them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub uncollected: bool,
     /// The parts of the working folder that are copied back, each as `PATH` or `PATH:DIR`. `DIR` is the local folder
     /// that `PATH` is copied into.
     pub out: Vec<String>,
@@ -134,6 +140,15 @@ pub struct Results {
     pub more: bool,
     /// Whether the job has ended, and these are its last results.
     pub ended: bool,
+}
+
+/// The body of `POST /v1/intents/{id}/fetched`. The call has no effect unless the job has ended, and has no later
+/// results, no checkpoints and no results at providers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Fetched {
+    /// The `next` of the last results that the caller has saved.
+    pub after: u64,
 }
 
 /// A finished attempt to run a task.

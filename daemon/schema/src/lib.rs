@@ -121,14 +121,15 @@ pub use intents::{
     Submitted, SubmittedIntent, Uploaded, Workload,
 };
 pub use jobs::{
-    Checkpoint, FailedTask, Failure, InputBody, JobInput, Position, ResultArchive, Results, RetryBody, RunningTask,
-    ScatteredInput, SlotPrice, StoredResults, TaskOutput, TaskResult, Tasks,
+    Checkpoint, FailedTask, Failure, Fetched, InputBody, JobInput, Position, ResultArchive, Results, RetryBody,
+    RunningTask, ScatteredInput, SlotPrice, StoredResults, TaskOutput, TaskResult, Tasks,
 };
 pub use lending::{Guest, LendingStatus, LendingTermsBody, PauseBody};
 pub use library::{
-    Architectures, CheckRevisionBody, DeleteFoldersBody, Fetched, FolderBody, FolderParts, FoldersDeleted,
-    FollowLibraryBody, ImportBody, KeptFolder, LibraryFile, LibraryLogin, LibrarySubscription, LocalImages,
-    LocalImagesBody, PublishBody, Revision, RevisionBody, ShareItemBody, StoredFolder,
+    Architectures, CheckRevisionBody, DeleteFoldersBody, Fetched, FileAttributes, FolderBody, FolderParts,
+    FoldersDeleted, FollowLibraryBody, ImportBody, KeptFolder, LibraryFile, LibraryLogin, LibraryRoom,
+    LibrarySubscription, LocalImages, LocalImagesBody, PublishBody, Revision, RevisionBody, RoomBody, ShareItemBody,
+    StoredFolder,
 };
 pub use loans::{
     BorrowBody, EndLoanBody, InvitationReply, Lent, Loan, LoanBody, LoanEnded, LoanLimit, LoanStatus, Reconnection,

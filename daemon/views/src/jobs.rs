@@ -41,6 +41,8 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
         remaining_ms: remaining.map(|span| span.0),
         ended: has_ended,
         stopped: view.is_stopped,
+        unfetched: view.is_unfetched,
+        uncollected: view.has_uncollected_results,
         prices: view
             .prices
             .iter()

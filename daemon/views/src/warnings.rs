@@ -11,6 +11,8 @@ use rear_proto::{Code, membership::Role, partner::PartnerState};
 const PATIENCE: Span = Span::secs(60);
 /// Time after which a silent provider is a problem: by then, most machines have restarted.
 const SILENCE: Span = Span::secs(600);
+/// Time after which a job whose results nobody has fetched has probably been forgotten.
+const FORGOTTEN: Span = Span::secs(7 * 86_400);
 /// Maximum number of names in one warning.
 const MAX_NAMES: usize = 3;
 
@@ -64,7 +66,24 @@ pub(crate) fn warnings_besides(
         .chain(crate::lost_access::warnings(managers, now))
         .chain(crate::gpus::warnings(managers));
     let of_intents = intents(managers, now).into_iter().chain(schedules(managers)).chain(silence(managers, now));
-    warnings.chain(of_intents).chain(ended_loans(managers, now)).chain(data_at_risk(managers, now)).collect()
+    let of_data = ended_loans(managers, now).into_iter().chain(data_at_risk(managers, now));
+    warnings.chain(of_intents).chain(of_data).chain(unfetched_jobs(managers, now)).collect()
+}
+
+fn unfetched_jobs(managers: &Managers, now: Time) -> Option<Warning> {
+    let jobs = managers.orchestrator.unfetched_jobs();
+    let mut old: Vec<_> = jobs.filter(|(ended, _)| now.since(*ended) >= FORGOTTEN).collect();
+    old.sort_unstable();
+    // A newer job may have the same name.
+    let (_, id) = old.first()?;
+    let names: Vec<_> = old.iter().map(|(_, id)| name(managers, id)).collect();
+    let text = format!("the results of {} have been waiting to be fetched for over a week", listed(&names));
+    let remedy = format!(
+        "run `tombolo job fetch {id}` to get those of {}, and `tombolo delete {id}` once you no longer need the job; \
+         `tombolo job list` shows all jobs",
+        names[0]
+    );
+    Some(Warning::new(WarningKind::Data, text, remedy))
 }
 
 fn unusable_engine(managers: &Managers) -> Option<Warning> {

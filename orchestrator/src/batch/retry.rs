@@ -43,6 +43,7 @@ impl Batch {
         self.table.retry();
         self.providers = Providers::default();
         self.end = None;
+        self.fetched = None;
         self.is_stopped_by_user = false;
         self.began = None;
         self.failed_attempts = 0;

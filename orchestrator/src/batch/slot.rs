@@ -195,6 +195,11 @@ impl Slot {
         self.load() == 0 && self.finished.is_empty()
     }
 
+    /// Returns whether the slot has tasks, or had one before this node's restart.
+    pub(crate) fn has_work(&self) -> bool {
+        !self.is_idle() || self.is_restored
+    }
+
     pub(super) fn takes_tasks(&self) -> bool {
         !self.is_retiring
             && !self.is_leaving

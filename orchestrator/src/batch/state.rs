@@ -24,7 +24,7 @@ use super::{evidence::Providers, spending::Spending};
 use crate::{
     batch::tasks::TaskTable,
     context::{Context, TimerKind},
-    intent::{Intent, Tasks},
+    intent::{Image, Intent, Tasks},
     messages::{Effect, JobOrder},
     replica::{
         placer::Placer,
@@ -37,7 +37,7 @@ use crate::{
 /// A job stops if this many tasks have failed before any has succeeded: its command is probably wrong.
 const FIRST_FAILURES: u32 = 10;
 
-/// How long an ended job with workers stays, with its results.
+/// How long a job with workers stays after its results have been fetched.
 const RESULTS_KEPT: Span = Span::secs(7 * 86_400);
 
 /// The most failed tasks that a view lists.
@@ -74,6 +74,8 @@ pub(crate) struct Batch {
     pub(super) wait: Option<String>,
     /// When and how the job has ended.
     pub(super) end: Option<(Time, Status)>,
+    /// When the user fetched all results of the ended job. Stored in the intent's row.
+    pub(crate) fetched: Option<Time>,
     /// The number of slots in a row that could not start.
     pub(super) unstarted: u32,
     /// Until this time, no tasks are given out while a worker may have results that this node doesn't know of.
@@ -87,7 +89,7 @@ pub(crate) struct Batch {
     pub(super) last_of_former: RequestId,
 }
 
-kernel::rebase!(Batch: began, spending, waits_for_reports);
+kernel::rebase!(Batch: began, fetched, spending, waits_for_reports);
 
 impl Batch {
     /// Returns the job of an intent that has tasks.
@@ -110,6 +112,7 @@ impl Batch {
             is_stopped_by_user: false,
             wait: None,
             end: None,
+            fetched: None,
             unstarted: 0,
             waits_for_reports: Time::default(),
             has_lent: false,
@@ -239,17 +242,17 @@ impl Batch {
         }
     }
 
-    /// Sets the timer for the time limit of a running job, or for the expiry of an ended job's results.
+    /// Sets the timer for the time limit of a running job, or for the expiry of fetched results.
     fn set_job_timer(&self, cx: &mut Context<'_>, set: &ReplicaSet) {
-        if let Some((ended, _)) = &self.end {
-            let expiry = *ended + RESULTS_KEPT;
+        if let Some(expiry) = self.expiry() {
             // An expired job is only deleted once the whole intent has ended. Until then, a timer in the past would
             // fire again and again.
             let can_act = expiry > cx.now || set.has_ended();
-            if self.has_workers() && !set.is_deleting() && can_act {
+            if !set.is_deleting() && can_act {
                 cx.timers.set_earlier(cx.timer(TimerKind::Job), expiry);
             }
-        } else if let Some(began) = self.began
+        } else if self.end.is_none()
+            && let Some(began) = self.began
             && let Some(limit) = self.limits.deadline
             && began + limit > cx.now
         {
@@ -257,8 +260,34 @@ impl Batch {
         }
     }
 
+    fn expiry(&self) -> Option<Time> {
+        self.fetched.filter(|_| self.has_workers()).map(|at| at + RESULTS_KEPT)
+    }
+
     pub(crate) fn has_expired(&self, now: Time) -> bool {
-        self.has_workers() && self.end.as_ref().is_some_and(|(at, _)| now >= *at + RESULTS_KEPT)
+        self.expiry().is_some_and(|expiry| now >= expiry)
+    }
+
+    /// Notes that the user has all results that this node has stored. That only counts if no others can follow.
+    pub(crate) fn note_fetched(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
+        if self.end.is_some() && !self.has_uncollected_results(set) {
+            self.fetched = Some(cx.now);
+            cx.mark_changed();
+        }
+    }
+
+    /// Returns whether the job has ended with results that are still at a provider.
+    fn has_uncollected_results(&self, set: &ReplicaSet) -> bool {
+        self.end.is_some() && set.replicas.slots().any(|index| set[index].needed_data().is_some())
+    }
+
+    /// Returns when the job has ended, if its results have yet to be fetched.
+    pub(crate) fn unfetched_since(&self, set: &ReplicaSet) -> Option<Time> {
+        // The pods of a Kubernetes Job only leave logs, like any other pod.
+        let (job, _) = set.intent().job()?;
+        let has_results = self.has_workers() || !matches!(job.workload.image, Image::Pod(_));
+        let (ended, _) = self.end.as_ref()?;
+        (has_results && self.fetched.is_none() && !set.is_deleting()).then_some(*ended)
     }
 
     /// Counts the end of an attempt at the provider `node`, unless the attempt's task has ended before.
@@ -268,6 +297,7 @@ impl Batch {
         if !self.table.end(end.attempt, end.failure) {
             return;
         }
+        cx.is_dirty |= self.fetched.take().is_some();
 
         match node {
             Some(node) if !self.table.has_ended(task) => self.failed_at.insert(task, node),
@@ -424,6 +454,8 @@ impl Batch {
                 .collect(),
             has_ended: self.end.is_some() || set.is_deleting(),
             is_stopped: self.has_ended_by_stop(set),
+            is_unfetched: self.unfetched_since(set).is_some(),
+            has_uncollected_results: self.has_uncollected_results(set),
             out: self.limits.worker.iter().flat_map(|worker| worker.out.clone()).collect(),
             input: self.limits.worker.as_ref().and_then(|worker| worker.input.clone()),
             sources: self.limits.worker.iter().flat_map(|worker| worker.sources.clone()).collect(),

@@ -7,6 +7,8 @@
 //! | space on this node's disk | the job stops, and a retry fetches the results |
 //! | anything, while its job stops | the job ends (`stopping.rs`), and a retry fetches the results |
 //!
+//! Work that can't be done again has no deadline, unless its job stops.
+//!
 //! A wait is measured by counting checks rather than by the clock, so it doesn't grow while this node sleeps.
 
 use kernel::Span;
@@ -131,7 +133,7 @@ impl Batch {
             let waited = slot.waited;
 
             // `collect_results` applies the deadlines of a stopping job.
-            if is_stopping {
+            if is_stopping || set.has_unique_work(index) {
                 continue;
             }
             match wait {
@@ -158,15 +160,9 @@ impl Batch {
         wait: Wait,
     ) {
         let Some(slot) = set[index].slot() else { return };
-        let patience = if slot.is_idle() && !slot.is_restored {
-            Span::ZERO
-        } else if self.runs_once {
-            // The task can't be repeated.
-            LONG_TIMEOUT
-        } else {
-            // The time for which the task had run when the wait began.
-            slot.since.map_or(Span::ZERO, |since| cx.now.since(since).minus(slot.waited))
-        };
+        // The time for which the task had run when the wait began.
+        let began = slot.since.filter(|_| slot.has_work());
+        let patience = began.map_or(Span::ZERO, |since| cx.now.since(since).minus(slot.waited));
         if slot.waited < patience.clamp(WORKER_TIMEOUT, LONG_TIMEOUT) {
             return;
         }

@@ -394,7 +394,7 @@ impl Batch {
             self.end_running(cx, set, index, reason.cause, Vec::new());
         }
         // The provider doesn't restart a lost worker with `restart: never`, but a collector can still fetch its result.
-        let can_collect = self.runs_once && reason.cause == Some(Cause::Lost);
+        let can_collect = (self.runs_once || set.intent().is_shell()) && reason.cause == Some(Cause::Lost);
         if !can_collect {
             set[index].forget_results();
         }

@@ -37,6 +37,7 @@ impl IntentState {
         state.submissions = Submissions::restored(state.intent(), &progress);
         if let Some(batch) = &mut state.batch {
             batch.spending.clone_from(&progress.spending);
+            batch.fetched = progress.fetched;
         }
         state.set.restore_progress(progress);
         Ok(state)
@@ -54,6 +55,7 @@ impl IntentState {
             volume_move: self.volume_move.clone(),
             move_failure: self.move_failure.clone(),
             spending: self.batch.as_ref().map(|batch| batch.spending.clone()).unwrap_or_default(),
+            fetched: self.batch.as_ref().and_then(|batch| batch.fetched),
             ..self.set.progress()
         };
         IntentRow(IntentRecord { intent: self.set.intent().clone(), progress })

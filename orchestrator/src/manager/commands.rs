@@ -107,10 +107,12 @@ impl Manager {
 
     /// Removes the oldest ended intent to make space for a new intent. Returns `false` if none can be removed.
     ///
-    /// Intents that have data at providers stay, since they are the only record of where that data is.
+    /// Intents that have data at providers stay, since they are the only record of where that data is. So do jobs whose
+    /// results have yet to be fetched.
     fn forget_oldest_ended(&mut self, cx: &mut kernel::Context<'_, Effect>) -> bool {
-        let ended =
-            self.intents.iter().filter(|(_, state)| state.set.has_ended() && !state.set.custody.has_data_elsewhere());
+        let ended = self.intents.iter().filter(|(_, state)| {
+            state.set.has_ended() && !state.set.custody.has_data_elsewhere() && state.unfetched_since().is_none()
+        });
         let Some((_, id)) = ended.map(|(id, state)| (state.set.timeline.arrived(), *id)).min() else { return false };
         let Some(state) = self.intents.remove(&id) else { return false };
         cx.emit(Effect::Changed { intent: id });
@@ -184,6 +186,9 @@ impl Manager {
                 batch.stop_tasks(cx, set);
                 Ok(())
             }),
+            UserCommand::NoteFetched => {
+                self.try_with(cx, id, |state, cx| state.job_parts().map(|(batch, set, _)| batch.note_fetched(cx, set)))
+            }
             UserCommand::RetryTasks(repair) => self.try_with(cx, id, |state, cx| state.retry_job(cx, repair)),
         };
         respond(ticket, id, result, cx);

@@ -132,6 +132,11 @@ impl Manager {
         self.intents.iter().filter(|(_, state)| state.intent().job().is_some()).map(|(id, _)| *id)
     }
 
+    /// Returns the jobs whose results have yet to be fetched, each with the time of its end.
+    pub fn unfetched_jobs(&self) -> impl Iterator<Item = (Time, IntentId)> {
+        self.intents.iter().filter_map(|(id, state)| Some((state.unfetched_since()?, *id)))
+    }
+
     /// Returns the name of an intent.
     pub fn name(&self, id: &IntentId) -> Option<&str> {
         self.intents.get(id).map(|state| &*state.intent().name)
@@ -349,6 +354,14 @@ impl Manager {
         // Even a job that has succeeded needs its input again if a stored result is lost.
         let inputs = self.intents.values().filter_map(|state| state.intent().input());
         self.intents.values().flat_map(IntentState::versions).flat_map(Intent::library_references).chain(inputs)
+    }
+
+    /// Returns the same references, each with the name and the time of submission of its intent.
+    pub fn library_users(&self) -> impl Iterator<Item = (&str, Time, Reference)> {
+        self.intents.values().flat_map(|state| {
+            let references = state.versions().flat_map(Intent::library_references).chain(state.intent().input());
+            references.map(|reference| (state.intent().name.as_str(), state.set.timeline.arrived(), reference))
+        })
     }
 
     /// Returns the builds that this node's engine must keep. A job that has ended needs its build for a retry.

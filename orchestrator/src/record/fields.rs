@@ -64,6 +64,9 @@ pub(crate) struct Progress {
     pub(crate) busy_wait: Option<Span>,
     #[serde(skip_serializing_if = "Spending::is_empty")]
     pub(crate) spending: Spending,
+    /// When the user fetched all results of the intent's job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) fetched: Option<Time>,
     /// Stored in binary form, after the JSON.
     #[serde(skip)]
     pub(crate) steps: Vec<StoredStep>,

@@ -338,6 +338,11 @@ impl ReplicaData {
         self.until.into_iter().chain(self.contract_end.map(|end| end + self.kept_for)).min()
     }
 
+    /// Returns whether the provider's promise to keep the data still holds.
+    pub(crate) fn is_promised(&self, now: Time) -> bool {
+        self.becomes_overdue || self.until.is_some_and(|until| now < until)
+    }
+
     /// Returns whether the promised time is over, and the provider may still have the data.
     pub(super) fn is_overdue(&self, now: Time) -> bool {
         self.becomes_overdue && !self.is_gone && self.until.is_some_and(|until| until <= now)
@@ -348,7 +353,7 @@ impl Run {
     /// Returns the reason and the pause, if the workload is waiting for a restart because its own program has failed.
     pub(super) fn own_failure(&self) -> Option<(&Reason, Span)> {
         let Status::BackingOff { reason, delay } = &self.status else { return None };
-        if matches!(reason.cause, Some(Cause::NotStarted | Cause::Lost | Cause::Exited(0))) {
+        if matches!(reason.cause, Some(Cause::NotStarted | Cause::NoRoom | Cause::Lost | Cause::Exited(0))) {
             return None;
         }
         Some((reason, *delay))

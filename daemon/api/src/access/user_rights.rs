@@ -34,7 +34,7 @@ const ALWAYS: &str = "
     GET    /v1/federator /v1/zones /v1/subscriptions /v1/federations /v1/federations/{which} /v1/pools /v1/machines
     GET    /v1/library /v1/library/subscriptions /v1/library/blobs/{digest}
     POST   /v1/intents /v1/applications /v1/manifests /v1/modules /v1/bundles /v1/inputs /v1/local-images
-    POST   /v1/library/folders /v1/library/parts /v1/architectures
+    POST   /v1/library/folders /v1/library/parts /v1/library/room /v1/architectures
     POST   /v1/library/blobs /v1/library/images /v1/library/files /v1/library/fetch /v1/discover /v1/sessions
     DELETE /v1/sessions";
 
@@ -47,7 +47,7 @@ const OWN_INTENT: &str = "
     GET    /v1/intents/{id}/scattered /v1/intents/{id}/stored /v1/intents/{id}/checkpoints/{task}
     PUT    /v1/intents/{id}
     POST   /v1/intents/{id}/restore /v1/intents/{id}/files /v1/intents/{id}/restart /v1/intents/{id}/scale
-    POST   /v1/intents/{id}/stop /v1/intents/{id}/retry
+    POST   /v1/intents/{id}/stop /v1/intents/{id}/retry /v1/intents/{id}/fetched
     POST   /v1/intents/{id}/services/stop /v1/intents/{id}/services/start /v1/intents/{id}/move
     DELETE /v1/intents/{id} /v1/intents/{id}/data";
 

@@ -32,8 +32,8 @@ use crate::{
     answer::{Answer, MAX_WAIT},
     operation::{Input, Operation},
     schema::{
-        Checkpoint, Failure, InputBody, JobInput, LibraryFile, ResultArchive, Results, RetryBody, ScatteredInput,
-        StoredResults, Submitted, TaskOutput, TaskResult,
+        Checkpoint, Failure, Fetched, InputBody, JobInput, LibraryFile, ResultArchive, Results, RetryBody,
+        ScatteredInput, StoredResults, Submitted, TaskOutput, TaskResult,
     },
     tables::resolve,
 };
@@ -219,6 +219,20 @@ pub(crate) async fn results(
     let page = page.map_err(|error| Refusal::new(Code::Storage, format!("cannot read the results: {error}")))?;
     let results = page.entries.into_iter().map(result).collect();
     Ok(axum::Json(Results { results, next: page.next, more: page.has_more, ended: has_ended && !page.has_more }))
+}
+
+pub(crate) async fn fetched(
+    state: State,
+    Path(name): Path<String>,
+    Json(Fetched { after }): Json<Fetched>,
+) -> Answer<Submitted> {
+    let id = resolve::intent(&state, &name).await?;
+    let query = ResultsQuery { after, task: None, wait_ms: 0 };
+    let axum::Json(rest) = results(state.clone(), Path(id.to_string()), UrlQuery(query)).await?;
+    if rest.ended && rest.results.is_empty() && jobs(&state)?.checkpoints(id).is_empty() {
+        state.0.agent.command(Command::Control(id, UserCommand::NoteFetched.into())).await?;
+    }
+    Ok(axum::Json(Submitted { id }))
 }
 
 pub(crate) fn result(Entry { outcome, node, inline }: Entry) -> TaskResult {

@@ -1,6 +1,7 @@
 //! Jobs with workers: the plans that answer their reports, also when the two cross on the way.
 
 mod collecting;
+mod keeping;
 mod notices;
 mod providers;
 mod retry;
@@ -26,6 +27,8 @@ struct Batch {
     providers: Vec<u8>,
     /// The status that new slots reach.
     status: Status,
+    /// Whether providers keep data beyond its retention period of a day.
+    becomes_overdue: bool,
     effects: Vec<Effect>,
 }
 
@@ -47,6 +50,7 @@ impl Batch {
             closed: Vec::new(),
             providers: vec![2],
             status: Status::Running,
+            becomes_overdue: false,
             effects: Vec::new(),
         };
         prepare(&mut batch, &mut intent);
@@ -92,7 +96,11 @@ impl Batch {
             provider: NodeId([provider; 32]),
             price: rate(),
             place: Some(DataPlace::Remote(data)),
-            data: Some(DataTerms { kept_for: Span::secs(86_400), is_there: true, becomes_overdue: false }),
+            data: Some(DataTerms {
+                kept_for: Span::secs(86_400),
+                is_there: true,
+                becomes_overdue: self.becomes_overdue,
+            }),
             notice: None,
         }));
         self.handle(Input::Manager(ToOrchestrator::Status { request, status: self.status.clone() }));
@@ -281,6 +289,20 @@ fn slot_that_cannot_start_is_deleted_before_its_contract_ends() {
     assert!(!is_released(&batch));
     batch.handle(Input::Manager(ToOrchestrator::Undeployed { request: batch.slots[0], is_confirmed: true }));
     assert!(is_released(&batch));
+}
+
+#[test]
+fn job_waits_for_room_in_a_library_but_not_for_one_that_is_too_small() {
+    for (cause, has_failed) in [(Cause::NoRoom, false), (Cause::TooLarge, true)] {
+        let mut batch = Batch::with("count: 1", |batch, _| batch.status = Status::Starting);
+        for _ in 0..4 {
+            let reason = rear_proto::workload::Reason::new(cause, "no space");
+            let status = Status::BackingOff { reason, delay: Span::secs(1) };
+            batch.handle(Input::Manager(ToOrchestrator::Status { request: *batch.slots.last().unwrap(), status }));
+            batch.pass(2);
+        }
+        assert_eq!(batch.harness.view().phase == Phase::Failed, has_failed, "{cause:?}");
+    }
 }
 
 #[test]

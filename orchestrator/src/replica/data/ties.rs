@@ -444,10 +444,11 @@ impl Placer {
             if is_behind_collector {
                 // The provider is busy with the results of another slot, so this refusal doesn't count.
                 replica.result_retries = RESULT_RETRIES;
-            } else if replica.result_retries == 0 && !replica.insists_on_results(cx.now, refusal) {
+            } else if replica.result_retries == 0 && !set.insists_on_results(index, cx.now, refusal) {
                 set.leave_data(cx, index);
                 return false;
             }
+            let replica = &mut set.replicas[index];
             replica.result_retries = replica.result_retries.saturating_sub(1);
             replica.only_collect();
         }
@@ -458,9 +459,11 @@ impl Placer {
         }
 
         // A provider that was switched off still has the data after the promised time. That is worth waiting for,
-        // unless the data is only a result.
-        let has_result_expired =
-            set[index].policy.runs_once() && !has_own_data && data.until.is_some_and(|until| until <= cx.now);
+        // unless the data is only a result. An overdue result isn't worth holding up the later runs of a schedule.
+        let has_result_expired = set[index].policy.runs_once()
+            && !has_own_data
+            && data.until.is_some_and(|until| until <= cx.now)
+            && (!data.becomes_overdue || set.intent.run.is_some());
         let is_gone_locally = matches!(data.place, DataPlace::Local(_)) && refusal.code() == Code::NotFound;
         if has_result_expired || is_gone_locally {
             self.lose_data(cx, set, index);

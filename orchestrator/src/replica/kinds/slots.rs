@@ -41,17 +41,6 @@ impl Replica {
         self.slot.as_ref().is_some_and(Slot::only_collects)
     }
 
-    /// Returns whether a slot keeps asking for its results after it has used up its retries.
-    pub(in crate::replica) fn insists_on_results(&mut self, now: Time, refusal: &Refusal) -> bool {
-        let Some(slot) = &mut self.slot else { return false };
-        if self.policy.may_repeat() {
-            refusal.code() == Code::Unavailable && slot.awaits_checkpoint(now)
-        } else {
-            // A task that can't run again is worth waiting for as long as the provider keeps the data.
-            !slot.is_idle() && self.data.and_then(|data| data.until).is_some_and(|until| now < until)
-        }
-    }
-
     pub(crate) const fn slot_mut(&mut self) -> Option<&mut Slot> {
         self.slot.as_mut()
     }
@@ -129,6 +118,20 @@ impl Replicas {
 impl ReplicaSet {
     pub(crate) fn slot(&mut self, index: usize) -> Option<&mut Slot> {
         self.replicas.get_mut(index)?.slot.as_mut()
+    }
+
+    /// Returns whether a slot has work that can't be done again: a shell, or a task that must not run twice.
+    pub(crate) fn has_unique_work(&self, index: usize) -> bool {
+        let replica = &self.replicas[index];
+        replica.slot().is_some_and(Slot::has_work) && (!replica.policy.may_repeat() || self.intent.is_shell())
+    }
+
+    /// Returns whether a slot keeps asking for its results after it has used up its retries.
+    pub(in crate::replica) fn insists_on_results(&mut self, index: usize, now: Time, refusal: &Refusal) -> bool {
+        if self.has_unique_work(index) {
+            return self.replicas[index].data.is_some_and(|data| data.is_promised(now));
+        }
+        refusal.code() == Code::Unavailable && self.slot(index).is_some_and(|slot| slot.awaits_checkpoint(now))
     }
 
     /// Has providers delete the results that slots have left behind, once the job has no use for them.

@@ -60,10 +60,11 @@ impl ReplicaSet {
         let replica = &self.replicas[index];
         let has_data = replica.is_tied();
 
-        // No other contract can replace a contract that the user named, or a contract with which the data ends.
+        // No other contract can replace a contract that the user named, a contract with which the data ends, or one
+        // whose work can't be done again.
         let is_named_contract = self.contract.is_some() && !self.buys_capacity();
         let would_lose_data = has_data && replica.data.is_some_and(|data| data.kept_for == Span::ZERO);
-        if is_named_contract || would_lose_data {
+        if is_named_contract || would_lose_data || self.has_unique_work(index) {
             return None;
         }
 

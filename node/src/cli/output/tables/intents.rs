@@ -46,9 +46,10 @@ pub(crate) const JOBS: Table<Intent> = Table {
         ("TASKS", |job| job.tasks.as_ref().map(|tasks| tasks.count).cell()),
         ("AGE", age),
         ("ID", |job| short_id(&job.id)),
+        ("RESULTS", |job| job.tasks.as_ref().filter(|tasks| tasks.unfetched).map(|_| "unfetched".to_owned()).cell()),
         ("STATE", job_state::state),
     ],
-    optional: &["USER"],
+    optional: &["USER", "RESULTS"],
     narrowings: &[Cut("STATE", 12)],
     order: in_order,
     ..Table::PLAIN

@@ -1,11 +1,11 @@
-//! Asks the node whether it still has all the results of a job.
+//! Asks the node whether it still has all the results of a job, and tells it when they have been fetched.
 
-use daemon::api::schema::{ApiError, StoredResults};
+use daemon::api::schema::{ApiError, Fetched, StoredResults};
 use kernel::Digest;
 
 use crate::cli::{
     cells::count,
-    client::{api_path::ApiPath, response::read},
+    client::{Client, api_path::ApiPath, response::read},
     workloads::intents,
 };
 
@@ -26,6 +26,11 @@ pub(super) fn parse(response: anyhow::Result<serde_json::Value>) -> anyhow::Resu
         }
         response => read(&response?),
     }
+}
+
+/// Tells the node that the user has all results up to the cursor `after`, so that the job may expire.
+pub(super) async fn mark_fetched(client: &Client, job: &str, after: u64) -> anyhow::Result<()> {
+    client.post(intents::path(job)?.push("fetched"), &Fetched { after }).await.map(drop)
 }
 
 /// Fails if the results of any tasks are `missing`.
