@@ -117,7 +117,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("apptainer", &["kernel", "rear-proto", "driver", "gpus", "pod-streams"]),
     ("memory-cluster", &["kernel"]),
     ("ledger", &["rear-proto"]),
-    ("archive", &[]),
+    ("archive", &["kernel"]),
     ("durable", &["kernel", "system"]),
     ("volume-sync", &["rear-proto", "system", "durable", "archive"]),
     ("blob-store", &["kernel", "system", "durable", "archive"]),

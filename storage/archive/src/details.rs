@@ -2,10 +2,13 @@
 
 use std::io::{self, BufRead, Read};
 
+use kernel::Digest;
 use tar::EntryType;
 
 /// The type that `tar --listed-incremental` gives to folders. Their content is a list of their files.
 pub(crate) const LISTED_FOLDER: u8 = b'D';
+/// The key of the PAX record for [`Details::replaces`].
+pub(crate) const REPLACES: &str = "TOMBOLO.replaces";
 
 #[derive(Debug, Default)]
 pub struct Details {
@@ -22,6 +25,8 @@ pub struct Details {
     pub special: Option<Special>,
     /// Whether it is a folder of an incremental archive that leaves out some of its files.
     pub lacks_files: bool,
+    /// The digest of the version that the archive's author had received under this name. For a link, that of its target's text.
+    pub replaces: Option<Digest>,
 }
 
 /// An entry whose content can't be read as a file.
@@ -69,6 +74,8 @@ impl Details {
                 details.lacks_files = lacks_files(record.value_bytes())?;
             } else if key == b"mtime" {
                 details.modified = record.value().ok().and_then(time);
+            } else if key == REPLACES.as_bytes() {
+                details.replaces = record.value().ok().and_then(|text| text.parse().ok());
             }
         }
         Ok(details)

@@ -1,5 +1,5 @@
-//! Reads tar archives from untrusted sources, in a single pass and with bounded memory. Callers decide what to write, and where.
-//! Also packs local files.
+//! Reads tar archives from untrusted sources, in a single pass and with bounded memory. Writes their entries into folders,
+//! and packs local files.
 //!
 //! | file | contents |
 //! |---|---|
@@ -17,7 +17,7 @@ mod reader;
 mod sparse;
 mod writer;
 
-pub use destination::Destination;
+pub use destination::{Attributes, Destination, MAX_DEPTH};
 pub use details::{Details, Special};
 pub use paths::{inside, link_target};
 pub use reader::{Entry, Kind, MAX_HEADERS, Unreadable, read, read_exactly};

@@ -140,7 +140,7 @@ fn read_entries<E: From<Unreadable>>(
     Ok(())
 }
 
-fn classify(entry: &tar::Entry<'_, Limited<'_>>) -> io::Result<(PathBuf, Kind)> {
+pub(crate) fn classify(entry: &tar::Entry<'_, impl Read>) -> io::Result<(PathBuf, Kind)> {
     let name = entry.path()?;
     let Some(path) = inside(&name) else { return Ok((name.into_owned(), Kind::Outside)) };
     let kind = match (entry.header().entry_type(), entry.link_name()?) {

@@ -9,7 +9,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use kernel::Digest;
 use tar::{Builder, Header};
+
+use crate::details::REPLACES;
 
 /// Contents are padded to a multiple of this many bytes.
 pub(crate) const BLOCK: u64 = 512;
@@ -19,6 +22,8 @@ pub struct LocalFile {
     pub metadata: Metadata,
     /// Starts with the file's type, size, owner, mode and time.
     pub header: Header,
+    /// Becomes [`Details::replaces`](crate::Details::replaces).
+    pub replaces: Option<Digest>,
     contents: Contents,
 }
 
@@ -44,7 +49,7 @@ impl LocalFile {
         };
         let mut header = Header::new_gnu();
         header.set_metadata(&metadata);
-        Ok(Self { metadata, header, contents })
+        Ok(Self { metadata, header, replaces: None, contents })
     }
 
     /// Writes the entry. A file that grows meanwhile keeps its first size, and one that shrinks is an error.
@@ -65,6 +70,9 @@ impl LocalFile {
             return Ok(());
         }
         let mut headers = Builder::new(Vec::new());
+        if let Some(digest) = self.replaces {
+            headers.append_pax_extensions([(REPLACES, digest.to_string().as_bytes())])?;
+        }
         match &self.contents {
             Contents::Link(target) => headers.append_link(&mut self.header, name, target)?,
             Contents::None | Contents::Bytes(_) => headers.append_data(&mut self.header, name, io::empty())?,
