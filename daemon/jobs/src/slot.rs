@@ -16,7 +16,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 use worker::{
-    archive::MAX_FILES,
+    archive::max_size,
     messages::{
         Assignment, Call, Hello, MAX_INLINE, Order, Outcome, Packed, Report, VERSION, WINDOW, encode, heartbeat, new_id,
     },
@@ -38,8 +38,6 @@ const INLINE_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_VALUE: usize = 4096;
 /// The most notes of a result that are stored, and the most bytes of each: a screenful.
 const MAX_NOTES: (usize, usize) = (16, 1024);
-/// The bytes that an archive may have for the headers of each file, including a long name.
-const FILE_OVERHEAD: u64 = 2 << 10;
 /// The time between two reports on a long transfer; well below the agent's deadlines.
 const TRANSFER_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -224,9 +222,9 @@ impl SlotSession {
         Ok(())
     }
 
-    /// Returns whether the files of an archive can be within the contract's storage.
+    /// Returns whether an honest worker can have made an archive of this size.
     const fn fits(&self, archive: Packed) -> bool {
-        archive.size <= self.brief.storage.saturating_add(FILE_OVERHEAD * MAX_FILES as u64)
+        archive.size <= max_size(self.brief.storage)
     }
 
     async fn report_transfer(&self, transfer: Transfer) {

@@ -3,17 +3,17 @@
 //! They have files, folders and links, with their permissions and their times in whole seconds, but without owners.
 
 use std::{
+    error::Error,
     ffi::OsString,
-    fs::{self, File, Metadata, Permissions},
-    io::{self, BufWriter, Read, Seek as _, SeekFrom, Take, Write},
+    fs::{File, Metadata},
+    io::{self, BufReader, BufWriter, Read, Take, Write},
     ops::Range,
-    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
+    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     sync::Arc,
-    time::{Duration, UNIX_EPOCH},
 };
 
-use ::archive::LocalFile;
+use ::archive::{Destination, LocalFile};
 use kernel::Digest;
 use sha2::{Digest as _, Sha256};
 use tar::{Builder, EntryType, Header};
@@ -24,11 +24,13 @@ use crate::messages::Packed;
 pub const STREAMS: [&str; 2] = ["stdout", "stderr"];
 /// The folder of a result with the files of the working folder.
 pub const FILES: &str = "files";
-/// The most files of an input, or of one result.
+/// The most files of an input, and the most scratch files of a checkpoint.
 pub const MAX_FILES: usize = 100_000;
+/// A provider measures the disk at intervals, so a task can write this much before it is stopped. Sparse files can be far larger.
+const MAX_EXCESS: u64 = 64 << 30;
 /// Contents are padded to a multiple of this many bytes.
 const BLOCK: u64 = 512;
-/// `tar` would need dozens of system calls to copy this many bytes.
+/// From this size on, it pays to clone a file instead of copying it.
 const LARGE_FILE: u64 = 128 << 10;
 /// The usual block size of XFS and Btrfs.
 const DISK_BLOCK: u64 = 4096;
@@ -104,11 +106,17 @@ impl<W: Write> Write for Hashing<W> {
     }
 }
 
+/// Returns the most bytes of a result or a checkpoint, for a slot with this much storage.
+pub const fn max_size(storage: u64) -> u64 {
+    storage.saturating_add(MAX_EXCESS)
+}
+
 /// Writes a compact archive of files, each under a name, and returns its size and digest.
 pub(crate) fn pack<P: AsRef<Path>, N: AsRef<Path>>(
     files: impl IntoIterator<Item = (P, N)>,
     to: impl Write,
 ) -> io::Result<Packed> {
+    let files = files.into_iter().map(|(path, name)| (path, name, None));
     pack_with(files, to, Fidelity::Input, Layout::Compact, |_, contents, to| {
         io::copy(&mut padded(contents), to).map(drop)
     })
@@ -122,6 +130,7 @@ pub fn write<P: AsRef<Path>, N: AsRef<Path>>(
     files: impl IntoIterator<Item = (P, N)>,
     to: impl Write,
 ) -> io::Result<()> {
+    let files = files.into_iter().map(|(path, name)| (path, name, None));
     let written = pack_with(files, to, Fidelity::Input, Layout::Aligned, |_, contents, hashing| {
         hashing.size += ::archive::copy_contents(contents, &mut hashing.to)?;
         Ok(())
@@ -135,28 +144,30 @@ pub(crate) fn padded(contents: Take<File>) -> impl Read {
     contents.chain(io::repeat(0)).take(size)
 }
 
-/// Writes an archive, and leaves the contents of each file to `write`.
+/// Writes an archive, and leaves the contents of each file to `write`. Each has a path, a name, and the digest of the input that it
+/// replaces.
 pub(crate) fn pack_with<P: AsRef<Path>, N: AsRef<Path>, W: Write>(
-    files: impl IntoIterator<Item = (P, N)>,
+    files: impl IntoIterator<Item = (P, N, Option<Digest>)>,
     to: W,
     fidelity: Fidelity,
     layout: Layout,
     mut write: impl FnMut(&Path, Take<File>, &mut Hashing<BufWriter<W>>) -> io::Result<()>,
 ) -> io::Result<Packed> {
     let mut output = Hashing::new(BufWriter::with_capacity(256 << 10, to));
-    let mut append = |path: &Path, name: &Path| {
+    let mut append = |path: &Path, name: &Path, replaces| {
         let mut file = LocalFile::open(path)?;
         let Some(header) = header_of(&file.metadata, fidelity) else { return Ok(()) };
         file.header = header;
+        file.replaces = replaces;
         if layout == Layout::Aligned && file.metadata.is_file() && file.metadata.len() >= LARGE_FILE {
             align(&mut output, name)?;
         }
         file.write_with(name, &mut output, |contents, output| write(path, contents, output))
     };
-    for (path, name) in files {
+    for (path, name, replaces) in files {
         let path = path.as_ref();
         let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
-        append(path, name.as_ref()).map_err(named)?;
+        append(path, name.as_ref(), replaces).map_err(named)?;
     }
     ::archive::write_end(&mut output)?;
     output.finish()
@@ -217,34 +228,31 @@ pub fn of_output(streams: [&[u8]; 2]) -> io::Result<Vec<u8>> {
     builder.into_inner()
 }
 
-/// Unpacks an archive of the worker's own customer.
+/// Unpacks an archive that may no longer have a name.
 pub(crate) fn unpack(archive: File, into: &Path) -> io::Result<()> {
-    tar::Archive::new(io::BufReader::with_capacity(256 << 10, archive)).unpack(into)
+    let mut to = Destination::exact(into)?;
+    let read = ::archive::read(BufReader::with_capacity(256 << 10, archive), |entry| Ok(to.write(entry)?));
+    read.map_err(|error: Box<dyn Error + Send + Sync>| error.downcast().map_or_else(io::Error::other, |error| *error))?;
+    to.finish()
 }
 
-/// Unpacks an archive of input files, whose folders are all writable. `io::copy` leaves large files to the kernel, which clones them if
-/// the file system allows it.
-pub(crate) fn unpack_input(archive: &Path, into: &Path) -> io::Result<()> {
-    let mut source = File::open(archive)?;
+/// Unpacks archives of input files. Large files are cloned if the file system allows it.
+pub(crate) fn unpack_input(archives: &[impl AsRef<Path>], into: &Path) -> io::Result<()> {
+    let mut to = Destination::exact(into)?;
+    archives.iter().try_for_each(|archive| to.unpack(archive.as_ref()))?;
+    to.finish()
+}
+
+/// Returns the name of each link in an archive, and the digest of its target's path.
+pub(crate) fn links(archive: &Path) -> io::Result<Vec<(PathBuf, Digest)>> {
+    let mut found = Vec::new();
     for entry in tar::Archive::new(File::open(archive)?).entries_with_seek()? {
-        let mut entry = entry?;
-        let header = entry.header();
-        let size = entry.size();
-        let path = into.join(entry.path()?);
-        let is_large = header.entry_type().is_file() && size >= LARGE_FILE;
-        let create = || path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| File::create_new(&path));
-        let Some(Ok(mut file)) = is_large.then(create) else {
-            entry.unpack_in(into)?;
-            continue;
-        };
-        source.seek(SeekFrom::Start(entry.raw_file_position()))?;
-        if io::copy(&mut (&source).take(size), &mut file)? < size {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+        let entry = entry?;
+        if let Some(target) = entry.link_name_bytes() {
+            found.push((entry.path()?.into_owned(), Digest::of(&target)));
         }
-        file.set_modified(UNIX_EPOCH.checked_add(Duration::from_secs(header.mtime()?)).unwrap_or(UNIX_EPOCH))?;
-        file.set_permissions(Permissions::from_mode(header.mode()? & 0o777))?;
     }
-    Ok(())
+    Ok(found)
 }
 
 /// Returns where an archive has the contents of the files that it has put into a folder.

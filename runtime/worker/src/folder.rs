@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ffi::OsString,
+    ffi::{OsStr, OsString},
     fs::{self, Metadata},
     hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     io,
@@ -15,9 +15,10 @@ use globset::{Glob, GlobMatcher};
 use kernel::Digest;
 use parking_lot::Mutex;
 use rustix::{
-    fs::{Access, access},
+    fs::{Access, FileType, access},
     io::Errno,
 };
+use serde::{Deserialize, Serialize};
 
 use crate::{
     archive::{self, Extent},
@@ -61,8 +62,10 @@ impl Stamp {
 pub(crate) struct Written {
     /// What comes back, and whether the next task can do without it.
     pub(crate) files: BTreeMap<PathBuf, bool>,
-    /// Hidden files and caches, which only come back from a named folder.
-    pub(crate) hidden: Vec<PathBuf>,
+    /// The digests of the input files and links that these replace.
+    pub(crate) replaced: BTreeMap<PathBuf, Digest>,
+    /// New caches, which only come back if they are named.
+    pub(crate) caches: Vec<PathBuf>,
 }
 
 /// How the working folder differs from its state after the setup, apart from caches.
@@ -79,21 +82,59 @@ pub(crate) struct Changes {
 /// The size and the digest of an input file. A link has no digest.
 pub(crate) type InputVersion = (u64, Option<Digest>);
 
+/// What another process needs to tell which input files a task has replaced.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Origins {
+    archives: Vec<PathBuf>,
+    unseen: Vec<OsString>,
+}
+
 /// Returns whether a path of `out` stands for several names.
 pub fn is_pattern(path: &str) -> bool {
     path.contains(['*', '?', '[', '{'])
 }
 
-/// Returns whether a folder has only files that programs make again: a cache, or an environment of Python.
+/// A path of `out` that stands for several names.
+#[derive(Debug, Clone)]
+pub struct Pattern {
+    whole: GlobMatcher,
+    /// Its parts that can match a hidden name.
+    dotted: Vec<GlobMatcher>,
+}
+
+impl Pattern {
+    /// Returns `None` for a literal path.
+    pub fn new(text: &str) -> Option<Self> {
+        let compile = |text| Glob::new(text).ok().map(|glob| glob.compile_matcher());
+        let is_dotted = |part: &&str| match part.strip_prefix('{') {
+            Some(choices) => choices.split(',').any(|choice| choice.starts_with('.')),
+            None => part.starts_with('.'),
+        };
+        let whole = is_pattern(text).then_some(text).and_then(compile)?;
+        Some(Self { whole, dotted: text.split('/').filter(is_dotted).filter_map(compile).collect() })
+    }
+
+    /// Returns whether a path matches, or is in a folder that does. As in a shell, only a dot matches the start of a hidden name.
+    pub fn is_match(&self, path: &Path) -> bool {
+        let is_visible = |name: &OsStr| {
+            !name.as_encoded_bytes().starts_with(b".") || self.dotted.iter().any(|part| part.is_match(name))
+        };
+        let mut named = path.ancestors().filter(|above| above.file_name().is_some());
+        named.any(|above| self.whole.is_match(above) && above.iter().all(is_visible))
+    }
+}
+
+/// Returns whether a folder has only files that programs make again: a cache, or an environment of Python or conda.
 pub fn is_cache(folder: &Path) -> bool {
-    folder.ends_with("__pycache__") || ["CACHEDIR.TAG", "pyvenv.cfg"].iter().any(|mark| folder.join(mark).exists())
+    let marks = ["CACHEDIR.TAG", "pyvenv.cfg", "conda-meta"];
+    folder.ends_with("__pycache__") || marks.iter().any(|mark| folder.join(mark).exists())
 }
 
 /// A part of the working folder that comes back.
 #[derive(Clone)]
 enum Wanted {
     All,
-    Pattern(GlobMatcher),
+    Pattern(Pattern),
     Path(PathBuf),
 }
 
@@ -104,10 +145,9 @@ impl Wanted {
             _ if text == "." => (Self::All, None),
             (Some(file), _) => (Self::Path(file.into()), Path::new(file).parent().map(Path::to_owned)),
             (None, Some(folder)) => (Self::Path(folder.into()), Some(folder.into())),
-            (None, None) if is_pattern(text) => (
-                Glob::new(text).map_or_else(|_| Self::Path(text.into()), |glob| Self::Pattern(glob.compile_matcher())),
-                None,
-            ),
+            (None, None) if is_pattern(text) => {
+                (Pattern::new(text).map_or_else(|| Self::Path(text.into()), Self::Pattern), None)
+            }
             (None, None) => (Self::Path(text.into()), Some(folder_for(text, command))),
         }
     }
@@ -144,18 +184,29 @@ impl Folder {
         }
         empty(&path)?;
         archives.sort();
-        archives.iter().try_for_each(|archive| archive::unpack_input(archive, &path))?;
+        archive::unpack_input(&archives, &path)?;
         let folder = Self { archives, ..Self::unlisted(path, out, command) };
         Ok(Some(Self { unpacked: contents(&folder.path), ..folder }))
     }
 
     /// Opens the folder that a killed worker has left. Files count as written unless they have one of these fingerprints.
-    pub(crate) fn reopen(path: PathBuf, out: &[String], fingerprints: Vec<u64>) -> Self {
+    pub(crate) fn reopen(path: PathBuf, out: &[String], fingerprints: Vec<u64>, origins: Origins) -> Self {
         let fingerprints = BTreeSet::from_iter(fingerprints);
-        let folder = Self::unlisted(path, out, &[]);
-        let mut before = folder.list();
-        before.retain(|name, stamp| fingerprints.contains(&fingerprint((name, stamp))));
-        Self { unpacked: before.clone(), before, ..folder }
+        let mut folder = Self { archives: origins.archives, ..Self::unlisted(path, out, &[]) };
+        folder.originals.lock().unseen.extend(origins.unseen.into_iter().map(PathBuf::from));
+        // Only the names of the input are still known. Any of them may have been a file.
+        let file = Stamp { modified: Some((0, 0)), ..Stamp::default() };
+        let entries = folder.archives.iter().flat_map(|archive| archive::entries(archive).unwrap_or_default());
+        folder.unpacked = entries.map(|(name, _)| (name, file)).collect();
+        folder.before = folder.list();
+        folder.before.retain(|name, stamp| fingerprints.contains(&fingerprint((name, stamp))));
+        folder.unpacked.extend(folder.before.clone());
+        folder
+    }
+
+    pub(crate) fn origins(&self) -> Origins {
+        let unseen = self.originals.lock().unseen.iter().map(OsString::from).collect();
+        Origins { archives: self.archives.clone(), unseen }
     }
 
     fn unlisted(path: PathBuf, out: &[String], command: &[String]) -> Self {
@@ -194,7 +245,7 @@ impl Folder {
         let names = self.own.insert(archive::entries(archive)?.into_iter().map(|(name, _)| name).collect());
         self.archives.push(archive.to_owned());
         self.originals = Arc::default();
-        archive::unpack_input(archive, &self.path)?;
+        archive::unpack_input(&[archive], &self.path)?;
         for name in &*names {
             let stamp = Stamp::of(&self.path.join(name).symlink_metadata()?);
             for listing in self.initial.iter_mut().chain([&mut self.unpacked]) {
@@ -207,6 +258,7 @@ impl Folder {
     /// Unpacks a task's `own` archive, creates the wanted folders, and notes the files that are there before the task.
     pub(crate) fn prepare(&mut self, own: Option<&Path>) -> io::Result<()> {
         own.map_or(Ok(()), |archive| self.add_own(archive))?;
+        self.originals.lock().unseen.clear();
         for folder in &self.created {
             if fs::symlink_metadata(self.path.join(folder)).is_err() {
                 fs::create_dir_all(self.path.join(folder))?;
@@ -234,9 +286,21 @@ impl Folder {
         !self.before.contains_key(name)
     }
 
-    pub(crate) fn input_version(&self, name: &Path) -> Option<InputVersion> {
+    /// Returns the stamp and the digest of the input file or link that the task has found at a path.
+    fn original(&self, name: &Path) -> Option<(&Stamp, Option<Digest>)> {
         let stamp = self.unpacked.get(name).filter(|stamp| stamp.modified.is_some())?;
-        Some((stamp.size, self.originals.lock().digest(&self.archives, name).ok()))
+        let mut originals = self.originals.lock();
+        (!originals.unseen.contains(name)).then(|| (stamp, originals.digest(&self.archives, name).ok()))
+    }
+
+    pub(crate) fn input_version(&self, name: &Path) -> Option<InputVersion> {
+        let (stamp, digest) = self.original(name)?;
+        Some((stamp.size, digest.filter(|_| FileType::from_raw_mode(stamp.mode) != FileType::Symlink)))
+    }
+
+    /// Notes that a checkpoint has replaced these input files before the task could see them.
+    pub(crate) fn note_unseen(&self, names: &[PathBuf]) {
+        self.originals.lock().unseen.extend(names.iter().cloned());
     }
 
     pub(crate) fn changes(&self) -> Changes {
@@ -268,30 +332,27 @@ impl Folder {
 
     fn list(&self) -> Listing {
         let mut listing = Listing::new();
-        let has_patterns = self.wanted.iter().any(|wanted| !matches!(wanted, Wanted::Path(_)));
-        if has_patterns {
-            listing = self.list_except(&|path| self.is_hidden(path));
-            listing.retain(|path, stamp| {
-                self.wanted.iter().any(|wanted| match wanted {
-                    Wanted::All => true,
-                    Wanted::Pattern(glob) => stamp.modified.is_some() && glob.is_match(path),
-                    Wanted::Path(_) => false,
-                })
-            });
+        let is_matched = |name: &Path| {
+            self.wanted.iter().any(|wanted| matches!(wanted, Wanted::Pattern(pattern) if pattern.is_match(name)))
+        };
+        if self.wanted.iter().any(|wanted| matches!(wanted, Wanted::Pattern(_))) {
+            // A pattern may name the output of a compiler, which is marked as a cache.
+            listing = contents(&self.path);
+            listing.retain(|name, stamp| stamp.modified.is_some() && is_matched(name));
         }
         for wanted in &self.wanted {
-            if let Wanted::Path(path) = wanted {
-                add(&self.path, path, &|_| false, &mut listing);
+            match wanted {
+                Wanted::All => list(&self.path, Path::new(""), &|path| self.is_new_cache(path), &mut listing),
+                Wanted::Path(path) => add(&self.path, path, &|_| false, &mut listing),
+                Wanted::Pattern(_) => {}
             }
         }
         listing
     }
 
-    /// Returns whether a path only comes back from a named folder.
-    fn is_hidden(&self, path: &Path) -> bool {
-        // A pattern may name the output of a compiler, which is marked as a cache.
-        let wants_all = self.wanted.iter().all(|wanted| !matches!(wanted, Wanted::Pattern(_)));
-        path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b".")) || wants_all && is_cache(path)
+    /// Returns whether a folder is a cache that isn't part of the input. One that the user has sent may hold their work.
+    fn is_new_cache(&self, folder: &Path) -> bool {
+        !folder.strip_prefix(&self.path).is_ok_and(|name| self.unpacked.contains_key(name)) && is_cache(folder)
     }
 
     pub(crate) fn is_named(&self, name: &Path) -> bool {
@@ -306,9 +367,14 @@ impl Folder {
 
     /// Returns what an ended task has [written](Self::written), after taking over the files that it wrote as another user.
     pub(crate) fn collect(&self, is_reset: bool) -> Written {
-        let written = self.written(is_reset);
+        let mut written = self.written(is_reset);
         let disposable = written.files.iter().filter(|(_, may_move)| **may_move).map(|(name, _)| self.path.join(name));
-        if sudo::take_trees(disposable) { self.written(is_reset) } else { written }
+        if sudo::take_trees(disposable) {
+            written = self.written(is_reset);
+        }
+        let replaced = written.files.keys().filter_map(|name| Some((name.clone(), self.original(name)?.1?)));
+        written.replaced = replaced.collect();
+        written
     }
 
     /// Returns the wanted files that are new or changed. If the folder `is_reset` between tasks, named paths include what the
@@ -319,8 +385,8 @@ impl Folder {
             let before = self.before.get(&name);
             let is_named = self.is_named(&name);
             let is_changed = before != Some(&stamp);
-            if is_changed && !is_named && self.is_hidden(&self.path.join(&name)) {
-                written.hidden.extend((!name.ends_with("__pycache__")).then_some(name));
+            if is_changed && !is_named && stamp.modified.is_none() && self.is_new_cache(&self.path.join(&name)) {
+                written.caches.extend((!name.ends_with("__pycache__")).then_some(name));
             } else if is_changed || is_reset && self.is_output_of_setup(&name, stamp) {
                 written.files.insert(name, before.is_none() || is_reset && is_changed);
             }

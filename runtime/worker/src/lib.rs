@@ -13,7 +13,7 @@
 //! | `runner.rs`, `process.rs` | the loop over tasks; the program of one task |
 //! | `resuming.rs`, `scratch.rs` | the working folder in a checkpoint; what happens if it is too large |
 //! | `supplies.rs` | the input files that only single tasks get |
-//! | `originals.rs` | whether a retry has changed an input file |
+//! | `originals.rs` | the digests of the input files that a task has changed |
 //! | `pause.rs`, `sqlite.rs` | pausing a task while its checkpoint is copied; databases that can be copied while they are open |
 //! | `ipc.rs` | the System V objects that a task leaves behind |
 //! | `salvage.rs` | the result of a task that was killed along with its worker |
@@ -88,7 +88,7 @@ use rear_proto::tasks::{
 use self::state::Shared;
 pub use self::{
     entering::enter,
-    folder::{is_cache, is_pattern},
+    folder::{Pattern, is_cache, is_pattern},
 };
 
 /// The usual folders for temporary files.

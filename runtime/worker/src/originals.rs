@@ -2,7 +2,7 @@
 //! the same project has other ones.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ffi::OsString,
     fs::File,
     io::{self, Read as _, Seek as _, SeekFrom},
@@ -13,22 +13,28 @@ use kernel::Digest;
 
 use crate::archive::{self, Extent, Hashing};
 
-/// Reads each file from the input's archives at most once, and only when a checkpoint needs it.
+/// Reads each file from the input's archives at most once, and only when a task has changed it.
 #[derive(Default)]
 pub(crate) struct Originals {
     extents: BTreeMap<OsString, Extent>,
+    /// The digest of a link is that of its target's path.
     digests: BTreeMap<PathBuf, Digest>,
+    is_indexed: bool,
+    /// The files that the running task never got, because its checkpoint has replaced them.
+    pub(crate) unseen: BTreeSet<PathBuf>,
 }
 
 impl Originals {
     pub(crate) fn digest(&mut self, archives: &[PathBuf], name: &Path) -> io::Result<Digest> {
-        if let Some(digest) = self.digests.get(name) {
-            return Ok(*digest);
-        }
-        if self.extents.is_empty() {
+        if !self.is_indexed {
             for archive in archives {
                 self.extents.extend(archive::extents(archive, Path::new(""))?);
+                self.digests.extend(archive::links(archive)?);
             }
+            self.is_indexed = true;
+        }
+        if let Some(digest) = self.digests.get(name) {
+            return Ok(*digest);
         }
         let extent = self.extents.get(name.as_os_str()).ok_or(io::ErrorKind::NotFound)?;
         let mut file = File::open(&extent.file)?;

@@ -10,6 +10,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use kernel::Digest;
+
 use crate::{
     archive::{self, Fidelity, Layout},
     family, folder,
@@ -26,6 +28,8 @@ pub(crate) struct Item {
     pub(crate) size: u64,
     /// Whether nothing needs it at its path any more.
     pub(crate) may_move: bool,
+    /// The digest of the input file that it replaces.
+    pub(crate) replaces: Option<Digest>,
 }
 
 /// An archive on the worker's volume.
@@ -63,7 +67,7 @@ impl Parcel {
             movable.extend(closed.map(|item| &*item.path));
             fs::create_dir(self.parts_folder())?;
         }
-        let files = items.iter().map(|item| (&item.path, &item.name));
+        let files = items.iter().map(|item| (&item.path, &item.name, item.replaces));
         let mut moves = Vec::new();
         let packed =
             archive::pack_with(files, File::create(&self.0)?, fidelity, Layout::Compact, |path, contents, to| {

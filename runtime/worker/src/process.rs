@@ -404,7 +404,7 @@ pub(crate) fn append(output: &Path, stream: usize) -> io::Result<File> {
 }
 
 /// Opens a stream to change it. If a packed checkpoint links to its file, the stream gets a copy.
-pub(crate) fn open_stream(path: &Path) -> io::Result<File> {
+fn open_stream(path: &Path) -> io::Result<File> {
     let open = || OpenOptions::new().create(true).read(true).append(true).open(path);
     let mut file = open()?;
     if file.metadata()?.nlink() <= 1 {

@@ -132,7 +132,7 @@ pub(crate) fn contents(
             let is_cleared =
                 prefix.is_empty() || prefix == OUTPUTS && work.is_some_and(|work| work.is_new_output(name));
             let may_move = is_reset || is_cleared;
-            items.push(Item { path, name: Path::new(prefix).join(name), size: stamp.size, may_move });
+            items.push(Item { path, name: Path::new(prefix).join(name), size: stamp.size, may_move, replaces: None });
             manifest.attributes.extend(
                 Attributes::if_unusual(stamp).map(|attributes| (Path::new(root).join(name).into(), attributes)),
             );
@@ -141,7 +141,8 @@ pub(crate) fn contents(
     let file = NamedTempFile::new_in(&shared.settings.folder)?;
     let bytes = serde_json::to_vec(&manifest)?;
     fs::write(&file, &bytes)?;
-    items.push(Item { path: file.path().into(), name: MANIFEST.into(), size: bytes.len() as u64, may_move: true });
+    let size = bytes.len() as u64;
+    items.push(Item { path: file.path().into(), name: MANIFEST.into(), size, may_move: true, replaces: None });
     Ok(Contents { items, _manifest: file })
 }
 
@@ -261,6 +262,7 @@ fn repeat_changes(saved: &Path, manifest: &Manifest, work: &Folder) -> io::Resul
         }
         folder::merge(part, &work.path)?;
     }
+    work.note_unseen(&overwritten);
     let replaced = name_some(&Vec::from_iter(replaced)).map(|names| {
         format!(
             "some input files ({names}) have changed since the checkpoint, so their new versions replaced the task's \

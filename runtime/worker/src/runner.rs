@@ -252,6 +252,7 @@ impl Runner<'_> {
             out: self.brief.out.clone(),
             storage: self.brief.storage,
             fingerprints: folder.map(|folder| folder.fingerprints(self.baseline.is_some())),
+            origins: folder.map(Folder::origins).unwrap_or_default(),
         };
         unfinished.save(&self.shared.settings);
     }

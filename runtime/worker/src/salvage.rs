@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Settings, clock, diagnosis,
-    folder::Folder,
+    folder::{Folder, Origins},
     journal::Journal,
     messages::{Details, Outcome},
     process::note,
@@ -41,6 +41,8 @@ pub(crate) struct Unfinished {
     pub(crate) storage: u64,
     /// The [fingerprints](Folder::fingerprints) of its working folder; `None` without one, and during the setup.
     pub(crate) fingerprints: Option<Vec<u64>>,
+    #[serde(default)]
+    pub(crate) origins: Origins,
 }
 
 impl Unfinished {
@@ -74,10 +76,11 @@ fn write_first_line(settings: &Settings, mut line: Vec<u8>) {
 pub(crate) fn run(settings: &Settings, memory_limit: Option<u64>) -> io::Result<()> {
     let record = Unfinished::read(&settings.folder)?.ok_or_else(|| io::Error::other("no task was running"))?;
     Unfinished::forget(settings);
-    let Unfinished { attempt, run, started, value, out, storage, fingerprints, .. } = record;
+    let Unfinished { attempt, run, started, value, out, storage, fingerprints, origins, .. } = record;
     let (mut journal, _) = Journal::open(settings.folder.join("results"))?;
     note(&settings.folder.join("output"), &diagnosis::out_of_memory(memory_limit))?;
-    let folder = fingerprints.map(|fingerprints| Folder::reopen(settings.folder.join("work"), &out, fingerprints));
+    let folder =
+        fingerprints.map(|fingerprints| Folder::reopen(settings.folder.join("work"), &out, fingerprints, origins));
     let written = folder.map(|folder| folder.collect(true)).unwrap_or_default();
     let end = TaskEnd { attempt, failure: Some(Cause::OutOfMemory), duration: clock::time().since(started) };
     let details = Details { peak_memory: memory_limit, ..Details::default() };

@@ -12,6 +12,8 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
+
 use crate::{archive::Extent, folder, sudo};
 
 /// The longest tick of the clock with which Linux stamps files.
@@ -217,7 +219,14 @@ fn remove(path: &Path, keeps_folder: bool) -> io::Result<()> {
 fn create(path: &Path, stamp: &Stamp, content: &Content) -> io::Result<()> {
     match content {
         Content::Folder => fs::create_dir_all(path)?,
-        Content::Link(target) => return symlink(target, path),
+        Content::Link(target) => {
+            symlink(target, path)?;
+            // With another time, it would pass for a link that the setup has made.
+            let since = stamp.file.and_then(|file| file.modified.duration_since(SystemTime::UNIX_EPOCH).ok());
+            let time = Timespec::try_from(since.unwrap_or_default()).map_err(io::Error::other)?;
+            let times = Timestamps { last_access: time, last_modification: time };
+            return Ok(utimensat(CWD, path, &times, AtFlags::SYMLINK_NOFOLLOW)?);
+        }
         Content::File(Extent { file, offset, size }) => {
             let mut from = File::open(file)?;
             let mut to = File::create_new(path)?;

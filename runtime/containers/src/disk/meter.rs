@@ -24,8 +24,9 @@ const REST: u32 = 4;
 const UNMEASURABLE: u64 = 1 << 62;
 /// The time in which the task of a worker that is over its limit must have stopped writing.
 const OVERRUN_STOPPING: Duration = Duration::from_secs(10);
-/// The time in which the worker must be within its limit again.
-const OVERRUN_HANDING_OVER: Duration = Duration::from_secs(600);
+/// The time in which the worker must be within its limit again. Its result may be the only copy of somebody's work, and has to wait
+/// for a slow connection or a sleeping laptop.
+const OVERRUN_HANDING_OVER: Duration = Duration::from_hours(24);
 
 impl Excess {
     /// Returns the reason for the pod's owner.
@@ -221,8 +222,8 @@ impl Overrun {
         if std::mem::replace(&mut self.is_stopping, age < OVERRUN_STOPPING) {
             self.peak = self.peak.max(bytes);
         }
-        // The headers of the result's archive come on top.
-        age < OVERRUN_HANDING_OVER && bytes <= self.peak.saturating_add(LEAST_DISK)
+        // The headers of the result's archive come on top: up to a quarter of the disk block that each file takes.
+        age < OVERRUN_HANDING_OVER && bytes <= self.peak.saturating_add(LEAST_DISK.max(self.peak / 4))
     }
 }
 

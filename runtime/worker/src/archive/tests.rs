@@ -1,5 +1,11 @@
 //! Tests of the archives of input files.
 
+use std::{
+    fs::{self, Permissions},
+    os::unix::fs::PermissionsExt as _,
+    time::{Duration, UNIX_EPOCH},
+};
+
 use super::*;
 
 #[test]
@@ -34,7 +40,7 @@ fn small_and_large_input_files_keep_their_contents_permissions_and_times() -> io
     }
     let archive = from.path().join("archive");
     write(files.map(|(name, _)| (from.path().join(name), name)), File::create(&archive)?)?;
-    unpack_input(&archive, to.path())?;
+    unpack_input(&[archive], to.path())?;
     let facts =
         |path: PathBuf| path.metadata().and_then(|metadata| Ok((metadata.mode(), metadata.mtime(), fs::read(&path)?)));
     for (name, _) in files {
@@ -72,8 +78,8 @@ fn large_input_files_start_at_a_disk_block_whatever_precedes_them() -> io::Resul
     fs::write(&joined, Vec::from_iter(parts).concat())?;
     let folders = ["whole", "joined", "streamed"].map(|name| to.path().join(name));
     folders.iter().try_for_each(fs::create_dir)?;
-    unpack_input(&archive, &folders[0])?;
-    unpack_input(&joined, &folders[1])?;
+    unpack_input(&[&archive], &folders[0])?;
+    unpack_input(&[joined], &folders[1])?;
     unpack(File::open(&archive)?, &folders[2])?;
     for folder in folders {
         assert_eq!(

@@ -4,6 +4,7 @@ use rand::{SeedableRng as _, rngs::StdRng};
 
 use super::{
     independence::{SHOW, edits, with_input},
+    results::{replaced_in, versions},
     *,
 };
 
@@ -40,7 +41,7 @@ fn resume(folder: TempDir, script: &str, brief: Brief, checkpoint: &[u8]) -> (St
     (files["stdout"].split_once("RESUMED\n").unwrap().1.to_owned(), outcome.details.notes.concat())
 }
 
-fn with_files(files: &[(&str, &str)]) -> TempDir {
+pub(super) fn with_files(files: &[(&str, &str)]) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);
     ["input", "queue"].iter().for_each(|name| fs::create_dir(at(name)).unwrap());
@@ -129,6 +130,29 @@ fn outputs_of_a_failed_run_in_the_new_input_do_not_replace_those_of_the_checkpoi
         assert!(found == "1\n", "{found} {notes}");
         assert!(notes.contains("(r.csv)"), "{found} {notes}");
     }
+}
+
+#[test]
+fn resumed_task_replaces_only_the_input_that_it_has_seen() {
+    let input = |text| with_files(&[("out", text), ("log", "same")]);
+    let brief = || brief(&["./out", "./log"]);
+    let resumed = |text, checkpoint: &[u8]| {
+        let worker = Worker::start_in(input(text), "touch ../started; exec sleep 600".to_owned());
+        let (mut customer, _) = worker.connect(brief());
+        fs::write(worker.shared.restored(1), checkpoint).unwrap();
+        customer.plan(&[1], Share::default());
+        while !worker.shared.path("started").exists() {
+            thread::yield_now();
+        }
+        worker.shared.change(state::State::leave);
+        let outcome = customer.result().0;
+        (replaced_in(&worker.fetch(outcome.run, 0)), worker.fetch(outcome.details.checkpoint.unwrap().0, 0))
+    };
+    let (_, first) = interrupt(input("old"), "echo 1 | tee -a out log", brief());
+    assert_eq!(resumed("old", &first).0, versions(&[("out", "old"), ("log", "same")]));
+    let (replaced, second) = resumed("new", &first);
+    assert_eq!(replaced, versions(&[("log", "same")]));
+    assert_eq!(resumed("new", &second).0, replaced);
 }
 
 #[test]
