@@ -96,3 +96,12 @@ def test_an_idle_shell_ends_with_the_files_that_exec_has_written_in_its_folder(m
     eventually(lambda: mira("exec", "app/1", "--", "sh", "-c", "test -e notes && echo $TOMBOLO_TASK | tee notes"))
     assert "no terminal and no work" in mira.attempt("job", "attach", "app").stderr
     assert mira.read("notes") == "1"
+
+
+def test_a_shell_returns_hidden_files_and_more_than_its_disk_limit(mira):
+    mira.write("notes", "old\n")
+    script = "echo new | tee notes .hidden; truncate -s 300M large"
+    mira(*options(mira), "--disk", "64Mi", "--detach", "--", "sh", "-c", script)
+    mira.attempt("job", "attach", "app")
+    assert [mira.read(name) for name in ["notes", ".hidden"]] == ["new", "new"]
+    assert (mira.folder / "large").stat().st_size == 300 << 20

@@ -54,7 +54,7 @@ const HIDDEN_OPTIONS: [&str; 11] = [
     mut_args(|arg| if HIDDEN_OPTIONS.contains(&arg.get_id().as_str()) { arg.hide(true) } else { arg }),
     mut_arg("command", |arg| arg.required_unless_present(clap::builder::Resettable::Reset).help("A program to run instead of the image's shell")),
     mut_arg("name", |arg| arg.help("The name of the shell; if it exists, attach to it [default: shell, followed by a number]")),
-    mut_arg("out", |arg| arg.help("A folder to copy back with its hidden files and links; other new or changed files always come back")),
+    mut_arg("out", |arg| arg.help("A cache or an environment to copy back; other new or changed files always come back")),
 )]
 pub(crate) struct ShellArgs {
     /// End the shell when it has had no terminal, no SSH connection and no computing program for this long

@@ -1,10 +1,12 @@
 //! The end of following a job: the last notes, and the exit code.
 
 use anyhow::Context as _;
+use daemon::api::schema::Results;
 
-use super::Follower;
+use super::{Follower, results_path};
 use crate::cli::{
     cells::{count, full_name, size},
+    client::response::read,
     exit::JobFailed,
     output::job_state,
     workloads::job::{progress, stored},
@@ -83,6 +85,14 @@ impl Follower<'_> {
         Ok(())
     }
 
+    /// Returns whether the job's only run has handed over its result. That is newer than any checkpoint, unlike the result of a later
+    /// run that was lost or couldn't start.
+    async fn has_run_once(&mut self) -> anyhow::Result<bool> {
+        let Results { results, more, .. } = read(&self.client.get(results_path(&self.job.id.to_string(), 0)?).await?)?;
+        // A run whose worker was killed has lost its output along with its files.
+        Ok(!more && matches!(&results[..], [only] if only.whole_output))
+    }
+
     /// Deletes the job, unless that would lose something. Returns whether it has.
     async fn remove(&mut self) -> anyhow::Result<bool> {
         let tasks = self.tasks();
@@ -93,14 +103,14 @@ impl Follower<'_> {
             "it has unfinished tasks"
         } else if self.unpacker.unfetched.0 > 0 {
             "its files haven't been fetched"
-        } else if self.unpacker.writer.as_ref().is_some_and(|writer| !writer.remarks.left_out.is_empty())
-            && !tasks.is_shell
-        {
+        } else if self.unpacker.writer.as_ref().is_some_and(|writer| !writer.remarks.left_out.is_empty()) {
             "some of its files were left out"
         } else if self.has_stale_output {
             "you may still need the output of its task's last run"
         } else if !stored.checkpoints.is_empty() && !tasks.is_shell {
             "a failed task has a checkpoint"
+        } else if !stored.checkpoints.is_empty() && !self.has_run_once().await? {
+            &format!("its checkpoint may have more files, which `tombolo job fetch {name} --checkpoint` downloads")
         } else {
             let deleted = self.client.now().delete(self.path()?).await;
             return deleted
