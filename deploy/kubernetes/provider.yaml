@@ -1,6 +1,6 @@
 # Tombolo as a provider in a cluster, with the default settings. Build the image first (`just release`), and write its name in
 # two places below. Then: kubectl apply -f deploy/kubernetes/provider.yaml
-# `just manifest` renders this file from the chart with the digest c2c41801dff3216f.
+# `just manifest` renders this file from the chart with the digest 89a1d83523cb50c4.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -371,7 +371,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: tombolo
         # The node reads its configuration when it starts.
-        tombolo.io/config: 33b8146d972e0cdd544227bc768379fabd62758b6fe824a51838e35d3fd1789a
+        tombolo.io/config: 3960fb3bc70cd857cec1ff75b0d45c3925e50e4905097dbfba4671036e9dd516
     spec:
       serviceAccountName: tombolo
       securityContext:
