@@ -146,7 +146,7 @@ pub struct Results {
 /// results, no checkpoints and no results at providers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Fetched {
+pub struct FetchedBody {
     /// The `next` of the last results that the caller has saved.
     pub after: u64,
 }

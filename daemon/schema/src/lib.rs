@@ -121,7 +121,7 @@ pub use intents::{
     Submitted, SubmittedIntent, Uploaded, Workload,
 };
 pub use jobs::{
-    Checkpoint, FailedTask, Failure, Fetched, InputBody, JobInput, Position, ResultArchive, Results, RetryBody,
+    Checkpoint, FailedTask, Failure, FetchedBody, InputBody, JobInput, Position, ResultArchive, Results, RetryBody,
     RunningTask, ScatteredInput, SlotPrice, StoredResults, TaskOutput, TaskResult, Tasks,
 };
 pub use lending::{Guest, LendingStatus, LendingTermsBody, PauseBody};

@@ -32,7 +32,7 @@ use crate::{
     answer::{Answer, MAX_WAIT},
     operation::{Input, Operation},
     schema::{
-        Checkpoint, Failure, Fetched, InputBody, JobInput, LibraryFile, ResultArchive, Results, RetryBody,
+        Checkpoint, Failure, FetchedBody, InputBody, JobInput, LibraryFile, ResultArchive, Results, RetryBody,
         ScatteredInput, StoredResults, Submitted, TaskOutput, TaskResult,
     },
     tables::resolve,
@@ -224,7 +224,7 @@ pub(crate) async fn results(
 pub(crate) async fn fetched(
     state: State,
     Path(name): Path<String>,
-    Json(Fetched { after }): Json<Fetched>,
+    Json(FetchedBody { after }): Json<FetchedBody>,
 ) -> Answer<Submitted> {
     let id = resolve::intent(&state, &name).await?;
     let query = ResultsQuery { after, task: None, wait_ms: 0 };

@@ -1,6 +1,6 @@
 //! Asks the node whether it still has all the results of a job, and tells it when they have been fetched.
 
-use daemon::api::schema::{ApiError, Fetched, StoredResults};
+use daemon::api::schema::{ApiError, FetchedBody, StoredResults};
 use kernel::Digest;
 
 use crate::cli::{
@@ -18,10 +18,10 @@ pub(super) fn path(job: &str, suspect: Option<Digest>) -> anyhow::Result<ApiPath
     Ok(if let Some(digest) = suspect { path.with_query("verify", &digest.to_string())? } else { path })
 }
 
-/// Reads the response. It is empty if the token may only read the job's status.
+/// Reads the response. It is empty if the token may only read the job's status, or if the workload is no job.
 pub(super) fn parse(response: anyhow::Result<serde_json::Value>) -> anyhow::Result<StoredResults> {
     match response {
-        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| error.status == 403) => {
+        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| matches!(error.status, 403 | 404)) => {
             Ok(StoredResults::default())
         }
         response => read(&response?),
@@ -30,7 +30,7 @@ pub(super) fn parse(response: anyhow::Result<serde_json::Value>) -> anyhow::Resu
 
 /// Tells the node that the user has all results up to the cursor `after`, so that the job may expire.
 pub(super) async fn mark_fetched(client: &Client, job: &str, after: u64) -> anyhow::Result<()> {
-    client.post(intents::path(job)?.push("fetched"), &Fetched { after }).await.map(drop)
+    client.post(intents::path(job)?.push("fetched"), &FetchedBody { after }).await.map(drop)
 }
 
 /// Fails if the results of any tasks are `missing`.
