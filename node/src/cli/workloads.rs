@@ -2,6 +2,7 @@
 
 pub(super) mod cp;
 pub(super) mod delete;
+mod delivery;
 pub(super) mod exec;
 pub(super) mod explain;
 pub(super) mod intents;
@@ -18,4 +19,3 @@ mod services;
 pub(super) mod submit;
 pub(super) mod volume;
 pub(super) mod wait;
-mod written_files;

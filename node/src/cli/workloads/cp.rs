@@ -3,6 +3,7 @@
 mod pack;
 mod stopped;
 mod unpack;
+mod written;
 
 use std::path::{Path, PathBuf};
 

@@ -11,12 +11,11 @@
 //! | `mounts.rs`, `packages.rs` | the options `--mount` and `--packages` |
 //! | `shell.rs`, `ssh.rs` | a job that is a terminal; reaches it with OpenSSH |
 //! | `unpacking.rs`, `output.rs`, `results.rs`, `destinations.rs` | reads results; prints their output; writes their files; decides where these go |
-//! | `staging.rs`, `attributes.rs`, `claim.rs` | temporary files; permissions and times; keeps the results of different jobs apart |
+//! | `claim.rs` | keeps the results of different jobs apart |
 //! | `remarks.rs`, `table.rs`, `screen.rs` | notes on the written files; `tasks.tsv`; filters output for terminals |
 //! | `stored.rs`, `checkpoints.rs`, `stop.rs` | finds lost results; fetches checkpoints; stops a job |
 
 mod amounts;
-mod attributes;
 mod checkpoints;
 mod claim;
 mod columns;
@@ -40,7 +39,6 @@ mod scattering;
 mod screen;
 mod shell;
 pub(crate) mod ssh;
-mod staging;
 mod stdin;
 mod stop;
 mod stored;
@@ -71,6 +69,9 @@ use crate::cli::{
 pub(crate) enum JobCommand {
     /// Run a program elsewhere: print its output, fetch its files, and exit with its exit code
     Run(Box<run::RunArgs>),
+    /// Print the paths that would not be sent, as JSON
+    #[command(hide = true)]
+    Unsent(input::UnsentArgs),
     /// List the batch jobs, such as those started with `job run`
     List {
         /// Refresh the table until interrupted
@@ -175,6 +176,7 @@ pub(crate) async fn job(global: &Global, command: JobCommand) -> anyhow::Result<
     let attached = |name| Follow { prints: true, writes: true, waits: true, ..Follow::of(Selection::all(name)) };
     match command {
         JobCommand::Run(args) => Box::pin(run::run(global, *args)).await.map_err(OwnError::wrap),
+        JobCommand::Unsent(args) => input::print_unsent(&args),
         JobCommand::List { watch } => list(global, watch).await,
         JobCommand::Show { name } => show(global, &name).await,
         JobCommand::Attach { name, keep_order } => {

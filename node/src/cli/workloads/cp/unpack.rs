@@ -1,19 +1,15 @@
 //! Unpacks the archive of a provider, which may be hostile: it chooses neither the name of the copy nor any place outside of it.
 
 use std::{
-    fs::{self, DirBuilder, Permissions},
-    io::{self, BufReader, Read},
-    os::unix::fs::{DirBuilderExt as _, PermissionsExt as _, symlink},
+    fs,
+    io::{self, Read},
     path::{Path, PathBuf},
 };
 
 use anyhow::Context as _;
-use archive::{Entry, Kind};
+use archive::{Destination, Entry, Kind};
 
-use crate::cli::workloads::written_files::Written;
-
-/// Bytes that are written at once.
-const BUFFER: usize = 256 << 10;
+use super::written::Written;
 
 const LEADS_OUT: &str = "its path leads outside the destination folder";
 
@@ -27,14 +23,20 @@ pub(super) fn unpack(
 ) -> anyhow::Result<()> {
     // The user's own link may be followed.
     let root = fs::canonicalize(root).unwrap_or_else(|_| root.to_owned());
-    let mut files = Written::default();
-    archive::read(bytes, |mut entry| {
-        let written = write(&mut entry, top, &root, &mut files);
-        if let Some(reason) = written.with_context(|| format!("cannot copy {:?} to {}", entry.path, root.display()))? {
-            leave_out(&entry.path, reason);
-        }
-        Ok(())
-    })
+    let (folder, name) = match root.parent().zip(root.file_name()).filter(|_| !root.is_dir()) {
+        Some((parent, name)) => (Path::new(".").join(parent), Path::new(name)),
+        None => (root.clone(), Path::new("")),
+    };
+    let opened = fs::create_dir_all(&folder).and_then(|()| Destination::exact(&folder));
+    let to = opened.with_context(|| format!("cannot copy to {}", root.display()))?;
+    let mut copy = Copy { to, folder: &folder, name, top, files: Written::default() };
+    archive::read(bytes, |entry| {
+        let path = entry.path.clone();
+        let written = copy.write(entry).with_context(|| format!("cannot copy {path:?} to {}", root.display()))?;
+        written.inspect(|reason| leave_out(&path, reason));
+        anyhow::Ok(())
+    })?;
+    Ok(copy.to.finish()?)
 }
 
 /// Returns a name of the archive without the part that stands for the root; `None` if it is elsewhere.
@@ -45,72 +47,65 @@ fn below_root(name: &Path, top: Option<&Path>) -> Option<PathBuf> {
     }
 }
 
-/// Returns the path of an entry; `None` if there is a link on the way to it.
-fn path_of(root: &Path, inner: &Path) -> Option<PathBuf> {
-    let mut above = inner.ancestors().skip(1).filter(|folder| !folder.as_os_str().is_empty());
-    let has_link = above.any(|folder| root.join(folder).is_symlink());
-    (!has_link).then(|| root.components().chain(inner.components()).collect())
+/// A copy with a `name` in a `folder`.
+struct Copy<'a> {
+    to: Destination,
+    folder: &'a Path,
+    name: &'a Path,
+    top: Option<&'a Path>,
+    files: Written,
 }
 
-/// Writes one entry; returns the reason if it is left out.
-fn write(
-    entry: &mut Entry<'_>,
-    top: Option<&Path>,
-    root: &Path,
-    files: &mut Written,
-) -> io::Result<Option<&'static str>> {
-    if entry.kind == Kind::Outside {
-        return Ok(Some(LEADS_OUT));
-    }
-    let Some(inner) = &below_root(&entry.path, top) else { return Ok(None) };
-    let Some(path) = path_of(root, inner) else { return Ok(Some("its path goes through a symbolic link")) };
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let mode = entry.mode.unwrap_or(0o600);
-    let old = fs::symlink_metadata(&path).ok();
-    if entry.kind != Kind::Folder && old.as_ref().is_some_and(|old| !old.is_file() && !old.is_symlink()) {
-        return Err(io::Error::other("a folder or special file with the same name already exists"));
-    }
-    if old.as_ref().is_some_and(|old| files.contains(&path, old)) {
-        return Err(io::Error::other(
-            "it would overwrite another copied file, because this disk ignores letter case in names: copy the two files \
-             separately, or to a case-sensitive disk",
-        ));
-    }
-    let make_way = || if old.is_some() { fs::remove_file(&path) } else { fs::create_dir_all(parent) };
-    match &entry.kind {
-        Kind::Folder => {
-            fs::create_dir_all(parent)?;
-            // Its owner must be able to add the contents. An existing folder keeps its permissions.
-            DirBuilder::new().recursive(true).mode(mode | 0o700).create(&path)?;
+impl Copy<'_> {
+    /// Writes one entry; returns the reason if it is left out.
+    fn write(&mut self, mut entry: Entry<'_>) -> io::Result<Option<&'static str>> {
+        if entry.kind == Kind::Outside {
+            return Ok(Some(LEADS_OUT));
         }
-        Kind::File => {
-            fs::create_dir_all(parent)?;
-            let mode = Permissions::from_mode(mode);
-            // An older file stays until the new one is whole.
-            let mut file = tempfile::Builder::new().prefix(".tombolo-").permissions(mode).tempfile_in(parent)?;
-            io::copy(&mut BufReader::with_capacity(BUFFER, &mut entry.content), &mut file)?;
-            file.persist(&path)?;
+        let Some(inner) = &below_root(&entry.path, self.top) else { return Ok(None) };
+        let name: PathBuf = self.name.components().chain(inner.components()).collect();
+        let path = self.folder.join(&name);
+        let old = fs::symlink_metadata(&path).ok();
+        if entry.kind != Kind::Folder && old.as_ref().is_some_and(|old| !old.is_file() && !old.is_symlink()) {
+            return Err(io::Error::other("a folder or special file with the same name already exists"));
         }
-        Kind::Symlink(target) if archive::link_target(inner, target).is_some() => {
-            make_way().and_then(|()| symlink(target, &path))?
+        if old.as_ref().is_some_and(|old| self.files.contains(&path, old)) {
+            return Err(io::Error::other(
+                "it would overwrite another copied file, because this disk ignores letter case in names: copy the two files \
+                 separately, or to a case-sensitive disk",
+            ));
         }
-        Kind::Symlink(_) | Kind::Outside => return Ok(Some(LEADS_OUT)),
-        Kind::HardLink(target) => {
-            let first = below_root(target, top).and_then(|target| path_of(root, &target));
-            let is_file = |first: &PathBuf| {
-                *first != path && fs::symlink_metadata(first).is_ok_and(|metadata| metadata.is_file())
-            };
-            let Some(first) = first.filter(is_file) else { return Ok(Some(LEADS_OUT)) };
-            make_way().and_then(|()| fs::hard_link(first, &path))?;
+        match &entry.kind {
+            // An existing folder keeps its permissions.
+            Kind::Folder if old.is_some_and(|old| old.is_dir()) => {}
+            Kind::Symlink(target) if archive::link_target(inner, target).is_none() => return Ok(Some(LEADS_OUT)),
+            Kind::Folder | Kind::Symlink(_) => self.to.write(Entry { path: name, ..entry })?,
+            Kind::File => {
+                // An older file stays until the new one is whole.
+                let temporary = name.with_file_name(format!(".tombolo-{}", std::process::id()));
+                entry.path.clone_from(&temporary);
+                self.to.write(entry)?;
+                self.to.rename(&temporary, name.as_os_str())?;
+            }
+            Kind::HardLink(target) => {
+                let first = below_root(target, self.top).map(|target| self.folder.join(self.name).join(target));
+                let is_copied = |first: &PathBuf| {
+                    fs::symlink_metadata(first).is_ok_and(|file| file.is_file() && self.files.contains(first, &file))
+                };
+                let Some(first) = first.filter(is_copied) else { return Ok(Some(LEADS_OUT)) };
+                self.to.link(&first, &name)?;
+            }
+            Kind::Special | Kind::Outside => return Ok(Some("it is a special file, such as a socket, pipe or device")),
         }
-        Kind::Special => return Ok(Some("it is a special file, such as a socket, pipe or device")),
+        self.files.add(&path);
+        Ok(None)
     }
-    files.add(&path);
-    Ok(None)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
     use tar::EntryType;
 
     use super::*;
@@ -149,7 +144,6 @@ mod tests {
             ("a/absolute", EntryType::Symlink, outside.to_str().unwrap()),
             ("a/relative", EntryType::Symlink, "../outside"),
             ("a/b/indirect", EntryType::Symlink, "up/../outside"),
-            ("a/b/up/deep", EntryType::Symlink, "../../outside"),
             ("a/moved", EntryType::Link, "a/b/up"),
             ("a/pipe", EntryType::Fifo, ""),
         ];
@@ -161,6 +155,10 @@ mod tests {
         assert_eq!(fs::read_to_string(root.join("b/up/same")).unwrap(), "new");
         assert_eq!(fs::metadata(root.join("same")).unwrap().permissions().mode() & 0o7100, 0o100);
         assert_eq!(fs::metadata(&root).unwrap().permissions().mode() & 0o777, 0o700);
+
+        let through_link = archive(&[("a/b/up/deep", EntryType::Symlink, "../../outside")]);
+        assert!(unpack(through_link.as_slice(), None, &root, |_, _| ()).is_err());
+        assert!(!root.join("deep").is_symlink());
     }
 
     #[test]

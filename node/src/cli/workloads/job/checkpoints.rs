@@ -9,13 +9,13 @@ use daemon::{
 use orchestrator::intent::{Out, OutKind};
 use tokio::task::block_in_place;
 
-use super::{Selection, claim, destinations::Destinations, results::Writer, stored, unpacking};
+use super::{Selection, destinations::Destinations, results::Writer, stored, unpacking};
 use crate::cli::{
     Global,
     cells::{Cell as _, ago, size},
     client::Client,
     terminal,
-    workloads::intents,
+    workloads::{delivery::versions::move_to_earlier, intents},
 };
 
 /// The most checkpoints that `job show` lists, as for failed tasks.
@@ -57,7 +57,7 @@ pub(super) async fn fetch(global: &Global, selection: Selection) -> anyhow::Resu
         block_in_place(|| unpacking::stage_checkpoint(&mut writer, task, &root, bytes))?;
         let folder = root.join(&number);
         if folder.exists() {
-            writer.remarks.aside.extend(claim::set_aside(&root, &[number.into()])?);
+            writer.remarks.aside.extend(move_to_earlier(&root, &[number.into()])?);
         }
         writer.finish(&TaskResult { task, ..TaskResult::default() })?;
         writer.remarks.take_moves().iter().for_each(tell);

@@ -7,7 +7,8 @@ use std::{
 
 use kernel::IntentId;
 
-use super::destinations::{EARLIER, FAILED, TABLE};
+use super::destinations::{FAILED, TABLE};
+use crate::cli::workloads::delivery::versions::{move_to_earlier, numbers};
 
 /// The file with the id of the job, and the number of its numbered folders.
 const OWNER: &str = ".tombolo-job";
@@ -49,25 +50,8 @@ pub(super) fn claim(folder: &Path, job: IntentId, count: u32, listed: Option<u32
 
 fn move_aside(folder: &Path, count: u32) -> io::Result<Option<PathBuf>> {
     let succeeded = numbers(folder).filter(|task| *task <= count).map(|task| PathBuf::from(task.to_string()));
-    let failed = numbers(&folder.join(FAILED)).map(|task| Path::new(FAILED).join(task.to_string()));
+    let failed = numbers(&folder.join(FAILED)).filter(|_| !folder.join(FAILED).is_symlink());
+    let failed = failed.map(|task| Path::new(FAILED).join(task.to_string()));
     let names: Vec<_> = succeeded.chain(failed).chain(folder.join(TABLE).exists().then(|| TABLE.into())).collect();
-    set_aside(folder, &names)
-}
-
-/// Moves entries of a folder to a new folder for earlier results, and returns that.
-pub(super) fn set_aside(folder: &Path, names: &[PathBuf]) -> io::Result<Option<PathBuf>> {
-    let all = folder.join(EARLIER);
-    let aside = all.join(numbers(&all).max().unwrap_or(0).saturating_add(1).to_string());
-    for name in names {
-        let to = aside.join(name);
-        fs::create_dir_all(to.parent().unwrap_or(&aside))?;
-        fs::rename(folder.join(name), to)?;
-    }
-    Ok((!names.is_empty()).then_some(aside))
-}
-
-/// Returns the numbers of the folders that are named like those of tasks.
-pub(super) fn numbers(folder: &Path) -> impl Iterator<Item = u32> + use<> {
-    let folders = fs::read_dir(folder).into_iter().flatten().flatten().filter(|entry| entry.path().is_dir());
-    folders.filter_map(|entry| entry.file_name().to_str().filter(|name| !name.starts_with(['0', '+']))?.parse().ok())
+    move_to_earlier(folder, &names)
 }

@@ -2,81 +2,24 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::{Component, Path, PathBuf},
+    path::{Path, PathBuf},
 };
 
-use globset::{Glob, GlobMatcher};
 use orchestrator::intent::{Out, OutKind};
+use worker::Pattern;
+
+use crate::cli::workloads::delivery::{Place, Scope};
 
 /// The folder for the tasks of a job whose `out` is no folder.
 const RESULTS: &str = "results";
 /// The folder in that for the results of failed tasks.
 pub(super) const FAILED: &str = "failed";
-/// The folder in it for the results of earlier jobs. It is hidden, so that `results/*` doesn't match it.
-pub(super) const EARLIER: &str = ".earlier";
-/// Hidden names that never come back, because common tools run or trust what they contain.
-const UNSAFE: [&str; 14] = [
-    ".git",
-    ".hg",
-    ".svn",
-    ".ssh",
-    ".env",
-    ".envrc",
-    ".vscode",
-    ".idea",
-    ".cargo",
-    ".venv",
-    ".npmrc",
-    ".rprofile",
-    ".renviron",
-    ".rdata",
-];
 /// The table of all tasks.
 pub(super) const TABLE: &str = "tasks.tsv";
 
-/// The place of one file.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Destination {
-    pub(super) folder: PathBuf,
-    /// Whether that folder belongs to one task, whose result replaces it as a whole.
-    pub(super) is_own: bool,
-    /// The path below the folder.
-    pub(super) name: PathBuf,
-    /// Whether it may replace a file from before the job.
-    pub(super) replaces: bool,
-    pub(super) scope: Scope,
-}
-
-/// How the user has asked for a file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Scope {
-    /// By its name, a pattern or `.`.
-    File,
-    /// As part of a named folder.
-    Folder,
-    /// The same, but it goes to the folder after the colon, which may be the user's project or home.
-    Shared,
-}
-
-impl Destination {
-    pub(super) fn path(&self) -> PathBuf {
-        self.folder.join(&self.name)
-    }
-
-    /// Returns whether it may be a link to `target`. That must be in the same named folder, with a name that could come back itself.
-    pub(super) fn may_link_to(&self, target: &Path) -> bool {
-        let Some(resolved) = archive::link_target(&self.name, target) else { return false };
-        match self.scope {
-            Scope::File => false,
-            Scope::Folder => is_safe(&resolved),
-            Scope::Shared => is_safe(&resolved) && !resolved.as_os_str().is_empty() && !starts_hidden(&resolved),
-        }
-    }
-}
-
 /// The places for the results of one job.
 pub(super) struct Destinations {
-    outs: Vec<(Out, Option<GlobMatcher>)>,
+    outs: Vec<(Out, Option<Pattern>)>,
     has_many: bool,
     /// The folder that all paths start from; empty for the current one.
     pub(super) base: PathBuf,
@@ -94,40 +37,12 @@ fn is_folder(out: &Out) -> bool {
 }
 
 /// Returns the rest of a path below a named output, or all of it for `.` and a pattern; `None` if it is no part of the output.
-fn below<'a>(out: &Out, glob: Option<&GlobMatcher>, path: &'a Path) -> Option<&'a Path> {
+fn below<'a>(out: &Out, glob: Option<&Pattern>, path: &'a Path) -> Option<&'a Path> {
     match glob {
         Some(glob) => glob.is_match(path).then_some(path),
         None if out.path == "." => Some(path),
         None => path.strip_prefix(&out.path).ok(),
     }
-}
-
-fn starts_hidden(path: &Path) -> bool {
-    path.as_os_str().as_encoded_bytes().starts_with(b".")
-}
-
-/// Returns the folders that have results of earlier runs, and so don't travel with the working folder `root`.
-pub(super) fn result_folders(root: &Path, outs: &[Out]) -> Vec<PathBuf> {
-    let named = outs.iter().filter(|out| out.path != ".").map(|out| root.join(&out.path));
-    let shared = outs.iter().filter_map(|out| out.shared.as_ref().map(PathBuf::from));
-    let own = Some(PathBuf::from(RESULTS)).filter(|folder| folder.join(TABLE).exists());
-    named.chain(shared).chain(own).collect()
-}
-
-/// Returns whether a path leads down, and has no hidden name.
-fn is_plain(path: &Path) -> bool {
-    path.components().all(|part| matches!(part, Component::Normal(name) if !name.as_encoded_bytes().starts_with(b".")))
-}
-
-/// Returns whether a path leads down, and has no name that is unsafe or ours.
-fn is_safe(path: &Path) -> bool {
-    path.components().all(|part| {
-        let name = part.as_os_str().to_string_lossy().to_lowercase();
-        matches!(part, Component::Normal(_))
-            && !UNSAFE.contains(&&*name)
-            && name != EARLIER
-            && !name.starts_with(".tombolo")
-    })
 }
 
 impl Destinations {
@@ -136,7 +51,7 @@ impl Destinations {
         if outs.is_empty() {
             outs.push(Out { path: ".".to_owned(), shared: None, kind: OutKind::Any });
         }
-        let glob = |out: &Out| Glob::new(&out.path).ok().filter(|_| is_pattern(out)).map(|glob| glob.compile_matcher());
+        let glob = |out: &Out| Pattern::new(&out.path).filter(|_| is_pattern(out));
         let outs = outs.into_iter().map(|out| (out.clone(), glob(&out))).collect();
         Self { outs, has_many, base: PathBuf::new(), is_shell: false }
     }
@@ -159,9 +74,10 @@ impl Destinations {
         roots
     }
 
+    /// Returns the folder of a task, below that of the output.
     fn own(&self, out: &Out, task: u32, has_failed: bool) -> Option<PathBuf> {
-        let folder = if has_failed { self.folder_of(out).join(FAILED) } else { self.folder_of(out) };
-        (has_failed || out.shared.is_none()).then(|| folder.join(task.to_string()))
+        let has_own = self.has_many && (has_failed || out.shared.is_none());
+        has_own.then(|| Path::new(if has_failed { FAILED } else { "" }).join(task.to_string()))
     }
 
     pub(super) fn outs(&self) -> impl Iterator<Item = &Out> {
@@ -187,42 +103,38 @@ impl Destinations {
     }
 
     /// Returns the place of `stdout` or `stderr`, if these become files.
-    pub(super) fn of_output(&self, task: u32, has_failed: bool, name: &Path) -> Option<Destination> {
-        let folder = self.own(&self.outs.first().filter(|_| self.has_many)?.0, task, has_failed)?;
-        Some(Destination { folder, is_own: true, name: name.to_owned(), replaces: true, scope: Scope::File })
+    pub(super) fn of_output(&self, task: u32, has_failed: bool, name: &Path) -> Option<Place> {
+        let out = self.outs().next()?;
+        let inner = self.own(out, task, has_failed)?;
+        let name = name.to_owned();
+        Some(Place { folder: self.folder_of(out), in_project: PathBuf::new(), inner, name, scope: Scope::Named })
     }
 
     /// Returns the place of a file of the working folder; `None` if nobody has asked for it.
-    pub(super) fn of_file(&self, task: u32, has_failed: bool, path: &Path, is_dir: bool) -> Option<Destination> {
-        // A named folder allows the most, so it goes before `.` and patterns that put the file at the same path.
+    pub(super) fn of_file(&self, task: u32, has_failed: bool, path: &Path, is_dir: bool) -> Option<Place> {
+        let path = &archive::inside(path)?;
         let mut all = self.outs.iter().filter_map(|(out, glob)| {
-            let own = self.own(out, task, has_failed).filter(|_| self.has_many);
-            self.of_part(out, glob.as_ref(), own, path, is_dir)
+            let place = self.of_part(out, glob.as_ref(), self.own(out, task, has_failed), path, is_dir)?;
+            Some((place, out.path != "." && glob.is_none()))
         });
-        let first = all.next()?;
-        Some(
-            all.find(|other| first.scope == Scope::File && other.scope != Scope::File && other.path() == first.path())
-                .unwrap_or(first),
-        )
+        // A named output allows the most, so it goes before `.` and patterns that put the file at the same path.
+        let (first, is_named) = all.next()?;
+        let named = all.find(|(other, is_other_named)| !is_named && *is_other_named && other.path() == first.path());
+        Some(named.map_or(first, |(place, _)| place))
     }
 
     fn of_part(
         &self,
         out: &Out,
-        glob: Option<&GlobMatcher>,
+        glob: Option<&Pattern>,
         own: Option<PathBuf>,
         path: &Path,
         is_dir: bool,
-    ) -> Option<Destination> {
-        let below = below(out, glob, path)?;
+    ) -> Option<Place> {
         let is_named = out.path != "." && glob.is_none();
+        let below = below(out, glob, path).filter(|below| is_named || below.file_name().is_some())?;
         let is_own = own.is_some();
-        // The hidden files of a project or a home folder are settings.
-        let is_setting = out.shared.is_some() && starts_hidden(below);
-        let is_allowed =
-            if is_named { is_safe(below) && !is_setting } else { is_plain(below) && below.file_name().is_some() };
-        is_allowed.then_some(())?;
-        let named = Path::new(&out.path);
+        let (named, none) = (Path::new(&out.path), Path::new(""));
         // Several outputs in a task's folder keep their names, unless one of them is that folder.
         let has_neighbours = || self.outs().any(|other| other != out && self.folder_of(other) == self.folder_of(out));
         let has_namesake = || {
@@ -230,21 +142,28 @@ impl Destinations {
                 .any(|output| output.path != out.path && Path::new(&output.path).file_name() == named.file_name())
         };
         let own_name = if is_own && has_namesake() { Some(named) } else { named.file_name().map(Path::new) };
-        let (local, name, scope) = match &out.shared {
-            _ if !is_named => (Path::new(""), below.to_owned(), Scope::File),
-            _ if below.as_os_str().is_empty() && !is_dir => (named.parent()?, own_name?.into(), Scope::File),
-            Some(_) if !is_own => (named, below.to_owned(), Scope::Shared),
-            None if is_own && !is_folder(out) && has_neighbours() => (named, own_name?.join(below), Scope::Folder),
-            Some(_) | None => (named, below.to_owned(), Scope::Folder),
+        let (local, inner, name, scope) = match &out.shared {
+            _ if !is_named && is_own => (none, none, below, Scope::Results),
+            Some(_) if !is_named && !self.is_shell => (none, none, below, Scope::Shared),
+            _ if !is_named => (none, none, below, Scope::Project),
+            _ if below == none && !is_dir => (named.parent()?, none, own_name?, Scope::Named),
+            Some(_) if !is_own => (named, none, below, Scope::Shared),
+            None if is_own && !is_folder(out) && has_neighbours() => (named, own_name?, below, Scope::Results),
+            Some(_) | None => (named, none, below, Scope::Results),
         };
-        let folder = own.unwrap_or_else(|| self.base.join(out.shared.as_ref().map_or(local, Path::new)));
-        Some(Destination {
-            folder,
-            is_own,
-            name: name.components().collect(),
-            replaces: is_own || out.path != "." || self.is_shell && out.shared.is_some(),
-            scope,
-        })
+        let folder =
+            if is_own { self.folder_of(out) } else { self.base.join(out.shared.as_ref().map_or(local, Path::new)) };
+        let in_project = if is_own || out.shared.is_some() { none } else { local }.to_owned();
+        Some(Place { folder, in_project, inner: own.unwrap_or_default().join(inner), name: name.to_owned(), scope })
+    }
+
+    /// Has a shell's files written to the current folder, unless that is above or inside the folder that was sent.
+    pub(super) fn leave_home(&mut self, current: &Path) {
+        for (out, _) in self.outs.iter_mut().filter(|(out, _)| self.is_shell && out.path == ".") {
+            out.shared.take_if(|home| {
+                !std::fs::canonicalize(home).is_ok_and(|home| home.starts_with(current) || current.starts_with(home))
+            });
+        }
     }
 }
 
@@ -257,7 +176,7 @@ mod tests {
     fn place(out: &str, has_many: bool, has_failed: bool, path: &str) -> Option<String> {
         let found =
             Destinations::new(vec![out.parse().unwrap()], has_many).of_file(17, has_failed, Path::new(path), false)?;
-        Some(found.folder.join(found.name).display().to_string())
+        Some(found.path().display().to_string())
     }
 
     #[test]
@@ -280,27 +199,6 @@ mod tests {
     }
 
     #[test]
-    fn links_come_back_only_if_they_stay_in_a_named_folder() {
-        for (out, path, target, is_allowed) in [
-            ("frames", "frames/last", "./1.png", true),
-            ("frames", "frames/a/b/last", "../../.hidden/1.png", true),
-            ("frames", "frames/a/top", "..", true),
-            ("frames", "frames/a/up", "../..", false),
-            ("frames", "frames/a/up", "top/../x", false),
-            ("frames", "frames/a", "/etc", false),
-            ("frames", "frames/a", ".git", false),
-            ("frames:.", "frames/a", ".", false),
-            ("frames:.", "frames/a/b", "../.config", false),
-            ("frames", "frames", "b", false),
-            (".", "a", "b", false),
-            ("*s", "as", "b", false),
-        ] {
-            let to = Destinations::new(vec![out.parse().unwrap()], false).of_file(1, false, Path::new(path), false);
-            assert_eq!(to.unwrap().may_link_to(Path::new(target)), is_allowed, "{out} {path} {target}");
-        }
-    }
-
-    #[test]
     fn outputs_that_share_the_folder_of_a_task_keep_their_names() {
         let outs = vec![
             "a.zarr".parse().unwrap(),
@@ -318,17 +216,26 @@ mod tests {
     }
 
     #[test]
+    fn shell_can_be_fetched_into_another_folder() {
+        let directory = tempfile::tempdir().unwrap();
+        let top = directory.path().canonicalize().unwrap();
+        let home = top.join("project");
+        std::fs::create_dir(&home).unwrap();
+        for (current, folder) in [("", &*home), ("project/src", &home), ("elsewhere", Path::new(""))] {
+            let mut shell = Destinations::new(vec![format!(".:{}", home.display()).parse().unwrap()], false);
+            shell.is_shell = true;
+            shell.leave_home(&top.join(current));
+            assert_eq!(shell.of_file(1, false, Path::new("a"), false).unwrap().path(), folder.join("a"));
+        }
+    }
+
+    #[test]
     fn provider_cannot_write_other_files() {
         for (out, path) in [
             ("frames", "train.py"),
             ("frames", "frames/../train.py"),
-            ("frames", "frames/.git/config"),
-            ("frames", "frames/a/.GIT"),
-            ("frames", "frames/.tombolo-job"),
-            ("frames:.", "frames/.bashrc"),
             (".", "../up"),
             (".", "/etc/passwd"),
-            (".", ".git/hooks/pre-commit"),
             ("*.mp4", "train.py"),
         ] {
             assert_eq!(place(out, false, false, path), None, "{out} {path}");

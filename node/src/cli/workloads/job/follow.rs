@@ -199,6 +199,9 @@ impl<'a> Follower<'a> {
         let writes = plan.writes && (!outs.is_empty() || !plan.waits);
         let mut destinations = Destinations::new(outs, tasks.count > 1);
         destinations.is_shell = tasks.is_shell;
+        if writes && !plan.waits {
+            destinations.leave_home(&std::env::current_dir()?);
+        }
         let single = plan.selection.single().or((tasks.count == 1).then_some(1)).filter(|_| plan.prints && !is_json);
         Ok(Self {
             single,
@@ -329,10 +332,24 @@ impl<'a> Follower<'a> {
                 if may_change || !self.unreadable.is_empty() {
                     self.check().await?;
                 }
-                return self.write_table();
+                self.write_table()?;
+                if ended && self.has_delivered_all() {
+                    // If the node doesn't learn it, it merely keeps the job.
+                    let _ = stored::mark_fetched(self.client.now(), &self.job.id.to_string(), self.after).await;
+                }
+                return Ok(());
             }
             wait = if is_live { Duration::ZERO } else { LONG_POLL };
         }
+    }
+
+    /// Returns whether the user has all results: their files, or their output if they have none.
+    fn has_delivered_all(&self) -> bool {
+        let is_home = match &self.unpacker.writer {
+            Some(writer) => writer.remarks.left_out.is_empty(),
+            None => self.plan.writes && self.plan.prints && !self.is_json && self.unpacker.unfetched.0 == 0,
+        };
+        is_home && self.plan.selection.ranges.is_empty() && !self.has_stale_output && self.ensure_complete().is_ok()
     }
 
     /// Prints the new output of a single task; returns whether that runs. A command that doesn't wait prints all that is there.

@@ -9,19 +9,15 @@ use std::{
     },
 };
 
-use archive::{Entry, Kind};
+use archive::{Details, Entry, Kind};
 use daemon::api::schema::TaskResult;
 use kernel::Digest;
-use worker::archive::{FILES, Hashing, MAX_FILES, STREAMS};
+use worker::archive::{FILES, Hashing, STREAMS};
 
-use super::{
-    attributes::Attributes,
-    output::Printer,
-    results::{Content, Writer},
-};
+use super::{output::Printer, results::Writer};
 
 /// The most bytes of all names in an archive, which stay in memory until its end. Each counts as at least `MIN_NAME`.
-const MAX_NAMES: usize = 4 * MIN_NAME * MAX_FILES;
+const MAX_NAMES: usize = 1 << 30;
 const MIN_NAME: usize = 256;
 
 /// The parts of a result to use.
@@ -79,21 +75,14 @@ fn read_entries(
 
 /// Passes a file of the working folder to the writer, or notes that it is left out.
 fn stage(writer: &mut Writer, task: u32, has_failed: bool, path: &Path, entry: Entry<'_>) -> anyhow::Result<()> {
-    let attributes = Attributes::of(&entry);
     let is_folder = entry.kind == Kind::Folder;
     writer.remarks.written.extend(writer.destinations.matching(path, is_folder).filter(|_| !has_failed));
-    let to = writer.destinations.of_file(task, has_failed, path, is_folder);
-    let content = match entry.kind {
-        Kind::File => Some(Content::File(entry.content)),
-        Kind::Folder => Some(Content::Folder),
-        Kind::Symlink(target) if to.as_ref().is_some_and(|to| to.may_link_to(&target)) => Some(Content::Link(target)),
-        Kind::Symlink(_) | Kind::HardLink(_) | Kind::Special | Kind::Outside => None,
-    };
-    let Some((to, content)) = to.zip(content) else {
+    let is_plain = matches!(entry.kind, Kind::File | Kind::Folder | Kind::Symlink(_));
+    let Some(to) = writer.destinations.of_file(task, has_failed, path, is_folder).filter(|_| is_plain) else {
         writer.remarks.leave_out(path);
         return Ok(());
     };
-    writer.stage(to, content, attributes)
+    writer.delivery.stage(&to, entry)
 }
 
 /// Passes a checkpoint to the writer, as if the task had written it to the output `folder`.
@@ -134,7 +123,17 @@ impl Unpacker {
                 if let Some(writer) = writer
                     && let Some(to) = writer.destinations.of_output(task, has_failed, path)
                 {
-                    writer.stage(to, Content::File(bytes), Attributes::default())?;
+                    let output = Entry {
+                        path: path.clone(),
+                        kind: Kind::File,
+                        mode: None,
+                        modified: None,
+                        details: Details::default(),
+                        size: entry.size,
+                        extents: Vec::new(),
+                        content: &mut *bytes,
+                    };
+                    writer.delivery.stage(&to, output)?;
                 }
                 io::copy(bytes, &mut io::sink())?;
             } else if let (Some(writer), Ok(path)) = (writer, path.strip_prefix(FILES)) {

@@ -4,15 +4,21 @@
 #![allow(clippy::unwrap_used)]
 
 use std::{
+    collections::BTreeMap,
     ffi::OsStr,
-    io::Write as _,
+    fs::File,
+    io::{Read as _, Write as _},
     net::{Ipv4Addr, TcpListener, TcpStream},
-    os::unix::{ffi::OsStrExt as _, fs::PermissionsExt as _},
+    os::unix::{
+        ffi::OsStrExt as _,
+        fs::{MetadataExt as _, PermissionsExt as _, symlink},
+    },
+    path::PathBuf,
     process::Command,
     time::{Duration, UNIX_EPOCH},
 };
 
-use kernel::{Key, Span};
+use kernel::{Digest, Key, Span};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
 use rear_proto::tasks::{Attempt, Brief, Plan};
 use worker::{
@@ -104,7 +110,14 @@ fn describe(folder: &Path) -> BTreeMap<PathBuf, String> {
 }
 
 /// Runs tasks in a new worker, and returns the archive of each.
-fn run_slot(folder: PathBuf, input: &Path, script: &str, count: u32, tasks: &[u32]) -> Vec<(u32, Vec<u8>)> {
+pub(super) fn run_slot(
+    folder: PathBuf,
+    input: &Path,
+    script: &str,
+    out: &str,
+    count: u32,
+    tasks: &[u32],
+) -> Vec<(u32, Vec<u8>)> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let key = Key([7; 16]);
     let address = listener.local_addr().unwrap();
@@ -130,7 +143,7 @@ fn run_slot(folder: PathBuf, input: &Path, script: &str, count: u32, tasks: &[u3
     let brief = Brief {
         key,
         count,
-        out: vec!["out/".to_owned()],
+        out: vec![out.to_owned()],
         setup: None,
         time: None,
         storage: 1 << 30,
@@ -176,7 +189,7 @@ fn compare(seed: u64) {
     let tasks = Vec::from_iter(1..=count);
     let remote = script.replace("<v>", "{}").replace("<q>", "{}");
     for tasks in tasks.chunks(random.random_range(1..=4)) {
-        for (task, archive) in run_slot(at(&format!("slot{}", tasks[0])), &at("input"), &remote, count, tasks) {
+        for (task, archive) in run_slot(at(&format!("slot{}", tasks[0])), &at("input"), &remote, "out/", count, tasks) {
             fetch.deliver(&TaskResult { task, ..TaskResult::default() }, &archive).unwrap();
         }
     }

@@ -1,7 +1,14 @@
 //! Writes hand-made results into temporary folders.
 #![allow(clippy::unwrap_used)]
 
+use std::{
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink},
+    path::PathBuf,
+    process::Command,
+};
+
 use daemon::api::schema::{Failure, FailureCause, ResultArchive};
+use kernel::Digest;
 use tar::{EntryType, Header};
 
 use super::*;
@@ -32,6 +39,13 @@ impl Fetch {
         self.writer().write_table()
     }
 
+    /// Returns one for a job that began after all existing files were written.
+    fn later(folder: &Path, outs: &str) -> Self {
+        let mut fetch = Self::new(folder, outs, 1, 1);
+        fetch.writer().delivery.rules.began = LATER;
+        fetch
+    }
+
     /// Delivers a result of task 1.
     fn write(mut self, has_failed: bool, entries: &[&str]) -> Writer {
         let failure =
@@ -41,10 +55,15 @@ impl Fetch {
     }
 }
 
-/// Packs files (`NAME=TEXT`), links (`NAME>TARGET`) and folders.
+/// Packs files (`NAME=TEXT`), links (`NAME>TARGET`) and folders. `ENTRY<TEXT` replaces an input file with that text.
 fn archive(entries: &[&str]) -> Vec<u8> {
     let mut builder = tar::Builder::new(Vec::new());
     for entry in entries {
+        let (entry, sent) = entry.split_once('<').map_or((*entry, None), |(entry, sent)| (entry, Some(sent)));
+        if let Some(sent) = sent {
+            let digest = Digest::of(sent.as_bytes()).to_string();
+            builder.append_pax_extensions([("TOMBOLO.replaces", digest.as_bytes())]).unwrap();
+        }
         let (name, text) = entry.split_once(['=', '>']).unwrap_or((entry, ""));
         let mut header = Header::new_gnu();
         let name = format!("files/{name}");
@@ -93,7 +112,7 @@ fn results_of_an_earlier_job_are_moved_aside_and_other_folders_stay() {
 fn file_that_has_changed_since_the_start_stays() {
     let directory = tempfile::tempdir().unwrap();
     let folder = directory.path();
-    let beside = || Fetch::new(folder, "out", 1, 2).write(false, &["out/new=a"]).remarks.beside;
+    let beside = || Fetch::new(folder, "out", 1, 2).write(false, &["out/new=a"]).delivery.report.beside;
     beside();
     assert!(beside().is_empty());
     for (edited, new) in [("out/1/new", "out/1/new.job-1"), ("out/1/new.job-1", "out/1/new.job-1.2")] {
@@ -132,23 +151,10 @@ fn later_job_replaces_links_and_reports_what_it_has_not_written() {
     let folder = directory.path();
     Fetch::new(folder, "out plots", 1, 1).write(false, &["out/a=old", "out/latest>a"]);
     let mut second = Fetch::new(folder, "out plots", 2, 1);
-    second.writer().began = LATER;
+    second.writer().delivery.rules.began = LATER;
     let notes = second.write(false, &["out/b=new", "out/latest>b", "plots"]).notes(true);
-    assert_eq!((&*read(folder, "out/latest"), &*notes[0]), ("new", "no task has written plots"));
-    assert!(notes[1].contains("out/a"), "{notes:?}");
-}
-
-#[test]
-fn unsafe_entries_are_named_and_the_users_folder_stays_private() {
-    let directory = tempfile::tempdir().unwrap();
-    let out = directory.path().join("out");
-    fs::create_dir(&out).unwrap();
-    Attributes { mode: Some(0o700), modified: None }.apply(&out).unwrap();
-    let entries = ["out", "out/.git", "out/.git/config=", "out/here>.", "out/here/up>..", "out/far>/etc", "out/run="];
-    let notes = Fetch::new(directory.path(), "out", 1, 1).write(false, &entries).notes(true);
-    assert!(notes[0].ends_with("out/here/up, out/.git, out/far"), "{notes:?}");
-    assert_eq!(fs::read_dir(&out).unwrap().count(), 2);
-    assert_eq!([".", "run"].map(|name| out.join(name).metadata().unwrap().mode() & 0o7777), [0o700, 0o777]);
+    assert_eq!((&*read(folder, "out/latest"), &*notes[1]), ("new", "no task has written plots"));
+    assert!(notes[2].contains("out/a"), "{notes:?}");
 }
 
 #[test]
@@ -179,20 +185,159 @@ fn file_makes_way_for_a_folder_with_the_same_place() {
     assert_eq!(["out/build.job", "out/build/a"].map(|name| read(directory.path(), name)), ["rules", "built"]);
 }
 
-#[test]
-fn tasks_share_a_temporary_folder_until_a_duplicate_is_left_in_it() {
+/// Creates a folder with files and links, which are written as for [`archive`].
+fn folder_with(entries: &[&str]) -> tempfile::TempDir {
     let directory = tempfile::tempdir().unwrap();
-    let folder = directory.path().join("out");
-    fs::create_dir(&folder).unwrap();
-    let mut fetch = Fetch::new(directory.path(), "out:out", 1, 3);
-    let mut temporary_after = |task, entry| {
-        let result = TaskResult { task, attempt: 1, ..TaskResult::default() };
-        fetch.0.unpack(&result, Uses { streams: [false; 2], files: true }, &*archive(&[entry]), || ()).unwrap();
-        fetch.writer().finish(&result).unwrap();
-        fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).find(|path| path.is_dir())
+    for entry in entries {
+        let (name, text) = entry.split_once(['=', '>']).unwrap();
+        let path = directory.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        if entry.contains('>') { symlink(text, path) } else { fs::write(path, text) }.unwrap();
+    }
+    directory
+}
+
+/// Describes all files and links in the same way, with `!` for the end of a name that is set aside.
+fn contents(folder: &Path) -> Vec<String> {
+    let untrusted = format!(".untrusted-{:.6}", Digest::of(&[1; 16]).to_string());
+    let walk = ignore::WalkBuilder::new(folder).standard_filters(false).sort_by_file_name(Ord::cmp).build();
+    let describe = |path: PathBuf| {
+        let name = path.strip_prefix(folder).unwrap().to_str().unwrap().replace(&untrusted, "!");
+        let link = path.read_link().ok().map(|target| format!("{name}>{}", target.display()));
+        link.or_else(|| Some(format!("{name}={}", fs::read_to_string(&path).ok()?)))
     };
-    let first = temporary_after(1, "out/a=1");
-    assert!(first.is_some());
-    assert_eq!(temporary_after(2, "out/b=2"), first);
-    assert_eq!(temporary_after(3, "out/b=2"), None);
+    walk.filter_map(|entry| describe(entry.unwrap().into_path())).collect()
+}
+
+#[test]
+fn file_is_only_overwritten_if_it_was_sent_or_nothing_is_lost() {
+    let cases: [(&str, &[&str], &[&str]); 11] = [
+        ("a=sent", &["a=new<sent"], &["a=new"]),
+        ("a=mine", &["a=new"], &[".earlier/1/a=mine", "a=new"]),
+        ("a=mine", &["a=new<sent"], &[".earlier/1/a=mine", "a=new"]),
+        ("a=same", &["a=same"], &["a=same"]),
+        ("a=1\n", &["a=1\n2\n"], &["a=1\n2\n"]),
+        ("a=0.8", &["a=0.85"], &[".earlier/1/a=0.8", "a=0.85"]),
+        ("a=sent", &["a<sent", "a/b=new"], &["a/b=new"]),
+        ("a=mine", &["a/b=new"], &[".earlier/1/a=mine", "a/b=new"]),
+        ("a/b=mine", &["a=new"], &[".earlier/1/a/b=mine", "a=new"]),
+        ("a>sent", &["a=new<sent"], &["a=new"]),
+        ("a>mine", &["a=new"], &["a>mine", "a.job=new"]),
+    ];
+    for (old, result, expected) in cases {
+        let directory = folder_with(&[old]);
+        for _ in 0..2 {
+            Fetch::later(directory.path(), ".").write(false, result);
+            assert_eq!(contents(directory.path()), expected, "{old} {result:?}");
+        }
+    }
+}
+
+#[test]
+fn edits_stay_and_a_second_fetch_adds_no_copies() {
+    let long = "é".repeat(127);
+    let directory = folder_with(&["file=mine", "folder/a=mine", &format!("{long}=mine")]);
+    for _ in 0..2 {
+        Fetch::new(directory.path(), ".", 1, 1).write(false, &["file/a=new", "folder=new", &format!("{long}=new")]);
+        let names = ["file=mine", "file.job/a=new", "folder/a=mine", "folder.job=new"].map(str::to_owned);
+        let long_names = [format!("{}.job=new", &long[..250]), format!("{long}=mine")];
+        assert_eq!(contents(directory.path()), [&names[..], &long_names].concat());
+    }
+}
+
+#[test]
+fn failed_run_that_continues_a_file_does_not_lose_it_to_the_retry() {
+    let directory = folder_with(&["log=mine\n"]);
+    Fetch::later(directory.path(), ".").write(true, &["log=mine\nhalf\n"]);
+    Fetch::later(directory.path(), ".").write(false, &["log=done"]);
+    assert_eq!(contents(directory.path()), [".earlier/1/log=mine\n", "log=done"]);
+}
+
+#[test]
+fn only_a_link_that_the_user_has_named_is_followed() {
+    let directory = folder_with(&["far/a=mine", "project/data>../far", "project/.earlier>../far", "project/b=mine"]);
+    let project = directory.path().join("project");
+    Fetch::later(&project, ".").write(false, &["b=new", "data/a=new"]);
+    assert_eq!(contents(&directory.path().join("far")), ["a=mine"]);
+    assert_eq!(["b", "b.job", "data.job/a"].map(|name| read(&project, name)), ["mine", "new", "new"]);
+    Fetch::later(&project, "data").write(false, &["data", "data/a=new"]);
+    assert_eq!(contents(&directory.path().join("far")), [".earlier/1/a=mine", "a=new"]);
+}
+
+#[test]
+fn hidden_files_and_links_come_home_unless_they_could_do_harm() {
+    for (out, entry, expected) in [
+        (".", ".gitignore=a", ".gitignore=a"),
+        (".", ".github/workflows/ci.yml=a", ".github/workflows/ci.yml=a"),
+        (".", ".envrc=a", ".envrc!=a"),
+        (".", ".tomboloignore=a", ".tomboloignore!=a"),
+        (".", "a/.GIT/hooks/pre-commit=a", "a/.GIT!/hooks!/pre-commit=a"),
+        (".", ".earlier/1/a=a", ".earlier!/1/a=a"),
+        ("./.env", ".env=a", ".env=a"),
+        ("out:.", "out/.config/a=a", ".config!/a=a"),
+        ("out:copy", "out/.zarray=a", "copy/.zarray=a"),
+        (".", "a>b", "a>b"),
+        (".", "a>../b", "a!=../b\n"),
+        (".", "a>.git/config", "a!=.git/config\n"),
+        ("out", "out/a/top>..", "out/a/top>.."),
+        ("out", "out/a>../data/b", "out/a>../data/b"),
+        ("out", "out/a>top/../b", "out/a!=top/../b\n"),
+        ("out", "out/a>/etc", "out/a!=/etc\n"),
+        ("out:.", "out/a/b>../.config", "a/b!=../.config\n"),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        let notes = Fetch::new(directory.path(), out, 1, 1).write(false, &[entry]).notes(false);
+        assert_eq!(contents(directory.path()), [expected]);
+        assert_eq!(notes.len(), usize::from(expected.contains('!')), "{notes:?}");
+    }
+}
+
+#[test]
+fn users_folder_stays_private() {
+    let directory = folder_with(&["out/old="]);
+    let out = directory.path().join("out");
+    fs::set_permissions(&out, fs::Permissions::from_mode(0o700)).unwrap();
+    Fetch::new(directory.path(), ".", 1, 1).write(false, &["out", "out/run="]);
+    assert_eq!([".", "run"].map(|name| out.join(name).metadata().unwrap().mode() & 0o7777), [0o700, 0o777]);
+}
+
+#[test]
+fn name_that_cannot_be_written_does_not_hold_back_the_others() {
+    let directory = tempfile::tempdir().unwrap();
+    let result = archive(&["a=1", &format!("{}=2", "n".repeat(300)), "z=3"]);
+    let error = Fetch::new(directory.path(), ".", 1, 1).deliver(&TaskResult::default(), &result).unwrap_err();
+    assert!(error.to_string().contains("nnn"), "{error}");
+    assert_eq!(contents(directory.path()), ["a=1", "z=3"]);
+}
+
+#[test]
+fn printed_command_gets_the_commits_without_running_anything_of_the_provider() {
+    for was_sent in [true, false] {
+        let directory = tempfile::tempdir().unwrap();
+        let run = |script: &str| {
+            let git =
+                "git() { command git -c user.name=a -c user.email=a@example.org -c commit.gpgsign=false \"$@\"; }";
+            let mut shell = Command::new("sh");
+            let output = shell.args(["-ec", &format!("{git}\n{script}")]).current_dir(&directory).output().unwrap();
+            assert!(output.status.success(), "{output:?}");
+            output.stdout
+        };
+        let result = run(&format!(
+            "git init -qb main files; cd files; echo 1 >a; git add a; git commit -qm one
+            if {was_sent}; then cp -a . '../my project'; else mkdir '../my project'; fi
+            echo 2 >b; git add b; git commit -qm two; git config core.fsmonitor 'touch {}/ran'
+            find .git -type f | while read -r name; do cmp -s $name \"../my project/$name\" || echo files/$name; done >../changed
+            cd ..; tar -c -T changed",
+            directory.path().display()
+        ));
+        let mut fetch = Fetch::new(&directory.path().join("my project"), ".", 1, 1);
+        fetch.deliver(&TaskResult::default(), &result).unwrap();
+        let notes = fetch.writer().notes(false);
+        run(notes[1].split('`').nth(1).unwrap());
+        let log = run(
+            "cd 'my project'; git -C .git.untrusted-* status >&2 || true; rm -r .git.untrusted-*; git log --format=%s job/main",
+        );
+        assert_eq!(log, b"two\none\n");
+        assert!(!directory.path().join("ran").exists());
+    }
 }

@@ -4,19 +4,19 @@ use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
     fs::{self, File},
     io,
-    os::unix::fs::symlink,
+    os::unix::fs::{MetadataExt as _, symlink},
     path::{Path, PathBuf},
 };
 
 use tempfile::{Builder, TempDir};
 
-use super::attributes::Attributes;
+use super::versions::set_time;
 
 /// The start of their names.
 const PREFIX: &str = ".tombolo-partial-";
 
 #[derive(Default)]
-pub(super) struct Staging {
+pub(crate) struct Staging {
     /// The temporary folders by their parents. A shared lock on the parent tells other commands that one is in use.
     folders: BTreeMap<PathBuf, (TempDir, Option<File>)>,
     /// The folders that have been searched for leftovers.
@@ -26,7 +26,7 @@ pub(super) struct Staging {
 
 impl Staging {
     /// Returns an unused path on the file system of `folder`, which needn't exist yet.
-    pub(super) fn path_near(&mut self, folder: &Path) -> io::Result<PathBuf> {
+    pub(crate) fn path_near(&mut self, folder: &Path) -> io::Result<PathBuf> {
         let folder = Path::new(".").join(folder);
         let parent = folder.ancestors().find(|ancestor| ancestor.is_dir()).ok_or(io::ErrorKind::NotFound)?;
         // The user may have removed one along with the results so far.
@@ -70,7 +70,7 @@ pub(super) fn move_file(from: &Path, to: &Path) -> io::Result<()> {
             let mut staging = Staging::default();
             let copy = staging.path_near(to.parent().unwrap_or(to))?;
             fs::read_link(from).map_or_else(|_| fs::copy(from, &copy).map(drop), |target| symlink(target, &copy))?;
-            Attributes::copy_time(from, &copy);
+            let _ = from.symlink_metadata().and_then(|from| set_time(&copy, from.mtime(), from.mtime_nsec()));
             fs::rename(copy, to)
         }
         moved => moved,

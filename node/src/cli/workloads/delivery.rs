@@ -1,0 +1,332 @@
+//! Writes files from a provider into the user's folders, without destroying any of the user's own.
+//!
+//! Entries are first unpacked into a temporary folder, which is then merged with the user's. The merge only descends into real folders,
+//! so it follows no link other than one that the user has named.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `trust.rs` | the names and links that are set aside |
+//! | `staging.rs` | temporary folders |
+//! | `versions.rs` | decides which of two versions gets a name; keeps earlier ones |
+
+pub(super) mod staging;
+mod trust;
+pub(super) mod versions;
+
+use std::{
+    collections::{BTreeMap, BTreeSet, btree_map},
+    fs, io,
+    os::unix::{ffi::OsStrExt as _, fs::MetadataExt as _},
+    path::{Path, PathBuf},
+};
+
+use anyhow::Context as _;
+use archive::{Attributes, Destination, Entry, Kind, Unreadable};
+use kernel::{Digest, IntentId, Time};
+
+pub(super) use self::trust::{Place, Scope};
+use self::{
+    staging::{Staging, move_file},
+    trust::with_suffix,
+    versions::{Rules, Verdict},
+};
+use crate::cli::cells::Cell as _;
+
+/// The most files that a note names, so that it fits on a screen.
+pub(super) const NAMED: usize = 20;
+/// All permissions of the owner.
+const OWNER: u32 = 0o700;
+
+/// Brings the files of one workload home, in batches: [`Self::stage`] takes each entry, and [`Self::finish`] ends the batch.
+pub(super) struct Delivery {
+    pub(super) rules: Rules,
+    /// The workload's name.
+    name: String,
+    /// The end of the name of a file that goes beside another.
+    pub(super) suffix: String,
+    staging: Staging,
+    /// The batch, by the existing folders that it goes to.
+    trees: BTreeMap<PathBuf, Tree>,
+    failures: Vec<anyhow::Error>,
+    pub(super) report: Report,
+}
+
+/// The entries that go to one folder.
+struct Tree {
+    /// Their temporary folder.
+    path: PathBuf,
+    files: Destination,
+    /// The digest of the version that each one replaces, and the attributes of folders.
+    entries: BTreeMap<PathBuf, (Option<Digest>, Option<Attributes>)>,
+    /// Git's folders, under their harmless names.
+    repositories: BTreeSet<PathBuf>,
+}
+
+/// A tree on its way into the user's folder.
+struct Merge<'a> {
+    tree: &'a Tree,
+    folder: &'a Path,
+    files: Destination,
+    is_provisional: bool,
+}
+
+/// How the user's folders differ from those of the workload.
+#[derive(Debug, Default)]
+pub(super) struct Report {
+    /// The files whose earlier versions were moved, and where those of each folder went.
+    replaced: Vec<PathBuf>,
+    earlier: BTreeMap<PathBuf, PathBuf>,
+    /// The files that went beside others with their name.
+    pub(super) beside: Vec<PathBuf>,
+    set_aside: BTreeSet<PathBuf>,
+    /// The commands that get the commits out of repositories that were set aside.
+    commands: BTreeSet<String>,
+    /// Whether the file system has refused permissions or times.
+    lacks_attributes: bool,
+}
+
+impl Delivery {
+    /// Prepares for a workload that `began` at a time.
+    pub(super) fn new(name: String, id: IntentId, began: Time) -> Self {
+        let (staging, trees, failures, report) = Default::default();
+        let rules = Rules { id, began, is_source: false };
+        Self { rules, suffix: format!(".{name}"), name, staging, trees, failures, report }
+    }
+
+    /// Takes a file, a folder or a symbolic link. It stays out of the user's folders until [`Self::finish`], which also reports if it
+    /// can't be written.
+    ///
+    /// # Errors
+    /// If its content can't be read.
+    pub(super) fn stage(&mut self, place: &Place, entry: Entry<'_>) -> anyhow::Result<()> {
+        match self.unpack(place, entry) {
+            Err(error) if is_unreadable(&error) => return Err(error.into()),
+            unpacked => self.failures.extend(unpacked.with_context(|| cannot_write(&place.path())).err()),
+        }
+        Ok(())
+    }
+
+    fn unpack(&mut self, place: &Place, mut entry: Entry<'_>) -> io::Result<()> {
+        let exists = |folder: &&Path| folder.as_os_str().is_empty() || folder.is_dir();
+        let folder = place.folder.ancestors().find(exists).ok_or(io::ErrorKind::NotFound)?;
+        let missing = place.folder.strip_prefix(folder).map_err(io::Error::other)?;
+        let harmless = place.harmless(&entry.kind, self.rules.id);
+        let start = missing.join(&place.inner);
+        let mut name: PathBuf = start.join(&harmless.name).components().collect();
+        let is_folder = entry.kind == Kind::Folder;
+        if is_folder && name.as_os_str().is_empty() {
+            return Ok(());
+        }
+        let tree = match self.trees.entry(folder.to_owned()) {
+            btree_map::Entry::Occupied(known) => known.into_mut(),
+            btree_map::Entry::Vacant(new) => {
+                let path = self.staging.path_near(folder)?;
+                let files = fs::create_dir(&path).and_then(|()| Destination::exact(&path))?;
+                new.insert(Tree { path, files, entries: BTreeMap::new(), repositories: BTreeSet::new() })
+            }
+        };
+
+        // A disk that ignores letter case may have one place for two entries.
+        if tree.files.is_folder(&name)?.is_some_and(|was_folder| !(was_folder && is_folder)) {
+            let mut others = (1..).map(|number| beside(&name, &self.suffix, number));
+            let other = others.find(|other| !matches!(tree.files.is_folder(other), Ok(Some(_)))).unwrap_or_default();
+            self.report.beside.push(folder.join(&other));
+            if is_folder {
+                tree.files.rename(&name, other.as_os_str())?;
+                tree.entries.insert(other, (None, None));
+            } else {
+                name = other;
+            }
+        }
+
+        let mut attributes = Attributes::of(&entry);
+        if is_folder && place.name.as_os_str().is_empty() {
+            // Later results must be able to move it.
+            attributes.mode = attributes.mode.map(|mode| mode | OWNER);
+        }
+        let replaces = entry.details.replaces;
+        if let (Kind::Symlink(target), Some(_)) = (&entry.kind, &harmless.top) {
+            let text = [target.as_os_str().as_bytes(), b"\n"].concat();
+            tree.files.create(&name, &Kind::File, Attributes::default(), &*text)?;
+        } else {
+            entry.path.clone_from(&name);
+            tree.files.write(entry)?;
+        }
+        tree.entries.insert(name, (replaces, is_folder.then_some(attributes)));
+        tree.repositories.extend(harmless.repository.map(|repository| start.join(repository)));
+        self.report.set_aside.extend(harmless.top.map(|top| folder.join(&start).join(top)));
+        Ok(())
+    }
+
+    /// Forgets the batch, and removes the temporary folders.
+    pub(super) fn abandon(&mut self) {
+        self.trees.clear();
+        self.failures.clear();
+        self.staging.clear();
+    }
+
+    /// Moves the batch into the user's folders. A later batch replaces the unedited files of one that `is_provisional`.
+    ///
+    /// # Errors
+    /// If some entries can't be written. All the others are.
+    pub(super) fn finish(&mut self, is_provisional: bool) -> anyhow::Result<()> {
+        for (folder, mut tree) in std::mem::take(&mut self.trees) {
+            let merged = self.merge_tree(&folder, &mut tree, is_provisional);
+            self.failures.extend(merged.with_context(|| cannot_write(&Path::new(".").join(&folder))).err());
+            // What is left goes with the temporary folder at the latest.
+            let _ = fs::remove_dir_all(&tree.path);
+        }
+        let mut failures = std::mem::take(&mut self.failures).into_iter();
+        match (failures.next(), failures.len()) {
+            (None, _) => Ok(()),
+            (Some(first), 0) => Err(first),
+            (Some(first), more) => Err(anyhow::anyhow!("{first:#}; {more} more could not be written either")),
+        }
+    }
+
+    fn merge_tree(&mut self, folder: &Path, tree: &mut Tree, is_provisional: bool) -> io::Result<()> {
+        for repository in &tree.repositories {
+            let command = trust::make_fetchable(&mut tree.files, repository, folder, &self.name);
+            // If that fails, this is no repository, but its files still come home.
+            self.report.commands.extend(command.ok().flatten());
+        }
+        for (name, _) in tree.entries.iter().filter(|(_, (_, attributes))| is_provisional && attributes.is_none()) {
+            self.report.lacks_attributes |= versions::mark_provisional(&tree.path.join(name), self.rules.id).is_err();
+        }
+        let mut merge =
+            Merge { tree, folder, files: Destination::exact(&Path::new(".").join(folder))?, is_provisional };
+        self.merge_contents(&mut merge, Path::new(""), Path::new(""))?;
+        merge.files.finish()?;
+        self.report.lacks_attributes |= merge.files.lacks_attributes() || merge.tree.files.lacks_attributes();
+        Ok(())
+    }
+
+    /// Moves the contents of the tree's folder `name` into the user's folder `to`.
+    fn merge_contents(&mut self, merge: &mut Merge<'_>, name: &Path, to: &Path) -> io::Result<()> {
+        let contents = fs::read_dir(merge.tree.path.join(name))?.map(|entry| entry.map(|entry| entry.file_name()));
+        for child in contents.collect::<io::Result<BTreeSet<_>>>()? {
+            let to = to.join(&child);
+            let put = self.put(merge, &name.join(child), &to);
+            self.failures.extend(put.with_context(|| cannot_write(&merge.folder.join(to))).err());
+        }
+        Ok(())
+    }
+
+    /// Moves an entry to the `wanted` path, or beside what must stay there.
+    fn put(&mut self, merge: &mut Merge<'_>, name: &Path, wanted: &Path) -> io::Result<()> {
+        let tree = merge.tree;
+        let from = tree.path.join(name);
+        let is_folder = from.symlink_metadata()?.is_dir();
+        let (replaces, attributes) = tree.entries.get(name).copied().unwrap_or_default();
+        let mut to = wanted.to_owned();
+        let mut conflicts = 0;
+        let verdict = loop {
+            let path = merge.folder.join(&to);
+            let verdict = match self.rules.judge(&from, &path, replaces, merge.is_provisional)? {
+                _ if conflicts > 0 && tree.entries.contains_key(&beside(name, &self.suffix, conflicts)) => {
+                    Verdict::Stay
+                }
+                Verdict::Move if conflicts > 0 || self.keep_earlier(merge.folder, &to).is_err() => Verdict::Stay,
+                verdict => verdict,
+            };
+            if verdict != Verdict::Stay {
+                break verdict;
+            }
+            conflicts += 1;
+            to = beside(wanted, &self.suffix, conflicts);
+        };
+        let path = merge.folder.join(&to);
+        match verdict {
+            Verdict::Same => {}
+            Verdict::Merge => {
+                // A provider has no say in who can use a folder that the user already has. If the workload has made it read-only,
+                // it opens until the merge ends.
+                let Attributes { mode, modified } = attributes.unwrap_or_default();
+                let own = path.symlink_metadata()?.mode() & 0o777;
+                let mode = mode.filter(|mode| mode & OWNER != OWNER).map(|_| own);
+                merge.files.create(&to, &Kind::Folder, Attributes { mode, modified }, io::empty())?;
+                self.merge_contents(merge, name, &to)?;
+            }
+            _ if !is_folder => move_file(&from, &path)?,
+            _ => {
+                if verdict == Verdict::Overwrite {
+                    fs::remove_file(&path)?;
+                }
+                self.move_folder(merge, name, &to)?;
+            }
+        }
+        self.report.beside.extend((conflicts > 0).then_some(path));
+        Ok(())
+    }
+
+    /// Moves a new folder, which appears whole unless it goes to another file system.
+    fn move_folder(&mut self, merge: &mut Merge<'_>, name: &Path, to: &Path) -> io::Result<()> {
+        match fs::rename(merge.tree.path.join(name), merge.folder.join(to)) {
+            Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+                fs::create_dir(merge.folder.join(to))?;
+                self.merge_contents(merge, name, to)?;
+            }
+            moved => moved?,
+        }
+        for (inner, (_, attributes)) in merge.tree.entries.range(name.to_owned()..) {
+            let Ok(inner) = inner.strip_prefix(name) else { break };
+            let Some(Attributes { mode, modified }) = *attributes else { continue };
+            // A later batch must be able to remove it.
+            let mode = mode.map(|mode| if merge.is_provisional { mode | OWNER } else { mode });
+            merge.files.create(&to.join(inner), &Kind::Folder, Attributes { mode, modified }, io::empty())?;
+        }
+        Ok(())
+    }
+
+    fn keep_earlier(&mut self, folder: &Path, name: &Path) -> io::Result<()> {
+        let earlier = match self.report.earlier.entry(folder.to_owned()) {
+            btree_map::Entry::Occupied(known) => known.into_mut(),
+            btree_map::Entry::Vacant(new) => new.insert(versions::new_earlier(folder)?),
+        };
+        versions::move_to(earlier, folder, name)?;
+        self.report.replaced.push(folder.join(name));
+        Ok(())
+    }
+}
+
+impl Report {
+    pub(super) fn notes(&self) -> Vec<String> {
+        let earlier = list("to", self.earlier.values(), NAMED).unwrap_or_default();
+        let notes = [
+            list("moved your earlier version of", &self.replaced, 3).map(|moved| format!("{moved} {earlier}")),
+            list(
+                "existing files with the same names were kept; the new files were saved beside them:",
+                &self.beside,
+                3,
+            ),
+            list("renamed files that your tools would trust, and links that lead outside:", &self.set_aside, NAMED),
+            self.lacks_attributes.then(|| "could not set the permissions or timestamps of some files".to_owned()),
+        ];
+        let commands =
+            self.commands.iter().take(NAMED).map(|command| format!("to get the commits, run `{command}`").cell());
+        notes.into_iter().flatten().chain(commands).collect()
+    }
+}
+
+/// Returns whether an error comes from an entry's content, which may be printed while it is read, rather than from the disk.
+fn is_unreadable(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::BrokenPipe || error.get_ref().is_some_and(|cause| cause.is::<Unreadable>())
+}
+
+/// Returns the name for an entry whose own is taken, and the further ones for higher numbers.
+fn beside(name: &Path, suffix: &str, number: u32) -> PathBuf {
+    let suffix = if number > 1 { format!("{suffix}.{number}") } else { suffix.to_owned() };
+    name.with_file_name(with_suffix(name.file_name().unwrap_or_default(), &suffix))
+}
+
+pub(super) fn cannot_write(path: &Path) -> String {
+    format!("cannot write {}", path.display())
+}
+
+/// Returns a sentence that ends with up to `named` paths; `None` if there are none.
+pub(super) fn list(start: &str, paths: impl IntoIterator<Item = impl AsRef<Path>>, named: usize) -> Option<String> {
+    let mut paths = paths.into_iter();
+    let mut names: Vec<_> = paths.by_ref().take(named).map(|path| path.as_ref().to_string_lossy().cell()).collect();
+    names.extend(Some(paths.count()).filter(|more| *more > 0).map(|more| format!("and {more} more")));
+    (!names.is_empty()).then(|| format!("{start} {}", names.join(", ")))
+}

@@ -1,0 +1,187 @@
+//! Decides what happens to a file of the user when another version arrives, and keeps earlier versions.
+//!
+//! Archives have times in whole seconds. The fraction marks the files of a run that didn't succeed, so that a later run can replace
+//! them without touching anything that the user has added or edited. A file system with coarse times loses the mark.
+
+use std::{
+    fs::{self, File, Metadata},
+    io::{self, Read as _},
+    os::unix::{
+        ffi::OsStrExt as _,
+        fs::{FileExt as _, MetadataExt as _},
+    },
+    path::{Path, PathBuf},
+};
+
+use ignore::WalkBuilder;
+use kernel::{Digest, IntentId, Time};
+use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT, utimensat};
+
+/// The folder for earlier versions. It is hidden, so that `results/*` doesn't match it.
+pub(super) const EARLIER: &str = ".earlier";
+
+pub(crate) struct Rules {
+    pub(crate) id: IntentId,
+    /// Files that have changed since then are the user's, or those of this workload.
+    pub(crate) began: Time,
+    /// Whether files go back to where they were sent from, so that any other version than the sent one is an edit.
+    pub(crate) is_source: bool,
+}
+
+/// What happens to the user's file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Absent,
+    /// Both are folders.
+    Merge,
+    /// It stands for the new one.
+    Same,
+    /// Nothing is lost with it.
+    Overwrite,
+    /// It moves to [`EARLIER`].
+    Move,
+    /// The new one goes beside it.
+    Stay,
+}
+
+impl Rules {
+    /// Judges the file at `path`. The new version `from` replaces the one that was `sent`.
+    pub(super) fn judge(
+        &self,
+        from: &Path,
+        path: &Path,
+        sent: Option<Digest>,
+        is_provisional: bool,
+    ) -> io::Result<Verdict> {
+        let old = match path.symlink_metadata() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Verdict::Absent),
+            old => old?,
+        };
+        let new = from.symlink_metadata()?;
+        if old.is_dir() && new.is_dir() {
+            return Ok(Verdict::Merge);
+        }
+        if old.is_dir() {
+            let mut all = WalkBuilder::new(path).standard_filters(false).build();
+            let is_old = all.all(|entry| {
+                entry.and_then(|entry| entry.metadata()).is_ok_and(|file| !has_changed_since(&file, self.began))
+            });
+            return Ok(if is_old { Verdict::Move } else { Verdict::Stay });
+        }
+        if self::is_provisional(path, self.id) {
+            return Ok(Verdict::Overwrite);
+        }
+
+        let is_edited = has_changed_since(&old, self.began) || self.is_source && sent.is_some();
+        // A provisional file is overwritten later, so it can't stand for one of the user's.
+        let may_absorb = !is_edited && !is_provisional;
+        let is_alike = old.file_type() == new.file_type();
+        let is_as_long = is_alike && old.len() == new.len();
+        let may_continue = is_alike && may_absorb && old.is_file() && old.len() < new.len() && ends_line(path, &old);
+        let digest = if sent.is_some() || is_as_long || may_continue { digest_of(path, u64::MAX) } else { None };
+        let is_contained = || (is_as_long || may_continue) && digest.is_some() && digest == digest_of(from, old.len());
+        Ok(if sent.is_some() && digest == sent {
+            Verdict::Overwrite
+        } else if is_contained() {
+            if may_absorb { Verdict::Overwrite } else { Verdict::Same }
+        } else if is_edited || !(is_alike || old.is_file()) {
+            // A link, a pipe or a device is part of how the user has arranged the folder.
+            Verdict::Stay
+        } else {
+            Verdict::Move
+        })
+    }
+}
+
+/// Returns whether a file is empty or ends with a line break. Otherwise, more bytes may change its meaning, as with 0.8 and 0.85.
+fn ends_line(path: &Path, file: &Metadata) -> bool {
+    let mut last = [0];
+    let mut read = |at| File::open(path).and_then(|file| file.read_exact_at(&mut last, at)).is_ok();
+    file.len() == 0 || read(file.len() - 1) && last == *b"\n"
+}
+
+/// Returns the digest of a file's first bytes, or of a link's target.
+fn digest_of(path: &Path, bytes: u64) -> Option<Digest> {
+    match fs::read_link(path) {
+        Ok(target) => Some(Digest::of(target.as_os_str().as_bytes())),
+        Err(_) if path.is_file() => Digest::of_content(File::open(path).ok()?.take(bytes)).ok(),
+        Err(_) => None,
+    }
+}
+
+/// Moves entries of a folder to a new folder for earlier versions, and returns that.
+pub(crate) fn move_to_earlier(folder: &Path, names: &[PathBuf]) -> io::Result<Option<PathBuf>> {
+    if names.is_empty() {
+        return Ok(None);
+    }
+    let earlier = new_earlier(folder)?;
+    names.iter().try_for_each(|name| move_to(&earlier, folder, name)).map(|()| Some(earlier))
+}
+
+/// Creates a numbered folder for earlier versions, which no other command uses.
+pub(super) fn new_earlier(folder: &Path) -> io::Result<PathBuf> {
+    let all = folder.join(EARLIER);
+    if all.is_symlink() {
+        return Err(io::Error::other(format!("{} is a symbolic link: rename it", all.display())));
+    }
+    fs::create_dir_all(&all)?;
+    let mut number = u64::from(numbers(&all).max().unwrap_or(0));
+    loop {
+        number += 1;
+        let new = all.join(number.to_string());
+        match fs::create_dir(&new) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            created => return created.map(|()| new),
+        }
+    }
+}
+
+pub(super) fn move_to(earlier: &Path, folder: &Path, name: &Path) -> io::Result<()> {
+    let to = earlier.join(name);
+    if to.symlink_metadata().is_ok() {
+        return Err(io::ErrorKind::AlreadyExists.into());
+    }
+    fs::create_dir_all(to.parent().unwrap_or(earlier))?;
+    fs::rename(folder.join(name), to)
+}
+
+/// Returns the numbers of the folders that have one as their name.
+pub(crate) fn numbers(folder: &Path) -> impl Iterator<Item = u32> + use<> {
+    let folders = fs::read_dir(folder).into_iter().flatten().flatten().filter(|entry| entry.path().is_dir());
+    folders.filter_map(|entry| entry.file_name().to_str().filter(|name| !name.starts_with(['0', '+']))?.parse().ok())
+}
+
+pub(super) fn set_time(path: &Path, tv_sec: i64, tv_nsec: i64) -> io::Result<()> {
+    let last_access = Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT };
+    let times = Timestamps { last_access, last_modification: Timespec { tv_sec, tv_nsec } };
+    Ok(utimensat(CWD, path, &times, AtFlags::SYMLINK_NOFOLLOW)?)
+}
+
+/// Returns whether a file was written here since a time. Its modification time may be that of another machine.
+pub(crate) fn has_changed_since(file: &Metadata, time: Time) -> bool {
+    i128::from(file.ctime()) * 1000 + i128::from(file.ctime_nsec() / 1_000_000) >= i128::from(time.0)
+}
+
+/// Marks a file as written by an unsuccessful run of a job.
+pub(super) fn mark_provisional(path: &Path, job: IntentId) -> io::Result<()> {
+    let file = fs::symlink_metadata(path)?;
+    set_time(path, file.mtime(), mark(&file, job))
+}
+
+/// Returns whether a file, or every file in a folder, is unchanged since it was marked.
+pub(crate) fn is_provisional(path: &Path, job: IntentId) -> bool {
+    let are_all = |mut all: fs::ReadDir| all.all(|entry| entry.is_ok_and(|entry| is_provisional(&entry.path(), job)));
+    fs::symlink_metadata(path).is_ok_and(|metadata| {
+        if metadata.is_dir() {
+            fs::read_dir(path).is_ok_and(are_all)
+        } else {
+            metadata.mtime_nsec() == mark(&metadata, job)
+        }
+    })
+}
+
+/// Returns nanoseconds above zero, in the steps of 100 that NTFS can store.
+fn mark(file: &Metadata, job: IntentId) -> i64 {
+    let Digest([a, b, c, d, ..]) = Digest::of(format!("{job} {} {}", file.len(), file.mtime()).as_bytes());
+    i64::from(u32::from_le_bytes([a, b, c, d]) % 9_999_999 + 1) * 100
+}
