@@ -27,6 +27,8 @@ pub enum Cause {
     Unhealthy,
     /// It was ended from outside: by its provider, by another program there, or with its contract.
     Lost,
+    /// Its files fit in its provider's library only after other workloads have ended. Nothing of it has run.
+    NoRoom,
 }
 
 impl Cause {
@@ -42,6 +44,7 @@ impl Cause {
             Self::DiskLimit => "DiskLimit",
             Self::Unhealthy => "Unhealthy",
             Self::Lost => "Lost",
+            Self::NoRoom => "NoRoom",
         }
     }
 }

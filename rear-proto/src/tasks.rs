@@ -159,6 +159,7 @@ pub fn describe(failure: Cause) -> String {
         Cause::Exited(code) => return format!("exited with code {code}"),
         Cause::NotStarted => "could not start",
         Cause::TooLarge => "too large for its provider",
+        Cause::NoRoom => "found no room in its provider's library",
         Cause::Crashed => "crashed",
         Cause::OutOfMemory => "out of memory",
         Cause::TimeLimit => "exceeded its time limit",

@@ -3,12 +3,9 @@
 //! The *room* is the space that the owner's files leave. Customers together leave one part of it to the owner. A single customer, and
 //! any contract beyond its allowance, leaves another part to the other customers. A file counts once, however many workloads use it.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt::Display,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::{Digest, NodeId, Quantity};
+use kernel::{Digest, NodeId, Span};
 use rear_proto::{Code, Refusal, data::StorageBudget};
 use vfabric::messages::Instance;
 
@@ -64,43 +61,51 @@ impl Claims {
     /// Adds blobs to those of a workload, if they fit into `room`, which includes the space that all of them take already.
     ///
     /// # Errors
-    /// `Storage`, with a sentence for the customer.
+    /// `Storage`, with a sentence for the customer. It has a time for a retry if they only have to wait for other workloads.
     pub(super) fn add(&mut self, by: &Claimant, wanted: &Blobs, room: u64, limits: FileLimits) -> Result<(), Refusal> {
-        let all = bytes(&self.all(wanted));
-        if all > bytes(&self.all(&Blobs::new())) {
-            if let Some(budget) = by.budget {
-                let needed = bytes(&self.with(wanted, |claim| claim.budget.is_some_and(|other| other.id == budget.id)));
-                if needed > budget.limit {
-                    let limit = size(budget.limit);
-                    return Err(refusal(format!(
-                        "your files need {}, but your storage limit is {limit}",
-                        size(needed)
-                    )));
-                }
-            }
-            let part = room / 100 * u64::from(limits.kept_share.min(50));
-            let for_all = room - part;
-            let for_one = room - 2 * part;
-            let of_contract = bytes(&self.with(wanted, |claim| claim.instance.allocation == by.instance.allocation));
-            let of_customer = bytes(&self.with(wanted, |claim| claim.customer == by.customer));
-            let allowance = by.storage.max(limits.least_allowance);
-            if of_customer > for_one {
-                let most = size(for_one);
-                let wanted = size(of_customer);
-                return Err(refusal(format!(
-                    "one borrower may use at most {most} of the library's space (library.size), but this would need \
-                     {wanted}: ask the provider to raise that setting, or to give its node a larger disk"
-                )));
-            }
-            if all > for_all {
-                return Err(refusal("other borrowers have filled the library (library.size)"));
-            }
-            if of_contract > allowance && all > for_one {
-                return Err(refusal(format!("request more storage: the files take {}", size(of_contract))));
-            }
+        let Some(obstacle) = self.obstacle(by, wanted, room, limits) else {
+            self.note(by, wanted);
+            return Ok(());
+        };
+        let alone = Self(self.0.get(&by.instance).map(|own| (by.instance.clone(), own.clone())).into_iter().collect());
+        if let Some(obstacle) = alone.obstacle(by, wanted, room, limits) {
+            let text = format!("{obstacle}: leave some files out, or ask the provider for more space");
+            return Err(Refusal::new(Code::Storage, text));
         }
-        self.note(by, wanted);
-        Ok(())
+        let mut refusal = Refusal::new(Code::Storage, format!("waiting for other workloads to end, since {obstacle}"));
+        refusal.retry_after = Some(Span::ZERO);
+        Err(refusal)
+    }
+
+    /// Returns why blobs don't fit, if they don't.
+    fn obstacle(&self, by: &Claimant, wanted: &Blobs, room: u64, limits: FileLimits) -> Option<String> {
+        let all = bytes(&self.all(wanted));
+        if all <= bytes(&self.all(&Blobs::new())) {
+            return None;
+        }
+        let exceeds = |needed, most, limit: &str| {
+            (needed > most).then(|| format!("the files need {}, but {limit} {}", size(needed), size(most)))
+        };
+        let of_budget = || {
+            let budget = by.budget?;
+            let needed = bytes(&self.with(wanted, |claim| claim.budget.is_some_and(|other| other.id == budget.id)));
+            exceeds(needed, budget.limit, "your storage limit is")
+        };
+        let part = room / 100 * u64::from(limits.kept_share.min(50));
+        let for_all = room - part;
+        let for_one = room - 2 * part;
+        let of_contract = bytes(&self.with(wanted, |claim| claim.instance.allocation == by.instance.allocation));
+        let of_customer = bytes(&self.with(wanted, |claim| claim.customer == by.customer));
+        let allowance = by.storage.max(limits.least_allowance);
+        of_budget()
+            .or_else(|| {
+                exceeds(of_customer, for_one, "in the provider's library (library.size), one borrower may use at most")
+            })
+            .or_else(|| (all > for_all).then(|| "other borrowers have filled the provider's library".to_owned()))
+            .or_else(|| {
+                exceeds(of_contract, allowance, "unless you request more storage, they may have")
+                    .filter(|_| all > for_one)
+            })
     }
 
     fn with(&self, wanted: &Blobs, is_meant: impl Fn(&Claimant) -> bool) -> Blobs {
@@ -113,14 +118,12 @@ fn bytes(blobs: &Blobs) -> u64 {
     blobs.iter().fold(0, |sum, (_, size)| sum.saturating_add(*size))
 }
 
-/// Returns a size in whole mebibytes, unless it is smaller.
-fn size(bytes: u64) -> Quantity {
-    Quantity::bytes(if bytes >> 20 > 0 { bytes >> 20 << 20 } else { bytes })
-}
-
-/// Returns a refusal that is short, since the reason of a workload starts with a long reference.
-fn refusal(why: impl Display) -> Refusal {
-    Refusal::new(Code::Storage, format!("no space at the provider: {why}"))
+/// Returns a size for people.
+pub(super) fn size(bytes: u64) -> String {
+    match [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1_u64 << 10)].into_iter().find(|(_, unit)| bytes >= *unit) {
+        Some((name, unit)) => format!("{:.1} {name}", bytes as f64 / unit as f64),
+        None => format!("{bytes} B"),
+    }
 }
 
 #[cfg(test)]
@@ -156,6 +159,14 @@ mod tests {
         assert_eq!(claim(&mut claims, 1, 1, 0, "model", 800), None);
         assert!(claim(&mut claims, 1, 2, ROOM, "more", 1).is_some());
         assert_eq!(claim(&mut claims, 2, 3, 0, "small", 20), None);
+    }
+
+    #[test]
+    fn files_only_wait_if_they_would_fit_alone() {
+        let mut claims = Claims::default();
+        assert_eq!(claim(&mut claims, 1, 1, 0, "first", 500), None);
+        assert!(claim(&mut claims, 1, 2, 0, "second", 500).is_some_and(|why| why.starts_with("waiting")));
+        assert!(claim(&mut claims, 1, 2, 0, "third", 801).is_some_and(|why| why.starts_with("the files need 801 B")));
     }
 
     #[test]

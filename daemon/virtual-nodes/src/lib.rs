@@ -343,7 +343,7 @@ fn progress(managers: &Managers, id: &IntentId) -> Option<Progress> {
                 reason(managers, id).unwrap_or_else(|| "the provider isn't running the workload".to_owned()).into();
             reason.cause = managers.orchestrator.workloads(id).into_iter().find_map(|workload| workload.cause);
             match reason.cause {
-                Some(Cause::NotStarted | Cause::TooLarge) => Progress::Refused(reason),
+                Some(Cause::NotStarted | Cause::TooLarge | Cause::NoRoom) => Progress::Refused(reason),
                 _ => Progress::Failed(reason),
             }
         }

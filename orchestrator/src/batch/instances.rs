@@ -73,7 +73,7 @@ impl Batch {
         let State::Deployed { request, run, .. } = set[index].state() else { return };
         let Status::BackingOff { reason, .. } = &run.status else { return };
         match reason.cause {
-            Some(Cause::NotStarted | Cause::TooLarge | Cause::Lost) => {}
+            Some(Cause::NotStarted | Cause::TooLarge | Cause::NoRoom | Cause::Lost) => {}
             Some(Cause::DiskLimit) if self.has_workers() => {
                 self.end_running(cx, set, index, reason.cause, Vec::new());
             }
@@ -106,7 +106,7 @@ impl Batch {
             (Some(task), Some(Cause::Lost)) if self.is_stopping() => {
                 self.instance_interrupted(cx, set, index, task, lines)
             }
-            (Some(task), Some(Cause::Lost | Cause::NotStarted | Cause::TooLarge)) => {
+            (Some(task), Some(Cause::Lost | Cause::NotStarted | Cause::TooLarge | Cause::NoRoom)) => {
                 self.lose_task(cx, set, index, task)
             }
             _ => self.end_running(cx, set, index, failure, lines),

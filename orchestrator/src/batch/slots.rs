@@ -225,7 +225,9 @@ impl Batch {
         lines: Vec<LogLine>,
     ) {
         match status {
-            Status::Failed { reason } if matches!(reason.cause, Some(Cause::NotStarted | Cause::TooLarge)) => {
+            Status::Failed { reason }
+                if matches!(reason.cause, Some(Cause::NotStarted | Cause::TooLarge | Cause::NoRoom)) =>
+            {
                 self.slot_unstarted(cx, set, placer, index, reason);
             }
             _ if self.has_workers() => self.worker_finished(cx, set, placer, index, status),
@@ -254,7 +256,9 @@ impl Batch {
             }
         }
 
-        self.unstarted = if is_any_running { 0 } else { self.unstarted + 1 };
+        // A job waits for room in a library for as long as it would for capacity.
+        let may_wait = reason.cause == Some(Cause::NoRoom) && !placer.queue.is_out_of_time(set, cx.now);
+        self.unstarted = if is_any_running || may_wait { 0 } else { self.unstarted + 1 };
         if self.unstarted >= MAX_UNSTARTED {
             self.begin_stop(cx, set, reason.clone());
         }

@@ -15,6 +15,7 @@ use super::IntentState;
 use crate::{
     batch::instances::slot_cleared,
     context::Context,
+    intent::JOB_WAIT,
     replica::state::{Assignment, State},
 };
 
@@ -45,6 +46,11 @@ impl IntentState {
 
         let batch = if self.set[index].is_slot() { self.batch.as_mut() } else { None };
         if let Some(reason) = self.set.reason_to_leave(index, &status) {
+            // The provider is only busy. A run of a schedule doesn't wait for it, since the next run follows.
+            let is_busy = reason.cause == Some(Cause::NoRoom) && self.set.intent().run.is_none();
+            if is_busy && self.placer.queue.may_await_busy(&self.set) {
+                self.placer.queue.await_busy(cx, &self.set, JOB_WAIT);
+            }
             match batch {
                 Some(batch) => batch.slot_unstarted(cx, &mut self.set, &mut self.placer, index, &reason),
                 None => self.placer.move_on(cx, &mut self.set, index, reason.to_string()),

@@ -136,5 +136,5 @@ impl Events {
 
 /// Returns whether a replica that has ended for this reason never ran.
 const fn never_started(reason: &Reason) -> bool {
-    matches!(reason.cause, Some(Cause::NotStarted | Cause::TooLarge))
+    matches!(reason.cause, Some(Cause::NotStarted | Cause::TooLarge | Cause::NoRoom))
 }

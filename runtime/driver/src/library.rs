@@ -156,8 +156,13 @@ pub fn not_copied(reference: &str, refusal: &Refusal) -> Ended {
     let reason = format!("cannot get {reference}: {refusal}");
     match refusal.code() {
         Code::NotFound | Code::Malformed | Code::TooLarge => Ended::Final(reason),
-        // Another provider may have the space.
-        Code::Storage => Ended::Failure(Reason::new(Cause::TooLarge, reason)),
+        // Another provider may have the space. Without the digest, the sizes and the remedy fit in a status.
+        Code::Storage => {
+            let cause = if refusal.retry_after.is_some() { Cause::NoRoom } else { Cause::TooLarge };
+            let name = reference.split_once('@').map_or(reference, |(name, _)| name);
+            let name = name.rsplit_once('/').map_or(name, |(_, name)| name);
+            Ended::Failure(Reason::new(cause, format!("cannot get {name}: {}", refusal.text())))
+        }
         _ => Ended::Failure(Reason::new(Cause::NotStarted, reason)),
     }
 }

@@ -112,7 +112,7 @@ impl ReplicaSet {
         let (reason, leaves) = match status {
             Status::Failed { reason } => (reason, replica.is_service()),
             Status::BackingOff { reason, .. } => match reason.cause {
-                Some(Cause::TooLarge) => (reason, is_remote),
+                Some(Cause::TooLarge | Cause::NoRoom) => (reason, is_remote),
                 Some(Cause::NotStarted) => (reason, self.gives_up_preparing(index)),
                 _ => return None,
             },

@@ -43,7 +43,7 @@ impl Replica {
         let name = self.name_for_people();
         let text = cut(reason.text());
         let cause = match reason.cause {
-            Some(Cause::NotStarted | Cause::TooLarge) => format!("{text}; {name} can't start"),
+            Some(Cause::NotStarted | Cause::TooLarge | Cause::NoRoom) => format!("{text}; {name} can't start"),
             _ if self.is_slot() => format!("{name} failed: {text}"),
             Some(Cause::Exited(code)) => format!("{name} exited with code {code}"),
             Some(Cause::OutOfMemory) => {
