@@ -3,8 +3,9 @@
 
 use std::{
     fs,
-    os::unix::fs::symlink,
+    os::unix::fs::{MetadataExt as _, symlink},
     path::{Path, PathBuf},
+    time::{Duration, UNIX_EPOCH},
 };
 
 use serde_json::Value;
@@ -12,7 +13,7 @@ use tombolo::sandbox::{Node, Output, Sandbox};
 
 use crate::support::{BATCH, FAST, Pair, borders::TwoDomains, offer, refused, released, rows, text};
 
-/// Creates a folder with too many files for a plain manifest. Each has its own name as its content, padded to a size.
+/// Creates a folder with too many files for a plain revision. Each has its own name as its content, padded to a size.
 fn pictures(sandbox: &Sandbox, name: &str, bytes: usize) -> PathBuf {
     let folder = sandbox.path().join(name);
     fs::create_dir_all(folder.join("cats")).unwrap();
@@ -116,6 +117,8 @@ async fn the_folder_that_was_used_longest_ago_gives_way() {
         until_idle(&provider).await;
     }
     assert_eq!(kept(&provider).await, ["first", "third"]);
+    let deleted = pair.consumer.json(&["library", "forget", second.to_str().unwrap()]).await.unwrap();
+    assert_eq!([&deleted["deletedCopies"], &deleted["pendingCopies"]], [1, 0]);
 
     provider.expect(&["library", "forget", "--all"]).await.unwrap();
     assert_eq!(library_bytes(&provider), 0);
@@ -183,4 +186,59 @@ async fn mounts_that_no_engine_could_create_are_refused_at_once() {
         let output = pair.consumer.command(&["job", "run", &first, &second, "--", "true"]).await.unwrap();
         assert!(output.stderr.contains(text), "{output:?}");
     }
+}
+
+/// Creates a folder with one file of this size, which starts with the folder's name.
+fn large(sandbox: &Sandbox, name: &str, mebibytes: u64) -> String {
+    let folder = sandbox.path().join(name);
+    fs::create_dir(&folder).unwrap();
+    fs::write(folder.join("large"), name).unwrap();
+    fs::File::options().write(true).open(folder.join("large")).unwrap().set_len(mebibytes << 20).unwrap();
+    fs::write(folder.join("small"), format!("{name}\n")).unwrap();
+    folder.display().to_string()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_keep_their_times_and_a_large_one_is_stored_once() {
+    let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
+    let folder = large(&pair.sandbox, "genome", 2);
+    let mut inodes = Vec::new();
+    for seconds in [1000, 2000] {
+        let time = UNIX_EPOCH + Duration::from_secs(seconds);
+        for name in ["large", "small"] {
+            fs::File::open(Path::new(&folder).join(name)).unwrap().set_modified(time).unwrap();
+        }
+        read(&pair.sandbox, &pair.consumer, &folder, "small").await;
+        until_idle(&pair.provider).await;
+        let kept = pair.provider.get("/v1/library/folders").await.unwrap();
+        let tree = pair.provider.dir().join("library/files").join(text(&rows(&kept)[0], "digest"));
+        let [large, small] = ["large", "small"].map(|name| fs::metadata(tree.join(name)).unwrap());
+        assert_eq!([large.modified().unwrap(), small.modified().unwrap()], [time; 2]);
+        assert_eq!(large.nlink(), 2);
+        inodes.push(large.ino());
+    }
+    assert_eq!(inodes[0], inodes[1]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_folder_that_cannot_fit_is_refused_before_it_is_sent_and_the_remedy_works() {
+    let pair = Pair::new(&offer("4", "4Gi", 8), &format!("{FAST}[library]\nsize = \"16Mi\"\n")).await;
+    let node = &pair.consumer;
+    let output = try_reading(&pair.sandbox, node, &large(&pair.sandbox, "huge", 17), "small").await;
+    refused(&output, 125, &["17.0 MiB", "16.0 MiB"]);
+    assert_eq!(library_bytes(node), 0);
+
+    let [first, second] = ["first", "second"].map(|name| large(&pair.sandbox, name, 10));
+    let program = pair.sandbox.path().join("batch.wasm");
+    let mount = format!("--mount=/data={first}");
+    let job = ["job", "run", "--name=held", "--cpu=100m", "--memory=64Mi", &mount, "--", program.to_str().unwrap()];
+    node.expect(&job).await.unwrap();
+    assert_eq!(read(&pair.sandbox, node, &first, "small").await, "first");
+    refused(&try_reading(&pair.sandbox, node, &second, "small").await, 125, &["10.0 MiB", "library folders"]);
+    let folders = node.get("/v1/library/folders").await.unwrap();
+    assert_eq!(rows(&folders)[0]["usedBy"][0], "held");
+    assert_eq!(rows(&folders)[0]["bytes"].as_u64().unwrap() >> 20, 10);
+
+    node.expect(&["delete", "held", "--wait"]).await.unwrap();
+    assert_eq!(read(&pair.sandbox, node, &second, "small").await, "second");
 }

@@ -114,9 +114,9 @@ pub(crate) async fn download(state: State, Path(digest): Path<String>) -> Result
 }
 
 pub(crate) async fn publish(state: State, Json(body): Json<PublishBody>) -> Answer<Done> {
-    let PublishBody { item, revision, files, archives } = body;
+    let PublishBody { item, revision, files, archives, attributes } = body;
     let (item, revision) = named(&item, &revision)?;
-    let contents = folders::contents(FolderParts { files, archives });
+    let contents = folders::contents(FolderParts { files, archives, attributes });
     state.library()?.publish(NewRevision { item, revision, contents }).await?;
     Ok(axum::Json(DONE))
 }
@@ -140,7 +140,7 @@ pub(crate) async fn check(state: State, Json(body): Json<CheckRevisionBody>) -> 
 
 /// Returns the files of a revision.
 pub(crate) async fn files(state: State, body: Json<RevisionBody>) -> Answer<Vec<LibraryFile>> {
-    let axum::Json(FolderParts { files, archives }) = parts(state, body).await?;
+    let axum::Json(FolderParts { files, archives, .. }) = parts(state, body).await?;
     if !archives.is_empty() {
         return Err(Problem::malformed("the revision's files are packed in archives: use `/v1/library/parts`"));
     }
@@ -157,7 +157,7 @@ pub(crate) async fn parts(state: State, Json(body): Json<RevisionBody>) -> Answe
     }
     for part in manifest.parts {
         match part {
-            Part::File(name, blob) => parts.files.push(LibraryFile { name: name.to_string(), digest: blob.digest }),
+            Part::File(name, blob, _) => parts.files.push(LibraryFile { name: name.to_string(), digest: blob.digest }),
             Part::Archive(blob) => parts.archives.push(blob.digest),
         }
     }

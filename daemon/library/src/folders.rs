@@ -25,7 +25,7 @@ use containers::DiskFloor;
 use daemon_host::stored::{Prefix, StoredMap, StoredMaps};
 use kernel::{Digest, Key, Time};
 use parking_lot::Mutex;
-use rear_proto::library::{ItemName, Reference};
+use rear_proto::library::{ItemName, JOB_INPUT, Reference};
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::{
@@ -72,10 +72,12 @@ impl Folder {
     /// Returns what its records are found by. A new version of a local folder replaces the old one, since nobody can name that
     /// any more. The revisions of a published item exist side by side.
     fn identity(&self) -> String {
-        match self.item.local_folder() {
-            Some(_) => self.item.to_string(),
-            None => format!("{}@{}", self.item, self.manifest),
-        }
+        if self.is_local() { self.item.to_string() } else { format!("{}@{}", self.item, self.manifest) }
+    }
+
+    /// Returns whether it is a local folder or the input of a job, rather than a revision.
+    pub(super) fn is_local(&self) -> bool {
+        self.item.local_folder().is_some() || self.item.as_ref() == JOB_INPUT
     }
 
     /// Returns its name for people.
@@ -97,7 +99,8 @@ impl FolderRecords {
 
     /// Returns the manifests that cleaning must spare.
     pub(super) fn kept_manifests(&self) -> BTreeSet<Digest> {
-        self.kept.all().values().filter(|kept| !kept.is_deleted).map(|kept| kept.folder.manifest).collect()
+        let kept = self.kept.all().into_values().filter(|kept| !kept.is_deleted && kept.has_files());
+        kept.map(|kept| kept.folder.manifest).collect()
     }
 }
 

@@ -58,6 +58,7 @@ use blob_store::{
 };
 use daemon_host::{clock::Clock, host::AgentHandle};
 use daemon_http::partners::tls::GatewayIdentity;
+use daemon_schema::LibraryRoom;
 use futures::future::BoxFuture;
 use kernel::{Digest, DomainKey, NodeId, Time};
 use library::SubscriptionId;
@@ -72,7 +73,6 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use transport::Handle;
 use vfabric::Deployment;
 
-use self::blob_locks::BlobLocks;
 pub use self::{
     allowances::FileLimits,
     folders::{Deleted, FolderRecords, FolderView, Lodger},
@@ -81,6 +81,7 @@ pub use self::{
     serve::Reader,
     workloads::{Customers, WorkloadLibrary},
 };
+use self::{allowances::size, blob_locks::BlobLocks};
 
 /// Bytes of a blob that are sent at once. Each read of a file passes through another thread.
 const BLOCK: usize = 256 << 10;
@@ -225,6 +226,33 @@ impl Library {
         }
         self.remove_unused(Store::drop_replaced).await;
         while !self.0.store.fits(bytes) && self.drop_oldest_folder().await {}
+    }
+
+    /// Returns the room for an upload of this size. The blobs with these digests are part of it, and stay for it.
+    ///
+    /// # Errors
+    /// If the node is shutting down.
+    pub async fn room(&self, bytes: u64, digests: BTreeSet<Digest>) -> Result<LibraryRoom, Refusal> {
+        let store = self.0.store.clone();
+        let size = store.capacity();
+        let free = size.saturating_sub(store.used());
+        if bytes <= free {
+            return Ok(LibraryRoom { size, available: free, later: free });
+        }
+        let query = |managers: &agent::Managers, _| {
+            let wanted = wanted_manifests(managers).collect();
+            (managers.library.blobs().collect::<BTreeSet<_>>(), wanted, hosted_manifests(managers).collect())
+        };
+        let (mut needed, wanted, hosted) = self.0.agent.read(query).await.map_err(|_| Code::Unavailable)?;
+        let now = self.0.clock.read();
+        on_disk(move || {
+            digests.iter().for_each(|digest| _ = store.touch(*digest, now));
+            with_contents(&store, wanted, &mut needed);
+            let later = store.free_without(now, &needed, &digests);
+            with_contents(&store, hosted, &mut needed);
+            Ok(LibraryRoom { size, available: store.free_without(now, &needed, &digests), later })
+        })
+        .await
     }
 
     /// Waits for the next piece of an upload, and makes room for it: most clients announce no size. Blocks the thread.
@@ -372,15 +400,15 @@ pub(crate) fn refusal_of(error: &StoreError) -> Refusal {
     };
     let text = match error {
         StoreError::Full { needed, free } => {
-            let needed = kernel::Quantity::bytes(*needed);
-            let free = kernel::Quantity::bytes(*free);
+            let needed = size(*needed);
+            let free = size(*free);
             format!(
                 "the library has no space: {needed} needed, {free} free. Remove revisions or finished jobs, or raise library.size"
             )
         }
         StoreError::DiskFull { needed, free } => {
-            let needed = kernel::Quantity::bytes(*needed);
-            let free = kernel::Quantity::bytes(*free);
+            let needed = size(*needed);
+            let free = size(*free);
             format!(
                 "the library's disk is nearly full: {needed} needed, but only {free} can be used without going below \
                  the minimum free space (storage.floor-mib)"

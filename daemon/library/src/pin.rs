@@ -43,10 +43,14 @@ impl Library {
                 component.workload.image_needs.architectures = self.architectures(&component.workload.image).await;
                 self.note_folder_needs(&mut component.workload);
             }
-            intent
-                .worker_mut()
-                .and_then(|worker| worker.input.as_deref())
-                .map_or(Ok(()), |input| self.check_input(input))
+            if let Some(input) = intent.worker_mut().and_then(|worker| worker.input.as_deref()) {
+                self.check_input(input)?;
+            }
+            // Its uploads are complete, so their files may give way as soon as it has been deleted.
+            let references: Vec<_> = intent.library_references().chain(intent.input()).collect();
+            let uploaded = references.iter().filter_map(Folder::of).filter(Folder::is_local);
+            self.note_replaceable(uploaded.map(|folder| folder.manifest).collect()).await;
+            Ok(())
         })
     }
 

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, io};
 use agent::Managers;
 use blob_store::{
     Store, StoreError,
-    manifest::{self, FileName, ManifestError},
+    manifest::{self, Attributes, FileName, ManifestError},
 };
 use daemon_views::providers::partner_names;
 use futures::{Stream, StreamExt as _};
@@ -36,6 +36,8 @@ pub struct FolderContents {
     pub files: Vec<PublishedFile>,
     /// Tar archives with its other files.
     pub archives: Vec<Digest>,
+    /// Those of `files`, by name.
+    pub attributes: BTreeMap<String, Attributes>,
 }
 
 /// A file whose bytes are in the store.
@@ -103,7 +105,7 @@ impl Library {
         if files.len() > manifest::MAX_FILES {
             return Err(malformed(ManifestError::TooManyFiles(files.len()).to_string()));
         }
-        let contents = FolderContents { files, archives: Vec::new() };
+        let contents = FolderContents { files, ..FolderContents::default() };
         let manifest = self.store_manifest(contents).await?.first().ok_or(Code::Unavailable)?.digest;
         Ok(Reference { item: JOB_INPUT.parse()?, target: Target::Manifest(manifest) })
     }
@@ -135,7 +137,8 @@ impl Library {
     }
 
     /// Stores the manifest of these files. Returns it and all blobs that it names.
-    async fn store_manifest(&self, FolderContents { files, archives }: FolderContents) -> Result<Vec<Blob>, Refusal> {
+    async fn store_manifest(&self, contents: FolderContents) -> Result<Vec<Blob>, Refusal> {
+        let FolderContents { files, archives, attributes } = contents;
         let find = |PublishedFile { name, digest }| match self.touch(digest) {
             Some(size) => Ok((name, blob_store::Blob { digest, size })),
             None => Err(Refusal::new(Code::NotFound, format!("the file '{name}' hasn't been uploaded"))),
@@ -148,7 +151,7 @@ impl Library {
             };
             packed.push(blob_store::Blob { digest, size });
         }
-        let built = manifest::for_folder(&named, &packed).map_err(|error| malformed(error.to_string()))?;
+        let built = manifest::for_folder(&named, &packed, &attributes).map_err(|error| malformed(error.to_string()))?;
         let store = self.0.store.clone();
         let now = self.0.clock.read();
         let adding = move || Ok([add_small(&store, &built.manifest, now)?, add_small(&store, &built.config, now)?]);

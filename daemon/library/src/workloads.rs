@@ -13,7 +13,7 @@ use std::{
 
 use blob_store::{
     Store,
-    manifest::{Kind, Manifest, Part},
+    manifest::{Kind, Manifest},
 };
 use driver::{
     Stream,
@@ -321,10 +321,7 @@ impl Parts {
         let blobs = if manifest.kind == Kind::Index { BTreeMap::new() } else { manifest.blobs() };
         let mut wanted: Blobs = blobs.iter().map(|(digest, size)| (*digest, *size)).collect();
         wanted.insert((digest, bytes.len() as u64));
-        // Unpacked files take about as much space again as their archives.
-        let archives = manifest.parts.iter().filter(|part| matches!(part, Part::Archive(_)));
-        let unpacked = archives.map(|part| part.blob().size).fold(0, u64::saturating_add);
-        self.claim(&customer.claimant, wanted, (digest, unpacked)).await?;
+        self.claim(&customer.claimant, wanted, (digest, manifest.unpacked_size())).await?;
         self.library.make_room(Some(bytes.len() as u64)).await;
         // A cleaning that has begun before knows nothing of this manifest; later ones keep its blobs.
         let _cleaning = self.library.0.cleaning.lock().await;

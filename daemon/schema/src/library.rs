@@ -1,5 +1,7 @@
 //! `/v1/library`: models, images and other files.
 
+use std::collections::BTreeMap;
+
 use kernel::{Digest, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -57,6 +59,41 @@ pub struct PublishBody {
     /// The digests of uploaded tar archives with further files. Providers unpack them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub archives: Vec<Digest>,
+    /// The times and permissions of `files`, by name. Registry clients can't read a revision that has any.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub attributes: BTreeMap<String, FileAttributes>,
+}
+
+/// The time and the permissions that a file has in a mount.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FileAttributes {
+    /// When the file was last modified, in seconds since 1970.
+    pub modified: u32,
+    /// The file's permissions. In a mount, everybody may read it, and only its owner may write to it.
+    pub mode: u32,
+}
+
+/// The body of `POST /v1/library/room`, which checks whether an upload would fit in the library.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RoomBody {
+    /// The total size of the files, in bytes.
+    pub bytes: u64,
+    /// The digests of the files, as far as they are known. Those that the library has already need no further space.
+    #[serde(default)]
+    pub digests: Vec<Digest>,
+}
+
+/// The response to `POST /v1/library/room`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LibraryRoom {
+    /// The most bytes that the library can hold: `library.size`, or less if its disk is too full for that.
+    pub size: u64,
+    /// The bytes that the files can have now. If the free space isn't enough, this includes what would be deleted for them.
+    pub available: u64,
+    /// The bytes that they can have once the workloads of this node's borrowers have ended.
+    pub later: u64,
 }
 
 /// The contents of a folder, as files of the library. This is also the response to `POST /v1/library/parts`.
@@ -66,6 +103,9 @@ pub struct FolderParts {
     pub files: Vec<LibraryFile>,
     /// The digests of tar archives with all other files, links and folders.
     pub archives: Vec<Digest>,
+    /// The times and permissions of `files`, by name. Left out in responses.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub attributes: BTreeMap<String, FileAttributes>,
 }
 
 /// The body of `POST /v1/library/folders`, which stores a local folder so that workloads can mount it.
@@ -89,13 +129,14 @@ pub struct StoredFolder {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KeptFolder {
-    /// The name of a published item, or that of a local folder followed by a short hash of its path.
+    /// The name of a published item, or that of a local folder followed by a short hash of its path. `tombolo.job-input`
+    /// stands for the inputs of all of this node's jobs.
     pub name: String,
     /// The digest of the folder's manifest.
     pub digest: Digest,
     /// The partner or node that has sent it; `null` for this node's own folders.
     pub borrower: Option<String>,
-    /// The disk space that it takes on this machine, in bytes.
+    /// The disk space that it takes on this machine, in bytes, including earlier versions that jobs still refer to.
     pub bytes: u64,
     /// The number of providers to which this node has sent it. They may have dropped it since.
     pub copies: usize,
@@ -103,6 +144,9 @@ pub struct KeptFolder {
     pub used_at: Time,
     /// Whether a workload on this machine uses it, or one of this node's workloads or finished jobs refers to it.
     pub in_use: bool,
+    /// The names of this node's workloads and jobs that refer to it; left out if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub used_by: Vec<String>,
     /// Whether it has been deleted, but is still in use or hasn't been deleted by all providers.
     pub deleted: bool,
 }
@@ -156,7 +200,7 @@ pub struct LocalImagesBody {
     /// The names that the intent may have, as in `POST /v1/applications`.
     pub names: Option<Vec<String>>,
     /// The intent's images that the client's Docker or Podman has built, with their ids.
-    pub present: std::collections::BTreeMap<String, String>,
+    pub present: BTreeMap<String, String>,
     /// The intent's images that the client can build.
     pub buildable: Vec<String>,
     /// The intent's images that the client has looked for, but not found.
@@ -182,7 +226,7 @@ pub struct LocalImages {
     pub import: Vec<String>,
     /// The images that needn't be imported, because they will only run on this node. Each name maps to a reference that
     /// identifies the image's current build.
-    pub pinned: std::collections::BTreeMap<String, String>,
+    pub pinned: BTreeMap<String, String>,
     /// The architectures for which the client can build the `buildable` images, such as `amd64`, starting with the best
     /// choice. The list is empty if no suitable provider is known.
     pub architectures: Vec<String>,

@@ -1,6 +1,9 @@
 //! Checks the files of blobs that may have changed since they arrived: after damage, a restore, or a version without seals.
 
-use std::{fs, io};
+use std::{
+    fs, io,
+    time::{Duration, UNIX_EPOCH},
+};
 
 use durable::{SmallFile, seal};
 use kernel::Digest;
@@ -48,18 +51,21 @@ impl Store {
         let file = fs::File::open(&path)?;
         let found = file.metadata()?;
         let is_whole = found.is_file() && Prefix::default().check(&file, found.len(), Some(digest))?.is_ok();
-        if is_whole && !seal::is_sealed(&found, digest) {
-            // Without a seal, the next start reads it again.
-            let _ = seal::seal(&file, digest);
-        }
         let mut state = self.state.lock();
-        // Otherwise it has got its seal, or has been replaced meanwhile.
-        if fs::metadata(&path)?.modified()? == read {
-            if is_whole {
-                state.blobs.entry(digest).and_modify(|blob| blob.checked = Some(read));
-            } else {
-                self.discard(digest, "its content doesn't match its digest");
-                state.forget(digest);
+        // Otherwise it has got a seal or attributes, or has been replaced meanwhile.
+        if fs::metadata(&path)?.modified()? != read {
+            return Ok(());
+        }
+        if !is_whole {
+            // Folders that have links to it recognise the damage by its time.
+            let _ = file.set_modified(UNIX_EPOCH + Duration::from_nanos(1));
+            self.discard(digest, "its content doesn't match its digest");
+            state.forget(digest);
+        } else if let Some(known) = state.blobs.get_mut(&digest) {
+            known.checked = Some(read);
+            if !known.has_attributes && !seal::is_sealed(&found, digest) {
+                // Without a seal, the next start reads it again.
+                let _ = seal::seal(&file, digest);
             }
         }
         Ok(())

@@ -100,7 +100,22 @@ impl Store {
         bytes <= state.free().min(state.free_on_disk())
     }
 
-    /// Notes that revisions have named these blobs, and no longer do, so that [`Self::make_room`] may remove them.
+    /// Returns the bytes that would be free after [`Self::drop_replaced`] and the removal of all trees that aren't in `keep`.
+    /// The blobs in `available` count as free, even if they must stay.
+    pub fn free_without(&self, now: Time, keep: &BTreeSet<Digest>, available: &BTreeSet<Digest>) -> u64 {
+        let capacity = self.capacity();
+        let state = self.state.lock();
+        let blobs = state.blobs.iter().filter(|(digest, known)| {
+            let is_old = known.last_use.is_some_and(|last| now.since(last.min(now)) >= BLOB_GRACE);
+            let can_go = known.is_replaced || is_old || state.guests.contains(digest);
+            available.contains(digest) || can_go && !keep.contains(digest)
+        });
+        let trees = state.trees.iter().filter(|(manifest, _)| !keep.contains(manifest));
+        let freed: u64 = blobs.map(|(_, known)| known.size).chain(trees.map(|(_, tree)| tree.other_bytes)).sum();
+        capacity.saturating_sub(state.used.saturating_sub(freed))
+    }
+
+    /// Notes that these blobs belong to no unfinished upload, so that [`Self::make_room`] may remove them once nothing names them.
     pub fn note_replaced<'a>(&self, digests: impl IntoIterator<Item = &'a Digest>) {
         let mut state = self.state.lock();
         for digest in digests {

@@ -16,7 +16,7 @@
 //! | verifying changed files | `check.rs` |
 //! | removing unused blobs | `clean.rs`, `guests.rs` |
 //! | OCI manifests | `manifest.rs` |
-//! | folders of files for workloads | `tree.rs`, `unpacking.rs` |
+//! | folders of files for workloads | `tree.rs`, `unpacking.rs`, `linking.rs` |
 
 mod arriving;
 mod check;
@@ -25,6 +25,7 @@ mod copy;
 mod error;
 mod folders;
 mod guests;
+mod linking;
 pub mod manifest;
 mod pieces;
 mod prefix;

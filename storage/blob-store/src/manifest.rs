@@ -6,10 +6,13 @@
 mod build;
 mod names;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 
 use kernel::Digest;
-use serde::{Deserialize, Deserializer, de};
+use serde::{Deserialize, Deserializer, Serialize, de};
 
 pub use self::{
     build::{Built, Interfaces, for_component, for_files, for_folder},
@@ -48,6 +51,9 @@ const FOLDER: &str = "application/vnd.tombolo.folder.v1";
 /// The annotation that names a part of a packed folder that is a single file. It differs from [`TITLE`], or programs that know no
 /// packed folders would take these files for the whole.
 const FOLDER_PATH: &str = "io.tombolo.path";
+/// The annotations with the [`Attributes`] of such a file, as decimal numbers.
+const FOLDER_MODIFIED: &str = "io.tombolo.modified";
+const FOLDER_MODE: &str = "io.tombolo.mode";
 
 /// The kind of a manifest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -88,15 +94,38 @@ pub struct Manifest {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Part {
     /// A large file. It is mounted as it is, so it takes no further space.
-    File(FileName, Blob),
+    File(FileName, Blob, Option<Attributes>),
     /// A tar archive of neighbouring files.
     Archive(Blob),
+}
+
+/// The time and the permissions of a single file in a packed folder.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Attributes {
+    /// Seconds since 1970.
+    modified: u32,
+    mode: u32,
+}
+
+impl Attributes {
+    /// Everybody may read the file, because workloads run as other users. Only its owner may change it.
+    pub const fn new(modified: u32, mode: u32) -> Self {
+        Self { modified, mode: mode & 0o755 | 0o444 }
+    }
+
+    pub(crate) fn time(self) -> SystemTime {
+        UNIX_EPOCH + Duration::from_secs(self.modified.into())
+    }
+
+    pub(crate) const fn mode(self) -> u32 {
+        self.mode
+    }
 }
 
 impl Part {
     pub const fn blob(&self) -> Blob {
         match self {
-            Self::File(_, blob) | Self::Archive(blob) => *blob,
+            Self::File(_, blob, _) | Self::Archive(blob) => *blob,
         }
     }
 }
@@ -223,6 +252,19 @@ impl Manifest {
         !self.parts.is_empty()
     }
 
+    /// Returns about the space that a packed folder takes besides its blobs: that of its archives once more, and that of equal
+    /// files with different attributes, which can't be links to one blob.
+    pub fn unpacked_size(&self) -> u64 {
+        let mut first_attributes = BTreeMap::new();
+        let copied = self.parts.iter().filter(|part| match part {
+            Part::File(_, blob, attributes) => {
+                *first_attributes.entry(blob.digest).or_insert(*attributes) != *attributes
+            }
+            Part::Archive(_) => true,
+        });
+        copied.map(|part| part.blob().size).fold(0, u64::saturating_add)
+    }
+
     /// Returns the configuration and the layers, each blob once, with its size.
     pub fn blobs(&self) -> BTreeMap<Digest, u64> {
         self.config.iter().chain(&self.layers).map(|descriptor| (descriptor.digest, descriptor.size)).collect()
@@ -247,8 +289,11 @@ impl Received {
         }
         for layer in self.layers.iter().flatten() {
             let blob = Blob { digest: layer.digest, size: layer.size };
-            match layer.annotations.as_ref().and_then(|annotations| annotations.get(FOLDER_PATH)) {
-                Some(name) => parts.push(Part::File(name.parse()?, blob)),
+            let annotation = |name: &str| layer.annotations.as_ref()?.get(name);
+            let number = |name: &str| annotation(name)?.parse().ok();
+            let attributes = || Some(Attributes::new(number(FOLDER_MODIFIED)?, number(FOLDER_MODE)?));
+            match annotation(FOLDER_PATH) {
+                Some(name) => parts.push(Part::File(name.parse()?, blob, attributes())),
                 None => parts.push(Part::Archive(blob)),
             }
         }

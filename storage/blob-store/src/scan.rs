@@ -41,9 +41,7 @@ fn read_blobs(folder: &Path, state: &mut State) -> io::Result<ByInode> {
         let metadata = entry.metadata()?;
         if let Some(digest) = digest(&entry).filter(|_| metadata.is_file()) {
             by_inode.insert(metadata.ino(), digest);
-            state
-                .blobs
-                .insert(digest, KnownBlob { size: metadata.len(), last_use: None, is_replaced: true, checked: None });
+            state.blobs.insert(digest, KnownBlob::new(metadata.len(), None, true));
             state.used = state.used.saturating_add(metadata.len());
         }
     }
@@ -88,7 +86,14 @@ fn read_trees(folders: &Folders, by_inode: &ByInode, state: &mut State) -> io::R
         let entry = entry?;
         let Some(digest) = digest(&entry).filter(|_| entry.path().is_dir()) else { continue };
         let note = fs::read(folders.tree_note(digest)).unwrap_or_default();
-        let tree = match serde_json::from_slice::<Tree>(&note) {
+        let noted = serde_json::from_slice::<Tree>(&note);
+        for (blob, attributes) in noted.iter().flat_map(|tree| &tree.attributes) {
+            let modified = fs::metadata(folders.blob(*blob)).and_then(|file| file.modified()).ok();
+            if let Some(known) = state.blobs.get_mut(blob).filter(|_| modified == Some(attributes.time())) {
+                (known.checked, known.has_attributes) = (modified, true);
+            }
+        }
+        let tree = match noted {
             Ok(tree) if tree.blobs.iter().all(|blob| state.blobs.contains_key(blob)) => tree,
             Ok(_) | Err(_) => measure_tree(entry.path(), by_inode)?,
         };

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     StoreError, UploadId,
+    manifest::Attributes,
     unfinished::{Transfer, Upload},
 };
 
@@ -48,6 +49,8 @@ pub(crate) struct KnownBlob {
     pub(crate) is_replaced: bool,
     /// The time of modification at which its content was found whole, if the file can't keep a seal.
     pub(crate) checked: Option<std::time::SystemTime>,
+    /// Whether its file has the attributes of a packed folder instead of a seal.
+    pub(crate) has_attributes: bool,
 }
 
 /// An unfinished copy. Its whole size counts.
@@ -75,6 +78,15 @@ pub(crate) struct Tree {
     pub(crate) blobs: BTreeSet<Digest>,
     /// The size of the files that were unpacked, or whose blob is gone.
     pub(crate) other_bytes: u64,
+    /// The attributes of its single files, by which a start recognises their blobs as unchanged.
+    #[serde(default)]
+    pub(crate) attributes: BTreeSet<(Digest, Attributes)>,
+}
+
+impl KnownBlob {
+    pub(crate) const fn new(size: u64, last_use: LastUse, is_replaced: bool) -> Self {
+        Self { size, last_use, is_replaced, checked: None, has_attributes: false }
+    }
 }
 
 impl State {

@@ -28,7 +28,7 @@ const BLOCK: usize = 256 << 10;
 /// Enough to keep the hashing thread busy while the file is synced.
 const UNHASHED_BLOCKS: usize = 24;
 /// Everybody may read a blob, because workloads run as other users. Nobody may change it.
-const READ_ONLY: u32 = 0o444;
+pub(crate) const READ_ONLY: u32 = 0o444;
 
 /// The limits of a store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,6 +118,12 @@ impl Store {
         self.state.lock().free()
     }
 
+    /// Returns the most bytes that it can hold: its quota, or less if its disk is too full for that.
+    pub fn capacity(&self) -> u64 {
+        let state = self.state.lock();
+        state.limit.min(state.used.saturating_add(state.free_on_disk()))
+    }
+
     /// Returns the free bytes and the size of the store's disk, if they can be measured.
     pub fn disk(&self) -> Option<(u64, u64)> {
         let disk = rustix::fs::statvfs(&self.folders.blobs).ok()?;
@@ -201,7 +207,7 @@ impl Store {
             fs::rename(path, self.folders.blob(digest))
         };
         move_file().during("store a finished blob", path)?;
-        state.blobs.insert(digest, KnownBlob { size, last_use, is_replaced: false, checked: None });
+        state.blobs.insert(digest, KnownBlob::new(size, last_use, false));
         Ok(None)
     }
 

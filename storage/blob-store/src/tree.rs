@@ -4,59 +4,70 @@ use std::{
     collections::BTreeMap,
     fs::{self, Permissions},
     io,
-    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
+    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
 };
 
 use kernel::Digest;
 
-use crate::{Store, StoreError, error::During as _, manifest::FileName, state::Tree};
+use crate::{
+    Store, StoreError,
+    error::During as _,
+    manifest::FileName,
+    state::{State, Tree},
+};
 
 /// Workloads run as other users, and may list the folders. The node's own settings for new files can be stricter.
 const LISTABLE: u32 = 0o755;
 
 impl Store {
     /// Returns the folder with the files of a manifest, and creates it if it is missing: completely, or not at all. Its
-    /// files take no further space, and their blobs stay as long as the folder. Replaces missing and damaged files in an existing one.
+    /// files are usually links, whose blobs stay as long as the folder. Replaces missing and damaged files in an existing one.
     pub fn tree(&self, manifest: Digest, files: &BTreeMap<FileName, Digest>) -> Result<PathBuf, StoreError> {
         let path = self.folders.tree(manifest);
         for digest in files.values() {
             self.check(*digest).during("check a blob", &self.folders.blob(*digest))?;
         }
-        {
-            let mut state = self.state.lock();
-            for digest in files.values() {
-                // From now on, cleaning leaves the blob for an hour.
-                self.find(&mut state, *digest).ok_or(StoreError::UnknownBlob(*digest))?.last_use = None;
-            }
-            if state.trees.contains_key(&manifest) && path.is_dir() {
-                // The folder itself stays, since running workloads have it mounted.
-                let restored =
-                    files.iter().try_for_each(|(name, digest)| relink(&self.folders.blob(*digest), &path.join(name)));
-                restored.during("restore the files of a manifest", &path)?;
-                let whole = Tree { blobs: files.values().copied().collect(), other_bytes: 0 };
-                let former = state.trees.insert(manifest, whole).map_or(0, |tree| tree.other_bytes);
-                state.release(former);
-                return Ok(path);
-            }
+        let exists = |state: &State| state.trees.contains_key(&manifest) && path.is_dir();
+        let mut state = self.state.lock();
+        for digest in files.values() {
+            // From now on, cleaning leaves the blob for an hour.
+            self.find(&mut state, *digest).ok_or(StoreError::UnknownBlob(*digest))?.last_use = None;
         }
-        let temporary = self.folders.temporary();
-        let link = || {
-            create_folder(&temporary)?;
-            files.iter().try_for_each(|(name, digest)| link(&self.folders.blob(*digest), &temporary.join(name)))
-        };
-        let created = link().and_then(|()| {
-            let mut state = self.state.lock();
-            // Another caller may have been faster.
-            if !(state.trees.contains_key(&manifest) && path.is_dir()) {
-                fs::rename(&temporary, &path)?;
-                state.trees.insert(manifest, Tree { blobs: files.values().copied().collect(), other_bytes: 0 });
+        // An existing folder stays, since running workloads have it mounted.
+        let is_new = !exists(&state);
+        drop(state);
+
+        let folder = if is_new { self.folders.temporary() } else { path.clone() };
+        let action = "create a folder with the files of a manifest";
+        let add = if is_new { Self::create_file } else { Self::restore };
+        let fill = || {
+            create_folder(&folder).during(action, &path)?;
+            let mut tree = Tree::default();
+            for (name, digest) in files {
+                match add(self, *digest, None, &folder.join(name))? {
+                    Some(copied) => tree.other_bytes += copied,
+                    None => drop(tree.blobs.insert(*digest)),
+                }
             }
+            let mut state = self.state.lock();
+            if is_new {
+                // Another caller may have been faster.
+                if exists(&state) {
+                    return Ok(());
+                }
+                fs::rename(&folder, &path).during(action, &path)?;
+            }
+            state.used += tree.other_bytes;
+            let former = state.trees.insert(manifest, tree).map_or(0, |tree| tree.other_bytes);
+            state.release(former);
             Ok(())
-        });
-        let _ = durable::atomic::remove(&temporary);
-        created.during("create a folder with the files of a manifest", &path)?;
-        Ok(path)
+        };
+        let filled: Result<(), StoreError> = fill();
+        if is_new {
+            let _ = durable::atomic::remove(&folder);
+        }
+        filled.map(|()| path)
     }
 
     /// Returns the manifests whose files have a folder.
@@ -88,23 +99,6 @@ impl Store {
         drop(state);
         taken.map_or(Ok(()), |taken| durable::atomic::remove(&taken).during("remove the files of a manifest", &taken))
     }
-}
-
-/// Makes a file a link to a blob, unless it is one.
-pub(crate) fn relink(blob: &Path, file: &Path) -> io::Result<()> {
-    let inode = fs::metadata(blob)?.ino();
-    if fs::symlink_metadata(file).is_ok_and(|found| found.ino() == inode) {
-        return Ok(());
-    }
-    // A file may have taken the place of a folder above it.
-    let obstacle = file.ancestors().find(|path| fs::symlink_metadata(path).is_ok());
-    obstacle.filter(|path| *path == file || !path.is_dir()).map_or(Ok(()), durable::atomic::remove)?;
-    link(blob, file)
-}
-
-fn link(blob: &Path, file: &Path) -> io::Result<()> {
-    file.parent().map_or(Ok(()), create_folder)?;
-    fs::hard_link(blob, file)
 }
 
 pub(crate) fn create_folder(path: &Path) -> io::Result<()> {

@@ -6,7 +6,7 @@
 use std::{
     fs::{self, File},
     io::{self, BufReader},
-    path::PathBuf,
+    path::{Path, PathBuf},
     thread,
 };
 
@@ -15,12 +15,7 @@ use kernel::Digest;
 use parking_lot::Mutex;
 
 use crate::{
-    Blob, Store, StoreError,
-    error::During as _,
-    folders::sync_folder,
-    manifest::Part,
-    state::Tree,
-    tree::{create_folder, relink},
+    Blob, Store, StoreError, error::During as _, folders::sync_folder, manifest::Part, state::Tree, tree::create_folder,
 };
 
 /// The unit in which file systems usually give space to files and folders.
@@ -69,9 +64,8 @@ impl Store {
     pub fn repair_unpacked(&self, manifest: Digest, parts: &[Part]) -> Result<(), StoreError> {
         let folder = self.folders.tree(manifest);
         for part in parts {
-            if let Part::File(name, blob) = part {
-                let repaired = relink(&self.folders.blob(blob.digest), &folder.join(name));
-                repaired.during("restore the files of a manifest", &folder)?;
+            if let Part::File(name, blob, attributes) = part {
+                self.restore(blob.digest, *attributes, &folder.join(name))?;
             }
         }
         Ok(())
@@ -86,9 +80,14 @@ impl Unpacking {
         let mut destination = self.written(Destination::open(&self.temporary))?;
         let step = size.min(RESERVATION_STEP);
         match part {
-            Part::File(name, _) => {
-                self.written(destination.link(&blob, name.as_ref()))?;
-                self.progress.lock().tree.blobs.insert(digest);
+            Part::File(name, _, attributes) => {
+                let link = |file: &Path| self.written(destination.link(file, name.as_ref()));
+                let copied =
+                    self.store.place(digest, *attributes, link, |bytes| self.count(0, bytes, 0, &make_room))?;
+                let mut progress = self.progress.lock();
+                progress.tree.blobs.extend(copied.is_none().then_some(digest));
+                progress.tree.attributes.extend(attributes.map(|attributes| (digest, attributes)));
+                drop(progress);
                 let folders = destination.take_new_folders();
                 self.count(folders + 1, folders * DISK_BLOCK, 0, &make_room)
             }

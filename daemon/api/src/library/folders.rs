@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use blob_store::manifest::Attributes;
 use daemon_http::{body::Json, problem::Problem};
 use daemon_library::{FolderContents, FolderView, Lodger, PublishedFile};
 use daemon_views::page::Page;
@@ -11,12 +12,20 @@ use rear_proto::library::ItemName;
 use crate::{
     State,
     answer::Answer,
-    schema::{DeleteFoldersBody, FolderBody, FolderParts, FoldersDeleted, KeptFolder, LibraryFile, StoredFolder},
+    schema::{
+        DeleteFoldersBody, FolderBody, FolderParts, FoldersDeleted, KeptFolder, LibraryFile, LibraryRoom, RoomBody,
+        StoredFolder,
+    },
 };
 
-pub(super) fn contents(FolderParts { files, archives }: FolderParts) -> FolderContents {
+pub(super) fn contents(FolderParts { files, archives, attributes }: FolderParts) -> FolderContents {
     let files = files.into_iter().map(|LibraryFile { name, digest }| PublishedFile { name, digest }).collect();
-    FolderContents { files, archives }
+    let attributes = attributes.into_iter().map(|(name, file)| (name, Attributes::new(file.modified, file.mode)));
+    FolderContents { files, archives, attributes: attributes.collect() }
+}
+
+pub(crate) async fn room(state: State, Json(body): Json<RoomBody>) -> Answer<LibraryRoom> {
+    Ok(axum::Json(state.library()?.room(body.bytes, body.digests.into_iter().collect()).await?))
 }
 
 pub(crate) async fn store(state: State, Json(body): Json<FolderBody>) -> Answer<StoredFolder> {
@@ -36,6 +45,7 @@ pub(crate) async fn list(state: State) -> Result<Page<Vec<KeptFolder>>, Problem>
             copies: folder.copies,
             used_at: folder.used,
             in_use: folder.is_in_use,
+            used_by: folder.used_by.into_iter().collect(),
             deleted: folder.is_deleted,
         });
     }

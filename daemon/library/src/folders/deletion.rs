@@ -35,7 +35,7 @@ const MAX_PASSED_ON: usize = 32;
 /// The pause before the next attempt is a quarter of a deletion's age, within these bounds.
 const SHORTEST_RETRY_PAUSE: Span = Span::secs(10);
 const LONGEST_RETRY_PAUSE: Span = Span::secs(6 * 3600);
-/// When the owner gives up. A provider that has dropped the folder by itself never confirms.
+/// When the owner gives up. A provider whose operator has deleted the folder never confirms.
 const DELETION_TIMEOUT: Span = Span::secs(30 * 86_400);
 
 /// The copies that a deletion has reached, and those that it has yet to reach.

@@ -18,7 +18,7 @@ pub(super) struct Kept {
     pub(super) folder: Folder,
     /// `None` for this node's own folders.
     pub(super) borrower: Option<Borrower>,
-    /// The size of its blobs and of its unpacked files.
+    /// The size of its blobs and of its unpacked files; 0 once they have given way.
     pub(super) bytes: u64,
     pub(super) used: Time,
     /// Set if it was deleted while a workload was using it.
@@ -45,6 +45,13 @@ pub enum Lodger {
     Node(NodeId),
 }
 
+impl Kept {
+    /// The record of a borrower's folder outlasts its files, so that this node can still confirm a deletion.
+    pub(super) const fn has_files(&self) -> bool {
+        self.bytes > 0
+    }
+}
+
 impl Borrower {
     pub(crate) fn new(id: Key, lodger: Lodger, terms: Terms) -> Self {
         Self { id, lodger, lock: terms.lock, receipts: BTreeSet::from([terms.receipt]) }
@@ -61,7 +68,7 @@ impl Library {
     pub(crate) async fn keep_folder(&self, folder: Folder, mut borrower: Option<Borrower>) {
         let store = self.0.store.clone();
         let manifest = folder.manifest;
-        let bytes = tokio::task::spawn_blocking(move || size_of_folder(&store, manifest)).await.unwrap_or(0);
+        let bytes = tokio::task::spawn_blocking(move || space_of(&store, vec![manifest])).await.unwrap_or(0);
         let key = key(&folder, borrower.as_ref().map(|borrower| borrower.id));
         let used = self.0.clock.read();
 
@@ -97,7 +104,7 @@ impl Library {
         let query = |managers: &agent::Managers, _| hosted_manifests(managers).collect::<BTreeSet<_>>();
         let Ok(hosted) = self.0.agent.read(query).await else { return Vec::new() };
         let mut idle = Vec::from_iter(self.0.folders.kept.all());
-        idle.retain(|(_, kept)| !hosted.contains(&kept.folder.manifest));
+        idle.retain(|(_, kept)| kept.has_files() && !hosted.contains(&kept.folder.manifest));
         idle.sort_by_key(|(_, kept)| kept.used);
         idle
     }
@@ -106,9 +113,13 @@ impl Library {
     pub(crate) async fn drop_oldest_folder(&self) -> bool {
         let Some((key, kept)) = self.idle_folders().await.into_iter().next() else { return false };
         tracing::info!(folder = kept.folder.name(), "dropping a folder, because its space is needed");
-        change(&self.0.folders.kept, |all| drop(all.remove(&key))).await;
+        change(&self.0.folders.kept, |all| {
+            let dropped = all.remove(&key).filter(|kept| kept.borrower.is_some() && !kept.is_deleted);
+            all.extend(dropped.map(|kept| (key, Kept { bytes: 0, ..kept })));
+        })
+        .await;
         self.remove_unused(Store::drop_replaced).await;
-        self.0.folders.kept.get(&key).is_none()
+        self.0.folders.kept.get(&key).is_none_or(|kept| !kept.has_files())
     }
 
     /// Returns the manifests and blobs that would give way to a new workload.
@@ -161,6 +172,17 @@ impl Library {
         deleted
     }
 
+    /// Lets the blobs of these manifests give way as soon as nothing refers to them.
+    pub(crate) async fn note_replaceable(&self, manifests: Vec<Digest>) {
+        let store = self.0.store.clone();
+        let noting = move || {
+            let mut blobs = BTreeSet::new();
+            with_contents(&store, manifests, &mut blobs);
+            store.note_replaced(&blobs);
+        };
+        let _ = tokio::task::spawn_blocking(noting).await;
+    }
+
     /// Removes the files of the deleted folders that nothing uses any more.
     pub(super) async fn remove_deleted_folders(&self) {
         let mut deleted = self.0.folders.kept.all();
@@ -174,25 +196,19 @@ impl Library {
             return;
         }
 
-        let store = self.0.store.clone();
-        let manifests = deleted.values().map(|kept| kept.folder.manifest).collect();
-        let noting = move || {
-            let mut blobs = BTreeSet::new();
-            with_contents(&store, manifests, &mut blobs);
-            store.note_replaced(&blobs);
-        };
-        let _ = tokio::task::spawn_blocking(noting).await;
+        self.note_replaceable(deleted.values().map(|kept| kept.folder.manifest).collect()).await;
         self.remove_unused(Store::drop_replaced).await;
         change(&self.0.folders.kept, |all| all.retain(|key, kept| !(kept.is_deleted && deleted.contains_key(key))))
             .await;
     }
 }
 
-fn size_of_folder(store: &Store, manifest: Digest) -> u64 {
+/// Returns the space that the blobs and the unpacked files of some manifests take together.
+pub(super) fn space_of(store: &Store, manifests: Vec<Digest>) -> u64 {
     let mut blobs = BTreeSet::new();
-    with_contents(store, vec![manifest], &mut blobs);
-    let packed: u64 = blobs.into_iter().filter_map(|digest| store.size(digest)).sum();
-    packed + store.unpacked_size(manifest).unwrap_or(0)
+    let manifests = with_contents(store, manifests, &mut blobs);
+    let unpacked = manifests.into_iter().filter_map(|manifest| store.unpacked_size(manifest));
+    blobs.into_iter().filter_map(|digest| store.size(digest)).chain(unpacked).sum()
 }
 
 /// Returns the free space below which idle folders are dropped. The engine stops selling a little above its floor.

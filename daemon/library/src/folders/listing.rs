@@ -1,12 +1,15 @@
 //! Shows the folders that this node keeps or has sent, and deletes them on request.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use blob_store::Store;
 use kernel::{Digest, Time};
 use rear_proto::library::ItemName;
 
-use super::{Folder, Lodger, kept::Kept};
+use super::{
+    Folder, Lodger,
+    kept::{Kept, space_of},
+};
 use crate::Library;
 
 /// A folder that is kept on this machine, at its providers, or both.
@@ -22,6 +25,10 @@ pub struct FolderView {
     pub used: Time,
     /// Whether a workload or an intent of this node refers to it.
     pub is_in_use: bool,
+    /// The names of this node's intents that refer to any of its versions.
+    pub used_by: BTreeSet<String>,
+    /// The manifests of the versions that are here.
+    versions: Vec<Digest>,
     /// Whether it has been deleted, but is still in use or at a provider.
     pub is_deleted: bool,
     /// The number of providers that may have a copy.
@@ -45,12 +52,27 @@ impl Library {
         let in_use = self.manifests_in_use().await.unwrap_or_default();
         let mut own = BTreeMap::new();
         let mut lodged = Vec::new();
-        for Kept { folder, borrower, bytes, used, is_deleted } in self.0.folders.kept.all().into_values() {
+        let kept = self.0.folders.kept.all().into_values().filter(Kept::has_files);
+        for Kept { folder, borrower, used, is_deleted, .. } in kept {
             let lodger = borrower.map(|borrower| borrower.lodger);
-            let view = FolderView { lodger, bytes, is_deleted, ..FolderView::new(&folder, used) };
+            let view =
+                FolderView { lodger, is_deleted, versions: vec![folder.manifest], ..FolderView::new(&folder, used) };
             match lodger {
                 Some(_) => lodged.push(view),
                 None => drop(own.insert(folder.identity(), view)),
+            }
+        }
+        // A job keeps its files until it is deleted, even if their record has been replaced or dropped.
+        let query = |managers: &agent::Managers, _| {
+            let users = managers.orchestrator.library_users();
+            users.filter_map(|(name, time, used)| Some((name.to_owned(), time, Folder::of(&used)?))).collect::<Vec<_>>()
+        };
+        for (name, submitted, folder) in self.0.agent.read(query).await.unwrap_or_default() {
+            if folder.is_local() || own.contains_key(&folder.identity()) {
+                let view = own.entry(folder.identity()).or_insert_with(|| FolderView::new(&folder, submitted));
+                view.used = view.used.max(submitted);
+                view.used_by.insert(name);
+                view.versions.push(folder.manifest);
             }
         }
         for sent in self.0.folders.sent.all().into_values() {
@@ -63,10 +85,15 @@ impl Library {
 
         lodged.sort_by(|one, other| one.name.cmp(&other.name));
         let mut all: Vec<_> = own.into_values().chain(lodged).collect();
-        for view in &mut all {
-            view.is_in_use = in_use.contains(&view.manifest);
-        }
-        all
+        let store = self.0.store.clone();
+        let measuring = move || {
+            for view in &mut all {
+                view.is_in_use = view.versions.iter().any(|manifest| in_use.contains(manifest));
+                view.bytes = space_of(&store, view.versions.clone());
+            }
+            all
+        };
+        tokio::task::spawn_blocking(measuring).await.unwrap_or_default()
     }
 
     /// Deletes the folders that `is_meant` selects from this machine, and this node's own from its providers too.
@@ -103,6 +130,8 @@ impl FolderView {
             bytes: 0,
             used,
             is_in_use: false,
+            used_by: BTreeSet::new(),
+            versions: Vec::new(),
             is_deleted: false,
             copies: 0,
         }

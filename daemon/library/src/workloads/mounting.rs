@@ -1,6 +1,10 @@
 //! Turns a revision into a folder that containers can mount.
 
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+    sync::Arc,
+};
 
 use blob_store::{
     Unpacking,
@@ -19,7 +23,7 @@ use crate::{
     Library,
     copy::parse,
     folders::{Borrower, Folder, ask_terms},
-    on_disk,
+    hosted_manifests, on_disk,
 };
 
 /// The parts of a folder that are being copied or unpacked at once. Most are small, and wait for the disk or the network.
@@ -60,6 +64,7 @@ impl Parts {
             None => None,
         };
 
+        self.library.free_single_files(revision).await?;
         let path =
             if revision.manifest.is_packed() { self.unpack(revision).await? } else { self.link(revision).await? };
 
@@ -150,6 +155,28 @@ impl Parts {
 }
 
 impl Library {
+    /// Removes the idle folders that have a revision's single files with other times, so that these needn't be copied. Their blobs
+    /// stay, so the next workload that needs such a folder only unpacks it again.
+    async fn free_single_files(&self, revision: &Revision<'_>) -> Result<(), Refusal> {
+        // A workload that starts during a removal waits here before it looks for its folder.
+        let _cleaning = self.0.cleaning.lock().await;
+        let store = self.0.store.clone();
+        let mut files: Vec<_> = revision.manifest.files().into_values().map(|digest| (digest, None)).collect();
+        for part in &revision.manifest.parts {
+            if let Part::File(_, blob, attributes) = part {
+                files.push((blob.digest, *attributes));
+            }
+        }
+        let mut trees = store.trees_in_the_way(&files);
+        if trees.is_empty() || store.unpacked(revision.digest).is_some() {
+            return Ok(());
+        }
+        let query = |managers: &agent::Managers, _| hosted_manifests(managers).collect::<BTreeSet<_>>();
+        let hosted = self.0.agent.read(query).await.map_err(|_| Code::Unavailable)?;
+        trees.retain(|tree| !hosted.contains(tree));
+        on_disk(move || trees.into_iter().try_for_each(|tree| store.remove_tree(tree))).await
+    }
+
     async fn stored_manifest(&self, digest: Digest) -> Option<Manifest> {
         parse(&self.manifest(digest).await?).ok()
     }
@@ -159,7 +186,7 @@ impl Library {
         let manifest = self.stored_manifest(digest).await?;
         let mut sizes = vec![self.0.store.unpacked_size(digest)?];
         for part in &manifest.parts {
-            if let Part::File(_, blob) = part {
+            if let Part::File(_, blob, _) = part {
                 sizes.push(blob.size);
             }
         }

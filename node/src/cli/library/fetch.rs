@@ -40,7 +40,7 @@ pub(super) async fn fetch(
         return print_confirmation(global, &done, &format!("copied {revision} to this machine"));
     };
 
-    let FolderParts { files, archives } = read(&client.post("/v1/library/parts", &revision.body()).await?)?;
+    let FolderParts { files, archives, .. } = read(&client.post("/v1/library/parts", &revision.body()).await?)?;
     for LibraryFile { name, digest } in &files {
         // The daemon has checked the names: they have neither `..` nor empty parts.
         let path = to.join(name);

@@ -43,12 +43,17 @@ pub(super) async fn forget(global: &Global, client: &Client, args: ForgetArgs) -
 }
 
 fn describe(FoldersDeleted { folders, in_use, deleted_copies, pending_copies }: FoldersDeleted) -> String {
-    let mut text = format!("deleted {}", count(folders, "folder"));
-    if deleted_copies > 0 {
+    let mut text = format!("deleted {}", count(folders - in_use, "folder"));
+    if deleted_copies > 0 && in_use < folders {
         text += &format!(", also at {}", count(deleted_copies, "provider"));
+    } else if deleted_copies > 0 {
+        text += &format!(" here, but the copies at {}", count(deleted_copies, "provider"));
     }
     if in_use > 0 {
-        text += "\nfiles that a workload or a finished job still refers to stay on this machine until that is deleted";
+        text += &format!(
+            "\nkept {} that workloads or finished jobs still need: delete those to free the space; see `tombolo library folders`",
+            count(in_use, "folder")
+        );
     }
     if pending_copies > 0 {
         let providers = count(pending_copies, "provider");

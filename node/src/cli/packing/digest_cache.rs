@@ -70,6 +70,8 @@ impl Entry {
             headers.push(0);
             headers.extend(file.mode.to_le_bytes());
             match file.stamp {
+                // The time of a single file isn't in its blob.
+                Some(stamp) if matches!(part, Part::Single(_)) => headers.extend(stamp.size.to_le_bytes()),
                 Some(stamp) => {
                     headers.extend([stamp.size.to_le_bytes(), stamp.modified.0.to_le_bytes()].as_flattened())
                 }

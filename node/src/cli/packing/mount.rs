@@ -1,8 +1,11 @@
 //! Stores a folder or a file of this machine that a workload mounts.
 
-use std::path::{Path, PathBuf};
+use std::{
+    borrow::Cow,
+    path::{Path, PathBuf},
+};
 
-use anyhow::{Context as _, anyhow, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use compose::SINGLE_FILE;
 use daemon::api::schema::{FolderBody, FolderParts, StoredFolder};
 use orchestrator::intent::{Image, Intent, local_folder};
@@ -10,7 +13,7 @@ use rear_proto::pod::{Mount, VolumeSource};
 use tokio::task::spawn_blocking;
 
 use super::{
-    listing::{Listing, Purpose, Source, Walk, stamps_of},
+    listing::{File, Listing, RULES, Source, Walk, stamps_of},
     parts, upload,
 };
 use crate::cli::{
@@ -35,22 +38,21 @@ pub(crate) struct LocalMount {
 }
 
 impl LocalMount {
-    pub(crate) fn list(path: &Path, shown: String, purpose: Purpose, follows_links: bool) -> anyhow::Result<Self> {
+    pub(crate) fn list(path: &Path, shown: String, mut walk: Walk<'_>) -> anyhow::Result<Self> {
         let path = path.canonicalize().with_context(|| format!("cannot read {shown}"))?;
         let is_file = path.is_file();
         ensure!(is_file || path.is_dir(), "{shown} is not a regular file or a folder: save its data to a file");
         let name = PathBuf::from(if is_file { SINGLE_FILE } else { "" });
 
-        let mut walk = Walk::new(purpose, follows_links);
-        let source = Source { root: path.clone(), name, replaces: false, results: Vec::new() };
-        walk.add_source(&source)?;
+        walk.add_source(&Source::new(path.clone(), name))?;
         let reference = local_folder::reference(&path).map_err(|refusal| anyhow!("{}", refusal.text()))?.to_string();
         Ok(Self { path, shown, reference, is_file, listing: walk.finish()? })
     }
 
-    /// Fails if a container mounts something inside this folder at a path that doesn't exist. No engine can create that in a
-    /// read-only mount.
-    fn check_inner_mounts(&self, intent: &Intent) -> anyhow::Result<()> {
+    /// Returns the files, with an empty folder wherever a container mounts something over one that is left out. Fails if such a
+    /// path doesn't exist at all, since no engine can create it in a read-only mount.
+    fn with_mount_points(&self, intent: &Intent) -> anyhow::Result<Cow<'_, [File]>> {
+        let mut files = Cow::from(&self.listing.files);
         let own = VolumeSource::Library { reference: self.reference.clone() };
         for component in &intent.workloads {
             let Image::Pod(pod) = &component.workload.image else { continue };
@@ -58,37 +60,48 @@ impl LocalMount {
             let names: Vec<_> = own_volumes.map(|volume| &volume.name).collect();
             for container in pod.all_containers() {
                 for outer in container.mounts.iter().filter(|mount| names.contains(&&mount.volume)) {
-                    self.check_mount_points(outer, &container.mounts)?;
+                    self.add_mount_points(outer, &container.mounts, &mut files)?;
                 }
             }
         }
-        Ok(())
+        Ok(files)
     }
 
-    fn check_mount_points(&self, outer: &Mount, all: &[Mount]) -> anyhow::Result<()> {
+    fn add_mount_points(&self, outer: &Mount, all: &[Mount], files: &mut Cow<'_, [File]>) -> anyhow::Result<()> {
         let inner = all.iter().filter_map(|mount| Path::new(&mount.path).strip_prefix(&outer.path).ok());
         // The first name is enough: below another mount, the rest is that one's matter.
         for name in inner.filter_map(|path| path.iter().next()) {
-            ensure!(
-                self.listing.files.iter().any(|file| file.name == name),
-                "cannot mount anything at {}/{name}, because the read-only {shown} has no {name}: create {shown}/{name}",
-                outer.path,
-                name = name.display(),
-                shown = self.shown
+            let Err(index) = files.binary_search_by(|file| file.name.as_path().cmp(Path::new(name))) else { continue };
+            let path = self.path.join(name);
+            let (shown, text) = (&self.shown, name.display());
+            let remedy = match path.symlink_metadata() {
+                Ok(metadata) if metadata.is_dir() => {
+                    files.to_mut().insert(index, File::new(path, name.into(), &metadata));
+                    continue;
+                }
+                Ok(_) => format!("send yours by adding !/{text} to {RULES}, or choose another path"),
+                Err(_) => format!("create {shown}/{text}"),
+            };
+            bail!(
+                "cannot mount anything at {}/{text}, because the read-only {shown} has no {text}: {remedy}",
+                outer.path
             );
         }
         Ok(())
     }
 
     pub(crate) async fn upload(&self, client: &Client) -> anyhow::Result<FolderParts> {
-        let parts = parts::of_folder(&self.listing.files, MAX_PARTS);
+        self.upload_files(client, &self.listing.files).await
+    }
+
+    async fn upload_files(&self, client: &Client, files: &[File]) -> anyhow::Result<FolderParts> {
+        let parts = parts::of_folder(files, MAX_PARTS);
         upload::upload_folder(client, &parts, &format!("packing {}", self.shown)).await
     }
 
     /// Stores the files, and makes an intent refer to them. Returns a warning if they have changed meanwhile.
     pub(crate) async fn store_for(&self, client: &Client, intent: &mut Intent) -> anyhow::Result<Option<String>> {
-        self.check_inner_mounts(intent)?;
-        let parts = self.upload(client).await?;
+        let parts = self.upload_files(client, &self.with_mount_points(intent)?).await?;
         let stamps = stamps_of(&self.listing.files);
         let changed = spawn_blocking(move || stamps.changed());
 

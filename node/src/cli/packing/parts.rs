@@ -15,7 +15,9 @@ pub(crate) const PART_BYTES: u64 = 16 << 20;
 const ARCHIVE_BLOCK: u64 = 512;
 /// A file of this size isn't put into an archive if it is alone in its part.
 const LARGE_FILE: u64 = 1 << 20;
-/// The most files of a folder that isn't packed, which providers of any version can mount.
+/// Every large file gets a part of its own if the folder then has no more parts than this.
+const FEW_PARTS: usize = 512;
+/// The most files of a revision that isn't packed, which registry clients can read.
 pub(crate) const MAX_PLAIN_FILES: usize = 256;
 
 /// Files that are stored as one blob.
@@ -33,21 +35,27 @@ impl<'a> Part<'a> {
             Self::Single(file) => std::slice::from_ref(file),
         }
     }
+
+    /// Returns the size of its blob, without the room for long names and for alignment.
+    pub(crate) fn size(self) -> u64 {
+        match self {
+            Self::Archive(files) => files.iter().map(size_in_archive).sum(),
+            Self::Single(file) => file.size,
+        }
+    }
 }
 
 /// Divides the files of a mount or a revision among up to `most` parts.
 pub(crate) fn of_folder(files: &[File], most: usize) -> Vec<Part<'_>> {
-    if let Some(plain) = plain_files(files) {
-        return plain.into_iter().map(Part::Single).collect();
-    }
-    let mut parts = Vec::new();
-    for files in divide(files, most) {
-        match files {
-            [file] if file.size >= LARGE_FILE && is_plain(file) => parts.push(Part::Single(file)),
-            _ => parts.push(Part::Archive(files)),
-        }
-    }
-    parts
+    let groups = divide(files, most);
+    let runs = groups.iter().flat_map(|group| group.chunk_by(|one, next| !is_single(one) && !is_single(next)));
+    let runs: Vec<_> = runs.collect();
+    let groups = if (1..=most.min(FEW_PARTS)).contains(&runs.len()) { runs } else { groups };
+    let parts = groups.into_iter().map(|files| match files {
+        [file] if is_single(file) => Part::Single(file),
+        files => Part::Archive(files),
+    });
+    parts.collect()
 }
 
 /// Divides files into up to `most` groups. An empty folder has one, too.
@@ -56,7 +64,7 @@ pub(crate) fn divide(files: &[File], most: usize) -> Vec<&[File]> {
     // The bytes before each file, and after the last one.
     let mut offsets = vec![0];
     for file in files {
-        offsets.push(offsets[offsets.len() - 1] + ARCHIVE_BLOCK + file.size.next_multiple_of(ARCHIVE_BLOCK));
+        offsets.push(offsets[offsets.len() - 1] + size_in_archive(file));
     }
 
     let mut limit = PART_BYTES;
@@ -78,24 +86,14 @@ pub(crate) fn divide(files: &[File], most: usize) -> Vec<&[File]> {
     }
 }
 
-/// Returns the regular files, if a list of their names and contents says everything about the folder.
-fn plain_files(files: &[File]) -> Option<Vec<&File>> {
-    let mut plain = Vec::new();
-    for (index, file) in files.iter().enumerate() {
-        let has_contents = files.get(index + 1).is_some_and(|next| next.name.starts_with(&file.name));
-        if is_plain(file) && plain.len() < MAX_PLAIN_FILES {
-            plain.push(file);
-        } else if !(file.is_folder && has_contents) {
-            return None;
-        }
-    }
-    if plain.is_empty() { None } else { Some(plain) }
+const fn size_in_archive(file: &File) -> u64 {
+    ARCHIVE_BLOCK + file.size.next_multiple_of(ARCHIVE_BLOCK)
 }
 
-/// Returns whether a manifest can describe a file: it has no place for links or the permission to execute.
-fn is_plain(file: &File) -> bool {
+/// Returns whether a file needs no archive if it is alone in its part.
+fn is_single(file: &File) -> bool {
     let has_usual_name = file.name.to_str().is_some_and(|name| name.len() <= 255 && !name.contains(char::is_control));
-    file.stamp.is_some() && file.mode & 0o100 == 0 && has_usual_name
+    file.size >= LARGE_FILE && file.mode & 0o100 == 0 && has_usual_name
 }
 
 #[cfg(test)]
@@ -141,17 +139,13 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_only_gets_archives_if_it_needs_them() {
-        let folder = |name: &str| File { name: name.into(), is_folder: true, ..File::default() };
-        let program = File { mode: 0o755, ..file("z", 1) };
-        let link = File { stamp: None, ..file("z", 0) };
-        for (more, has_archives) in
-            [(vec![], false), (vec![folder("z")], true), (vec![program], true), (vec![link], true)]
-        {
-            let files = [vec![folder("data")], numbered(200, 1), more].concat();
-            assert_eq!(of_folder(&files, 250).iter().any(|part| matches!(part, Part::Archive(_))), has_archives);
-        }
-        let files = [numbered(257, 1), vec![file("weights", 1 << 30)]].concat();
-        assert!(matches!(of_folder(&files, 250)[..], [Part::Archive(_), .., Part::Single(_)]));
+    fn large_files_stay_out_of_archives_unless_that_takes_too_many_parts() {
+        let singles = |files: &[File], most| {
+            let parts = of_folder(files, most);
+            assert_eq!(parts.iter().map(|part| part.files().len()).sum::<usize>(), files.len());
+            (parts.iter().filter(|part| matches!(part, Part::Single(_))).count(), parts.len())
+        };
+        let files = [numbered(2, 1), vec![file("genome", LARGE_FILE), file("index", 1)]].concat();
+        assert_eq!([singles(&files, 3), singles(&files, 2), singles(&[], 2)], [(1, 3), (0, 1), (0, 1)]);
     }
 }

@@ -1,6 +1,7 @@
 //! Uploads the parts that the node's library lacks. Several are read, sent, hashed and stored at once.
 
 use std::{
+    collections::BTreeMap,
     fs,
     io::{self, Read as _, Write},
     path::PathBuf,
@@ -8,9 +9,11 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
+    time::Duration,
 };
 
-use daemon::api::schema::{FolderParts, LibraryFile};
+use anyhow::ensure;
+use daemon::api::schema::{FileAttributes, FolderParts, LibraryFile, LibraryRoom, RoomBody};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use indicatif::ProgressBar;
 use kernel::Digest;
@@ -23,12 +26,15 @@ use super::{
     parts::Part,
 };
 use crate::cli::{
-    client::{Client, Unresponsive, api_path::ApiPath, blob_writer},
+    cells::size,
+    client::{Client, Unresponsive, api_path::ApiPath, blob_writer, response::read},
     terminal,
 };
 
 /// The parts that are uploaded at once. The node hashes each one on a single core, and waits for the disk after each.
 const UPLOADS: usize = 4;
+/// The time between two checks while an upload waits for room.
+const ROOM_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A part that a blocking thread can read.
 #[derive(Clone)]
@@ -49,6 +55,7 @@ struct Progress {
 
 /// Uploads parts, and returns their digests in the same order. A terminal shows a bar with this name.
 pub(crate) async fn upload(client: &Client, parts: &[Part<'_>], name: &str) -> anyhow::Result<Vec<Digest>> {
+    wait_for_room(client, parts).await.map_err(explain_removal)?;
     let cache = digest_cache::open();
     let bar = terminal::transfer(name, parts.iter().map(|part| bytes_of(part.files())).sum());
     let uploads = stream::iter(parts.iter().enumerate()).map(async |(index, part)| {
@@ -68,10 +75,77 @@ pub(crate) async fn upload_folder(client: &Client, parts: &[Part<'_>], name: &st
     for (part, digest) in parts.iter().zip(upload(client, parts, name).await?) {
         match part {
             Part::Archive(_) => uploaded.archives.push(digest),
-            Part::Single(file) => uploaded.files.push(LibraryFile { name: file.name.display().to_string(), digest }),
+            Part::Single(file) => {
+                let name = file.name.display().to_string();
+                let modified = file.stamp.map_or(0, |stamp| stamp.modified.0.clamp(0, u32::MAX.into())).try_into()?;
+                uploaded.attributes.insert(name.clone(), FileAttributes { modified, mode: file.mode & 0o777 });
+                uploaded.files.push(LibraryFile { name, digest });
+            }
         }
     }
     Ok(uploaded)
+}
+
+/// Fails if the node's library has no room for these parts. Waits if the workloads of borrowers take that room.
+pub(crate) async fn wait_for_room(client: &Client, parts: &[Part<'_>]) -> anyhow::Result<()> {
+    let ask = async |bytes, digests| -> anyhow::Result<LibraryRoom> {
+        read(&client.post("/v1/library/room", &RoomBody { bytes, digests }).await?)
+    };
+    let total = parts.iter().map(|part| part.size()).sum();
+    let room = ask(total, Vec::new()).await?;
+    if total <= room.available {
+        return Ok(());
+    }
+
+    // Some parts may be equal, or in the library already.
+    let cache = digest_cache::open();
+    let mut sizes = BTreeMap::new();
+    let mut needed = 0;
+    for part in parts {
+        if part.size() <= room.size {
+            let owned = OwnedPart::new(*part, &ProgressBar::hidden());
+            let entry = cache.as_ref().and_then(|cache| Entry::of(cache, *part));
+            let digest = match entry.as_ref().map(Entry::recall) {
+                Some(Recall::Unchanged(digest)) => digest,
+                Some(Recall::Unsure | Recall::New) | None => digest_of(&owned).await?,
+            };
+            entry.inspect(|entry| entry.store(digest));
+            if sizes.insert(digest, part.size()).is_some() {
+                continue;
+            }
+        }
+        needed += part.size();
+        ensure!(
+            needed <= room.size,
+            "the files need {}, but your node's library can only hold {}: leave some out with .tomboloignore, or raise the \
+             node's library.size if its disk has the space",
+            size(total),
+            size(room.size)
+        );
+    }
+
+    let mut is_announced = false;
+    loop {
+        let room = ask(needed, sizes.keys().copied().collect()).await?;
+        if needed <= room.available {
+            return Ok(());
+        }
+        let shortage = format!(
+            "the files need {}, but your node's library only has room for {} of its {}",
+            size(needed),
+            size(room.available),
+            size(room.size)
+        );
+        ensure!(
+            needed <= room.later,
+            "{shortage}: delete the jobs or forget the folders that `tombolo library folders` shows, remove revisions, or \
+             raise the node's library.size"
+        );
+        if !std::mem::replace(&mut is_announced, true) {
+            terminal::eprint_line(&format!("{shortage}: waiting for the workloads of its borrowers to end"));
+        }
+        tokio::time::sleep(ROOM_INTERVAL).await;
+    }
 }
 
 /// Uploads the bytes that a blocking function writes.

@@ -5,11 +5,11 @@
 //! this node ── attach of the API server ── init container of this program ── emptyDir ── containers
 //! ```
 //!
-//! Each entry of the stream has its [`Kind`] (u8), the length of its path (u24), the path, the length of its content (u64) and the
-//! content. A path without letters ends the stream.
+//! Each entry of the stream has its [`Kind`] (u8), the length of its path (u24), the path, the length of its content (u64), its
+//! permissions (u32), its time (i64) and the content. A path without letters ends the stream.
 
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs::{self, File, Metadata};
 use std::io::{self, BufWriter, Read, Write};
 use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::fs::MetadataExt as _;
@@ -42,14 +42,13 @@ const BLOCK: usize = 64 << 10;
 /// Pause before the next attempt after a failed one.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// What an entry is.
+/// What an entry is. A change of the format needs new numbers, so that an older image fails instead of writing wrong files.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    File = 0,
-    Program = 1,
-    EmptyFolder = 2,
+    File = 4,
+    EmptyFolder = 5,
     /// Its content is its target.
-    Link = 3,
+    Link = 6,
 }
 
 /// Returns the command of the init container.
@@ -137,7 +136,7 @@ fn write_entries(mut to: impl Write, folders: &Folders) -> io::Result<()> {
         while let Some((folder, folder_name)) = rest.pop() {
             let entries = fs::read_dir(&folder)?.collect::<Result<Vec<_>, _>>()?;
             if entries.is_empty() {
-                write_header(&mut to, Kind::EmptyFolder, &folder_name, 0)?;
+                write_header(&mut to, Kind::EmptyFolder, &folder_name, 0, &fs::metadata(&folder)?)?;
             }
             for entry in entries {
                 let name = folder_name.join(entry.file_name());
@@ -146,11 +145,10 @@ fn write_entries(mut to: impl Write, folders: &Folders) -> io::Result<()> {
                     rest.push((entry.path(), name));
                 } else if metadata.is_symlink() {
                     let target = fs::read_link(entry.path())?.into_os_string().into_vec();
-                    write_header(&mut to, Kind::Link, &name, target.len() as u64)?;
+                    write_header(&mut to, Kind::Link, &name, target.len() as u64, &metadata)?;
                     to.write_all(&target)?;
                 } else {
-                    let kind = if metadata.mode() & 0o100 == 0 { Kind::File } else { Kind::Program };
-                    write_header(&mut to, kind, &name, metadata.len())?;
+                    write_header(&mut to, Kind::File, &name, metadata.len(), &metadata)?;
                     archive::copy_contents(File::open(entry.path())?.take(metadata.len()), &mut to)?;
                 }
             }
@@ -160,13 +158,15 @@ fn write_entries(mut to: impl Write, folders: &Folders) -> io::Result<()> {
     to.flush()
 }
 
-fn write_header(to: &mut impl Write, kind: Kind, path: &Path, size: u64) -> io::Result<()> {
+fn write_header(to: &mut impl Write, kind: Kind, path: &Path, size: u64, metadata: &Metadata) -> io::Result<()> {
     let path = path.as_os_str().as_encoded_bytes();
     let mut start = u32::try_from(path.len()).map_err(io::Error::other)?.to_be_bytes();
     start[0] = kind as u8;
     to.write_all(&start)?;
     to.write_all(path)?;
-    to.write_all(&size.to_be_bytes())
+    to.write_all(&size.to_be_bytes())?;
+    to.write_all(&metadata.mode().to_be_bytes())?;
+    to.write_all(&metadata.mtime().to_be_bytes())
 }
 
 /// The program in the init container: writes the files that arrive below a folder. It succeeds only if all have arrived.
@@ -177,8 +177,7 @@ pub fn receive_files(mut from: impl Read, folder: &Path) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     let mut destination = Destination::open(folder)?;
     loop {
-        let mut start = [0; 4];
-        from.read_exact(&mut start)?;
+        let mut start = read_array(&mut from)?;
         let code = std::mem::take(&mut start[0]);
         let length = u32::from_be_bytes(start);
         if length == 0 {
@@ -187,21 +186,20 @@ pub fn receive_files(mut from: impl Read, folder: &Path) -> io::Result<()> {
         let Some(path) = archive::inside(&read_path(&mut from, length.into())?) else {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "a file's path points outside its folder"));
         };
-        let mut size = [0; 8];
-        from.read_exact(&mut size)?;
-        let size = u64::from_be_bytes(size);
+        let size = u64::from_be_bytes(read_array(&mut from)?);
+        let mode = u32::from_be_bytes(read_array(&mut from)?) & 0o777;
+        let modified = i64::from_be_bytes(read_array(&mut from)?);
         let mut content = (&mut from).take(size);
 
-        let known = [Kind::File, Kind::Program, Kind::EmptyFolder, Kind::Link];
-        let (kind, mode) = match known.into_iter().find(|kind| *kind as u8 == code) {
-            Some(Kind::File) => (archive::Kind::File, 0o644),
-            Some(Kind::Program) => (archive::Kind::File, 0o755),
-            Some(Kind::EmptyFolder) => (archive::Kind::Folder, 0o755),
-            Some(Kind::Link) => (archive::Kind::Symlink(read_path(&mut content, size)?), 0),
+        let known = [Kind::File, Kind::EmptyFolder, Kind::Link];
+        let kind = match known.into_iter().find(|kind| *kind as u8 == code) {
+            Some(Kind::File) => archive::Kind::File,
+            Some(Kind::EmptyFolder) => archive::Kind::Folder,
+            Some(Kind::Link) => archive::Kind::Symlink(read_path(&mut content, size)?),
             None => {
                 return Err(io::Error::new(
                     io::ErrorKind::InvalidData,
-                    "the node is newer than its runtime.kube-image",
+                    "the node and its runtime.kube-image have different versions",
                 ));
             }
         };
@@ -211,7 +209,7 @@ pub fn receive_files(mut from: impl Read, folder: &Path) -> io::Result<()> {
             path,
             kind,
             mode: Some(mode),
-            modified: None,
+            modified: Some(modified),
             details,
             size,
             extents,
@@ -221,6 +219,12 @@ pub fn receive_files(mut from: impl Read, folder: &Path) -> io::Result<()> {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
     }
+}
+
+fn read_array<const N: usize>(from: &mut impl Read) -> io::Result<[u8; N]> {
+    let mut bytes = [0; N];
+    from.read_exact(&mut bytes)?;
+    Ok(bytes)
 }
 
 fn read_path(from: &mut impl Read, length: u64) -> io::Result<PathBuf> {
@@ -268,6 +272,8 @@ mod tests {
         fs::write(from.path().join("weights"), [7; 100_000]).unwrap();
         fs::create_dir(from.path().join("empty")).unwrap();
         fs::set_permissions(from.path().join("weights"), fs::Permissions::from_mode(0o755)).unwrap();
+        let time = std::time::UNIX_EPOCH + Duration::from_secs(1000);
+        File::open(from.path().join("weights")).unwrap().set_modified(time).unwrap();
         symlink("/etc/hostname", from.path().join("link")).unwrap();
         let mut sent = Vec::new();
         write_all(&mut sent, &Folders::from([("heart".to_owned(), from.path().to_owned())])).await.unwrap();
@@ -276,6 +282,7 @@ mod tests {
         assert_eq!(fs::read_to_string(to.path().join("heart/data/schema.json")).unwrap(), "{}");
         assert_eq!(fs::read(to.path().join("heart/weights")).unwrap(), [7; 100_000]);
         assert_eq!(fs::metadata(to.path().join("heart/weights")).unwrap().mode() & 0o777, 0o755);
+        assert_eq!(fs::metadata(to.path().join("heart/weights")).unwrap().mtime(), 1000);
         assert_eq!(fs::read_link(to.path().join("heart/link")).unwrap(), Path::new("/etc/hostname"));
         assert!(to.path().join("heart/empty").is_dir());
     }

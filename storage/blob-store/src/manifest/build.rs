@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::{
-    COMPONENT, COMPONENT_CONFIG, FOLDER, FOLDER_PATH, FileName, MANIFEST, MAX_FILES, MAX_PARTS, ManifestError, TITLE,
-    digest_text, names,
+    Attributes, COMPONENT, COMPONENT_CONFIG, FOLDER, FOLDER_MODE, FOLDER_MODIFIED, FOLDER_PATH, FileName, MANIFEST,
+    MAX_FILES, MAX_PARTS, ManifestError, TITLE, digest_text, names,
 };
 use crate::Blob;
 
@@ -56,7 +56,7 @@ struct Descriptor<'a> {
     digest: String,
     size: u64,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    annotations: BTreeMap<&'a str, &'a str>,
+    annotations: BTreeMap<&'a str, String>,
 }
 
 #[derive(Serialize)]
@@ -79,7 +79,7 @@ pub fn for_files(
     }
     names::check(files.keys())?;
     let layers = files.iter().map(|(name, blob)| {
-        let annotations = BTreeMap::from([(TITLE, name.as_str())]);
+        let annotations = BTreeMap::from([(TITLE, name.to_string())]);
         Descriptor { annotations, ..Descriptor::new(FILE, *blob) }
     });
     let (media_type, config) = EMPTY_CONFIG;
@@ -88,9 +88,13 @@ pub fn for_files(
 
 /// Builds the manifest of a folder that consists of single files and archives. It is only a packed folder if [`for_files`] can't
 /// describe it, because other tools only know that layout.
-pub fn for_folder(files: &BTreeMap<FileName, Blob>, archives: &[Blob]) -> Result<Built, ManifestError> {
+pub fn for_folder(
+    files: &BTreeMap<FileName, Blob>,
+    archives: &[Blob],
+    attributes: &BTreeMap<String, Attributes>,
+) -> Result<Built, ManifestError> {
     let annotations = BTreeMap::new();
-    if archives.is_empty() && files.len() <= MAX_FILES {
+    if archives.is_empty() && attributes.is_empty() && files.len() <= MAX_FILES {
         return for_files(files, &annotations);
     }
     if files.len() + archives.len() > MAX_PARTS {
@@ -98,7 +102,10 @@ pub fn for_folder(files: &BTreeMap<FileName, Blob>, archives: &[Blob]) -> Result
     }
     let mut layers: Vec<_> = archives.iter().map(|blob| Descriptor::new(ARCHIVE, *blob)).collect();
     for (name, blob) in files {
-        let annotations = BTreeMap::from([(FOLDER_PATH, name.as_str())]);
+        let mut annotations = BTreeMap::from([(FOLDER_PATH, name.to_string())]);
+        if let Some(Attributes { modified, mode }) = attributes.get(name.as_str()) {
+            annotations.extend([(FOLDER_MODIFIED, modified.to_string()), (FOLDER_MODE, mode.to_string())]);
+        }
         layers.push(Descriptor { annotations, ..Descriptor::new(FILE, *blob) });
     }
     let (media_type, config) = EMPTY_CONFIG;

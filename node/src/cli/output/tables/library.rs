@@ -15,6 +15,9 @@ use crate::{
     terminal::Narrowing::{Cut, Hide, Shorten},
 };
 
+/// The most workloads that the row of a folder names.
+const NAMED_USERS: usize = 3;
+
 pub(crate) const LIBRARY: Table<Revision> = Table {
     path: "/v1/library",
     empty: EmptyTable {
@@ -46,11 +49,19 @@ pub(crate) const KEPT_FOLDERS: Table<KeptFolder> = Table {
         ("PROVIDERS", |folder| Some(folder.copies).filter(|copies| *copies > 0).cell()),
         ("LAST USED", |folder| ago(Some(clock::wall().since(folder.used_at).as_secs()))),
         ("STATE", |folder| folder_state(folder).to_owned()),
+        ("USED BY", users),
     ],
-    optional: &["BORROWER", "PROVIDERS"],
-    narrowings: &[Hide("LAST USED"), Cut("BORROWER", 12)],
+    optional: &["BORROWER", "PROVIDERS", "USED BY"],
+    narrowings: &[Hide("LAST USED"), Cut("BORROWER", 12), Cut("USED BY", 16)],
     ..Table::PLAIN
 };
+
+fn users(folder: &KeptFolder) -> String {
+    match folder.used_by.split_at_checked(NAMED_USERS) {
+        Some((named, rest @ [_, ..])) => format!("{} and {} more", named.to_vec().cell(), rest.len()),
+        Some(_) | None => folder.used_by.cell(),
+    }
+}
 
 const fn folder_state(folder: &KeptFolder) -> &'static str {
     match (folder.deleted, folder.in_use) {
