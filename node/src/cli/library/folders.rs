@@ -44,10 +44,10 @@ pub(super) async fn forget(global: &Global, client: &Client, args: ForgetArgs) -
 
 fn describe(FoldersDeleted { folders, in_use, deleted_copies, pending_copies }: FoldersDeleted) -> String {
     let mut text = format!("deleted {}", count(folders - in_use, "folder"));
-    if deleted_copies > 0 && in_use < folders {
+    if deleted_copies > 0 && folders == 1 && in_use == 0 {
         text += &format!(", also at {}", count(deleted_copies, "provider"));
     } else if deleted_copies > 0 {
-        text += &format!(" here, but the copies at {}", count(deleted_copies, "provider"));
+        text += &format!(" here, and {} at providers", count(deleted_copies, "folder"));
     }
     if in_use > 0 {
         text += &format!(
