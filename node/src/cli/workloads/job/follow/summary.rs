@@ -101,6 +101,8 @@ impl Follower<'_> {
         // Nobody resumes a shell whose files have been written.
         let reason = if tasks.succeeded + tasks.failed < tasks.count && !tasks.is_shell {
             "it has unfinished tasks"
+        } else if tasks.uncollected {
+            &format!("a provider still has some of its files, which `tombolo job retry {name}` collects")
         } else if self.unpacker.unfetched.0 > 0 {
             "its files haven't been fetched"
         } else if self.unpacker.writer.as_ref().is_some_and(|writer| !writer.remarks.left_out.is_empty()) {
