@@ -84,3 +84,25 @@ async fn event_of_a_failed_job_names_it_once() {
     let failure = rows(&events).iter().find(|row| row["kind"] == "failed").unwrap();
     assert_eq!(text(failure, "text").matches("batch").count(), 1, "{failure}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn job_is_unfetched_until_a_command_has_written_all_its_results() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let is_unfetched = async || finish(lab.program(&["job", "list"])).await.stdout.contains("unfetched");
+    finish(lab.run("--detach --tasks 2 --at-once 1 --out results", "echo a >results/model")).await;
+    for command in [["job", "wait", "batch"], ["job", "logs", "batch"], ["job", "fetch", "batch/1"]] {
+        assert_eq!(finish(lab.program(&command)).await.code, Some(0));
+        assert!(is_unfetched().await, "{command:?}");
+    }
+    // This caller has missed the results.
+    lab.pair
+        .consumer
+        .client()
+        .unwrap()
+        .post("/v1/intents/batch/fetched", &serde_json::json!({ "after": 0 }))
+        .await
+        .unwrap();
+    assert!(is_unfetched().await);
+    finish(lab.program(&["job", "fetch", "batch"])).await;
+    assert!(!is_unfetched().await);
+}
