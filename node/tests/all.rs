@@ -65,6 +65,7 @@ mod relay_failover;
 mod replicas;
 mod rights;
 mod secrets;
+mod sending;
 mod service_names;
 mod services;
 mod shutdown;

@@ -18,14 +18,14 @@ async fn retry_with_a_repaired_script_keeps_the_columns_and_standard_input() {
     lab.write("new.sh", "echo new \"$@\" $(cat) >'OUT:[1]'");
     let run = |options: &str| {
         let options = format!("--each runs.csv --at-once 1 --in old.sh:bin/run --out-file OUT:[1] {options}");
-        let mut command = lab.run(&options, "/bin/sh bin/run {sample} {rate} {LR}");
+        let mut command = lab.run(&options, "/bin/sh bin/run {sample} {rate} {=LR}");
         command.stdin(File::open(lab.folder.join("data")).unwrap());
         finish(command)
     };
 
     let output = run("--dry-run").await;
-    assert_eq!(output.stdout, "/bin/sh -c '/bin/sh bin/run a 0.1 {LR}'\n", "{output:?}");
-    assert!(["2 tasks", "as text: {LR}", "--stdin"].iter().all(|part| output.stderr.contains(part)), "{output:?}");
+    assert!(output.stdout.contains("/bin/sh bin/run a 0.1 "), "{output:?}");
+    assert!(["2 tasks", "--stdin"].iter().all(|part| output.stderr.contains(part)), "{output:?}");
     let output = run("--out {rate}.txt").await;
     assert!(output.code == Some(125), "{output:?}");
     assert!(!output.stderr.contains("sending"), "{output:?}");

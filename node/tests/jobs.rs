@@ -77,6 +77,7 @@ async fn folder_goes_there_and_files_output_and_exit_code_come_back() {
     let before = available(&lab.pair.provider).await;
     lab.write("data.txt", "42 apples\n");
     lab.write(".env", "secret");
+    lab.write(".tomboloignore", ".env");
     let script = "cat data.txt >results/copy; busybox ls -A; echo '$(HOME) warns' >&2; exit 3";
     let output = finish(lab.run("--in . --out results", script)).await;
     assert_eq!((output.code, &*output.stdout), (Some(3), "data.txt\nresults\n"), "{output:?}");

@@ -354,3 +354,15 @@ def test_snakemake_ends_if_the_node_stops(node, lenders, capfd):
         finally:
             node("node", "start")
     node("delete", re.findall(r"`tombolo delete (\S+)`", capfd.readouterr().err)[0])
+
+
+def test_folders_follow_the_rules_for_what_is_sent(node):
+    Path("config").mkdir()
+    for name in ("config/.env", "config/patients.csv", "config/samples.csv", "config/named.sh"):
+        Path(name).write_text(f"{name}\n")
+    Path(".tomboloignore").write_text("patients.csv\n*.sh\n")
+    rule("input: 'config/named.sh'", "output: 'out'", TOOLS, "shell: 'find config -type f -exec cat {{}} + >out'")
+    assert "\n!/.env\n" in failure()
+    Path("config/.tomboloignore").write_text("/.env\n")
+    success()
+    assert sorted(Path("out").read_text().split()) == ["config/named.sh", "config/samples.csv"]

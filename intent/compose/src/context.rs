@@ -10,7 +10,7 @@ use rear_proto::pod::{MAX_BUNDLE, MAX_FILES};
 
 use crate::{
     Sent,
-    machine::{Found, Kind, Machine},
+    machine::{Found, Kind, Machine, Permitted},
 };
 
 /// The most bytes that variables, further files and references may add to a project. Each of them can multiply a text.
@@ -91,6 +91,10 @@ impl<'a> Context<'a> {
     /// Returns whether a path without links lies in the project's folder.
     pub(crate) fn is_inside(&self, path: &Path) -> bool {
         self.folder.as_ref().is_some_and(|folder| path.starts_with(folder))
+    }
+
+    pub(crate) fn permitted(&self) -> Permitted {
+        Permitted { project: self.folder.clone(), allowed: self.allowed.clone() }
     }
 
     /// Checks that the content at a path without links may go to providers.

@@ -78,7 +78,7 @@ use crate::{
 pub use crate::build::Build;
 pub use crate::choice::{files_in, is_compose};
 pub use crate::images::Building;
-pub use crate::machine::{Found, Kind, Machine, Memory};
+pub use crate::machine::{Found, Kind, Machine, Member, Memory, Permitted};
 pub use crate::travel::SINGLE_FILE;
 
 /// The variable with the name of a project.
@@ -139,6 +139,8 @@ pub struct LargeMount {
     pub shown: String,
     /// The size of the volume that its files are copied to, if containers can write to it.
     pub volume_size: Option<u64>,
+    /// Where its links may lead.
+    pub permitted: Permitted,
 }
 
 impl fmt::Debug for Application {

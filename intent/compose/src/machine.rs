@@ -19,11 +19,30 @@ pub trait Machine {
     /// Returns the names in a folder.
     fn list(&self, folder: &Path) -> Result<Vec<String>, String>;
 
+    /// Returns the files and links that travel when a folder is mounted, by their paths in it. Errors are whole messages.
+    fn mounted(&self, folder: &Path, permitted: &Permitted) -> Result<Vec<(PathBuf, Member)>, String>;
+
     /// Returns the content of a file, unchanged.
     fn bytes(&self, file: &Path) -> Result<Vec<u8>, String>;
 
     /// Returns the content of a text file, decoded.
     fn text(&self, file: &Path) -> Result<String, String>;
+}
+
+/// The places whose files may go to providers, as absolute paths without links.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Permitted {
+    pub project: Option<PathBuf>,
+    pub allowed: Vec<PathBuf>,
+}
+
+/// A file or a link in a mounted folder.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Member {
+    /// A file, or a link that a copy of this file can replace.
+    File { path: PathBuf, size: u64, mode: u32 },
+    /// Any other link, which only a packed folder can have.
+    Link,
 }
 
 /// An existing file or folder.
@@ -77,6 +96,14 @@ impl Machine for Memory {
         let mut names: Vec<_> = inside.map(|name| name.to_string_lossy().into_owned()).collect();
         names.dedup();
         Ok(names)
+    }
+
+    fn mounted(&self, folder: &Path, _: &Permitted) -> Result<Vec<(PathBuf, Member)>, String> {
+        let member = |(path, bytes): (&PathBuf, &Vec<u8>)| {
+            let file = Member::File { path: path.clone(), size: bytes.len() as u64, mode: 0o644 };
+            Some((path.strip_prefix(folder).ok()?.to_owned(), file))
+        };
+        Ok(self.files.iter().filter_map(member).collect())
     }
 
     fn bytes(&self, file: &Path) -> Result<Vec<u8>, String> {

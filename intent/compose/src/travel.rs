@@ -3,16 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use intent::local_folder;
-use rear_proto::pod::MAX_FILES;
 
 use crate::{
     LargeMount,
     context::Context,
-    machine::{Found, Kind},
+    machine::{Found, Kind, Member},
 };
-
-/// The most entries that the walk through a folder visits. Links can form circles.
-const MAX_ENTRIES: usize = 8 * MAX_FILES;
 
 /// The name that a mounted file has in its volume.
 pub const SINGLE_FILE: &str = "file";
@@ -39,7 +35,7 @@ impl Content {
     }
 }
 
-/// Reads a file, or all files of a folder, and records them as sent.
+/// Reads a file, or the files of a folder, and records them as sent.
 pub(crate) fn read(root: &Found, cx: &Context<'_>) -> Result<Travel, String> {
     let Some(files) = list(root, cx)? else { return pack(root, cx).map(Travel::Packed) };
     let mut contents = Vec::new();
@@ -59,52 +55,43 @@ struct ListedFile {
     mode: u32,
 }
 
-/// Lists the files of a mount; `None` if they aren't small.
+/// Lists the files of a mount; `None` if they can't travel inside a pod.
 fn list(root: &Found, cx: &Context<'_>) -> Result<Option<Vec<ListedFile>>, String> {
-    let mut open = vec![(String::new(), root.clone())];
-    let mut files = Vec::new();
-    let mut entries = 0;
-    let mut total = 0_u64;
-    // A packed folder keeps its links, so a link that leads out of the project only matters if the folder is small.
-    let mut refusal = None;
-    while let Some((inner, Found { path, kind })) = open.pop() {
-        match kind {
-            Kind::File { size, mode } => {
-                total = total.saturating_add(size);
-                files.push(ListedFile { inner, path, mode });
-            }
-            Kind::Folder => {
-                let names = cx.machine.list(&path).map_err(|why| cx.unreadable(&path, &why))?;
-                if !names.is_empty()
-                    && let Err(why) = cx.check_travel(&path)
-                {
-                    refusal.get_or_insert(why);
-                    continue;
-                }
-                entries += names.len();
-                for name in names.iter().take(MAX_ENTRIES) {
-                    let inner = if inner.is_empty() { name.clone() } else { format!("{inner}/{name}") };
-                    // A broken link has no content.
-                    open.extend(cx.find(&path.join(name))?.map(|found| (inner, found)));
-                }
-            }
-            Kind::Special => {}
+    let path = &root.path;
+    let members = match root.kind {
+        Kind::File { size, mode } => vec![(PathBuf::new(), Member::File { path: path.clone(), size, mode })],
+        Kind::Folder if !cx.machine.list(path).map_err(|why| cx.unreadable(path, &why))?.is_empty() => {
+            cx.check_travel(path)?;
+            cx.check_whole_folder(path)?;
+            cx.machine.mounted(path, &cx.permitted())?
         }
-        if files.len() > cx.small.files || entries > MAX_ENTRIES || total > cx.small.bytes {
+        Kind::Folder | Kind::Special => Vec::new(),
+    };
+    let mut files = Vec::new();
+    let mut total = 0_u64;
+    for (inner, member) in members {
+        let (Some(inner), Member::File { path, size, mode }) = (inner.to_str(), member) else { return Ok(None) };
+        total = total.saturating_add(size);
+        files.push(ListedFile { inner: inner.to_owned(), path, mode });
+        if files.len() > cx.small.files || total > cx.small.bytes {
             return Ok(None);
         }
     }
-    // The order of a folder differs between file systems, and another order would be a changed application.
+    // Another order would be a changed application.
     files.sort();
-    refusal.map_or(Ok(Some(files)), Err)
+    Ok(Some(files))
 }
 
 /// Records a mount for the caller to pack, and returns the reference that stands for it until then.
 fn pack(root: &Found, cx: &Context<'_>) -> Result<String, String> {
     cx.check_travel(&root.path)?;
-    cx.check_whole_folder(&root.path)?;
     let reference = local_folder::reference(&root.path).map_err(|refusal| refusal.text())?.to_string();
-    let mount = LargeMount { path: root.path.clone(), shown: cx.shown(&root.path), volume_size: None };
+    let mount = LargeMount {
+        path: root.path.clone(),
+        shown: cx.shown(&root.path),
+        volume_size: None,
+        permitted: cx.permitted(),
+    };
     cx.sent.borrow_mut().large_mounts.entry(reference.clone()).or_insert(mount);
     Ok(reference)
 }

@@ -6,14 +6,17 @@
 //! | file | purpose |
 //! |---|---|
 //! | `listing.rs` | finds the files |
+//! | `rules.rs`, `decisions.rs` | decides which of them travel; asks the user about the rest |
 //! | `parts.rs` | divides them |
 //! | `upload.rs`, `digest_cache.rs` | uploads the parts that the node lacks; recognises unchanged ones without reading them |
 //! | `mount.rs` | stores a folder or a file that a workload mounts |
 
+pub(crate) mod decisions;
 mod digest_cache;
 pub(crate) mod listing;
 pub(crate) mod mount;
 pub(crate) mod parts;
+mod rules;
 pub(crate) mod upload;
 
 use std::path::PathBuf;

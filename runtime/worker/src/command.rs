@@ -38,6 +38,11 @@ fn is_plain(word: &str) -> bool {
     !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "_-+.,/:=@%".contains(c))
 }
 
+/// Returns whether a text in braces is `=NAME`, which stands for the text `{NAME}`.
+fn is_escaped(text: &str) -> bool {
+    text.strip_prefix('=').is_some_and(|name| name.starts_with(char::is_alphabetic))
+}
+
 impl Task<'_> {
     /// Returns all values, with spaces between them.
     pub(crate) fn value(&self) -> String {
@@ -49,9 +54,11 @@ impl Task<'_> {
         if text.starts_with(NUMBER_PLACEHOLDER) {
             return Some((NUMBER_PLACEHOLDER.len(), vec![self.number.to_string()]));
         }
-        let (name, _) = text.strip_prefix('{').filter(|_| !self.values.is_empty())?.split_once('}')?;
+        let (name, _) = text.strip_prefix('{')?.split_once('}')?;
         let all = |part: fn(&str) -> &str| self.values.iter().map(|(_, value)| part(value).to_owned()).collect();
         let words = match name {
+            _ if is_escaped(name) => vec![format!("{{{}}}", &name[1..])],
+            _ if self.values.is_empty() => return None,
             "" => all(|value| value),
             "." => all(without_ending),
             "/" => all(without_folders),
@@ -63,7 +70,7 @@ impl Task<'_> {
 
     /// Returns whether the task has a placeholder with this name.
     pub fn knows(&self, name: &str) -> bool {
-        self.placeholder(&format!("{{{name}}}")).is_some()
+        !is_escaped(name) && self.placeholder(&format!("{{{name}}}")).is_some()
     }
 
     /// Returns the command for this task. Without any placeholder, its values are the last arguments.
@@ -256,6 +263,8 @@ mod tests {
         assert_eq!(invocation(&["x"], &values).words, ["x", "0.1", "{#}"]);
         assert_eq!(invocation(&["sh", "run.sh", "-c", "{}"], &[(None, "a")]).words, ["sh", "run.sh", "-c", "a"]);
         assert_eq!(invocation(&["find", "{}", "{#}"], &[]).words, ["find", "{}", "7"]);
+        assert_eq!(invocation(&["x", "{=lr}.png"], &values).words, ["x", "{lr}.png", "0.1", "{#}"]);
+        assert_eq!(printed(&["sh", "-c", "echo '{=a}' {=b} {}"], "c"), "{a} {b} c\n");
     }
 
     #[test]

@@ -1,11 +1,11 @@
 //! `tombolo library publish`: stores local files as a revision.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use daemon::api::schema::{CheckRevisionBody, FolderParts, LibraryFile, PublishBody, Revision, Uploaded};
 use kernel::Digest;
-use rear_proto::{folders::MAX_FILES, library::MAX_BLOBS};
+use rear_proto::library::MAX_BLOBS;
 
 use super::{PublishArgs, release_body};
 use crate::cli::{
@@ -18,7 +18,8 @@ use crate::cli::{
         stamps::{Links, Stamps},
     },
     packing::{
-        listing::File,
+        decisions::{Undecided, with_decisions},
+        listing::{File, Listing, Purpose, RULES, Source, Walk},
         parts::{self, MAX_PLAIN_FILES},
         upload,
     },
@@ -31,20 +32,26 @@ const MAX_PARTS: usize = MAX_BLOBS - 2;
 pub(super) async fn publish(global: &Global, client: &Client, args: PublishArgs) -> anyhow::Result<()> {
     let PublishArgs { revision, paths, release, about } = args;
     let mut found = Vec::new();
-    let mut hidden = Vec::new();
-    for path in &paths {
-        let name = path.file_name().map(Path::new).unwrap_or(Path::new(""));
-        find_files(&snapshot(path)?, name, path.is_dir(), &mut found, &mut hidden)?;
+    let mut left_out = Vec::new();
+    for listing in
+        with_decisions(|undecided| paths.iter().map(|path| list(path, undecided)).collect::<anyhow::Result<Vec<_>>>())?
+    {
+        for file in listing.files.into_iter().filter(|file| !file.is_folder) {
+            ensure!(
+                !file.is_link(),
+                "cannot follow the link {}: repair it, or list it in {RULES}",
+                file.path.display()
+            );
+            let name = file.name.to_str().with_context(|| format!("{} is not UTF-8", file.path.display()))?;
+            found.push((file.path.clone(), name.to_owned()));
+        }
+        left_out.extend(listing.left_out);
     }
     if found.is_empty() {
         bail!("there are no files in {}", paths[0].display());
     }
-    if let [first, others @ ..] = &hidden[..] {
-        let others = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
-        terminal::eprint_line(&format!(
-            "note: left out {}{others}: hidden files are only published if you name them explicitly",
-            first.display()
-        ));
+    if !left_out.is_empty() {
+        terminal::eprint_line(&format!("note: left out {}", listed_paths(&left_out)));
     }
     let files = count(found.len(), "file");
     let is_packed = found.len() > MAX_PLAIN_FILES;
@@ -59,9 +66,14 @@ pub(super) async fn publish(global: &Global, client: &Client, args: PublishArgs)
     // A change of size also fails the upload, but with a less helpful reason.
     let changed = stamps.changed();
     ensure!(changed.is_empty(), changed_meanwhile(&changed));
-    let FolderParts { files: singles, archives } = stored?;
-    let body =
-        PublishBody { item: revision.item.clone(), revision: revision.revision.clone(), files: singles, archives };
+    let FolderParts { files: singles, archives, attributes } = stored?;
+    let body = PublishBody {
+        item: revision.item.clone(),
+        revision: revision.revision.clone(),
+        files: singles,
+        archives,
+        attributes,
+    };
     let mut response = client.post("/v1/library/revisions", &body).await?;
     if release {
         response = client.post("/v1/library/release", &release_body(&revision, about)).await?;
@@ -76,6 +88,12 @@ pub(super) async fn publish(global: &Global, client: &Client, args: PublishArgs)
 
 /// Stores each file as a blob of its own, as container tools and Hugging Face's clients expect.
 async fn store_each(client: &Client, found: Vec<(PathBuf, String)>) -> anyhow::Result<FolderParts> {
+    let mut files = Vec::new();
+    for (path, name) in &found {
+        let metadata = path.metadata().with_context(|| format!("cannot read {}", path.display()))?;
+        files.push(File::new(path.clone(), name.into(), &metadata));
+    }
+    upload::wait_for_room(client, &Vec::from_iter(files.iter().map(parts::Part::Single))).await?;
     let mut parts = FolderParts::default();
     for (path, name) in found {
         parts.files.push(LibraryFile { name, digest: store(client, &path).await? });
@@ -139,44 +157,16 @@ fn snapshot(path: &Path) -> anyhow::Result<PathBuf> {
     Ok(snapshots.join(commit))
 }
 
-/// Collects the files at a path, each with its name in the revision. Hidden files in folders are for the programs that have
-/// made them.
-fn find_files(
-    path: &Path,
-    name: &Path,
-    is_root: bool,
-    found: &mut Vec<(PathBuf, String)>,
-    hidden: &mut Vec<PathBuf>,
-) -> anyhow::Result<()> {
-    let cannot = || format!("cannot read {}", path.display());
-    let metadata = std::fs::metadata(path).with_context(cannot)?;
-    if !metadata.is_dir() {
-        ensure!(
-            metadata.is_file(),
-            "{} is a special file, such as a pipe, socket or device: save its data in a regular file, or leave it out",
-            path.display()
-        );
-        let parts = name.components().map(|part| match part {
-            Component::Normal(part) => part.to_str().with_context(|| format!("{} is not UTF-8", path.display())),
-            _ => bail!("{} doesn't have a valid file name for the library", path.display()),
-        });
-        let name = parts.collect::<anyhow::Result<Vec<_>>>()?.join("/");
-        found.push((path.to_owned(), name));
-        ensure!(
-            found.len() <= MAX_FILES,
-            "a revision can have at most {MAX_FILES} files: publish its subfolders separately"
-        );
-        return Ok(());
-    }
-    let mut entries = std::fs::read_dir(path).with_context(cannot)?.collect::<Result<Vec<_>, _>>()?;
-    entries.sort_by_key(std::fs::DirEntry::file_name);
-    for entry in entries {
-        if entry.file_name().as_encoded_bytes().starts_with(b".") {
-            hidden.push(entry.path());
-            continue;
-        }
-        let name = if is_root { PathBuf::from(entry.file_name()) } else { name.join(entry.file_name()) };
-        find_files(&entry.path(), &name, false, found, hidden)?;
-    }
-    Ok(())
+/// Lists the files at a path, with their names in the revision.
+fn list(path: &Path, undecided: &mut Undecided) -> anyhow::Result<Listing> {
+    let root = snapshot(path)?.canonicalize().with_context(|| format!("cannot read {}", path.display()))?;
+    ensure!(
+        root.is_dir() || root.is_file(),
+        "{} is a special file, such as a pipe, socket or device: save its data in a regular file, or leave it out",
+        path.display()
+    );
+    let name = path.file_name().filter(|_| root.is_file()).unwrap_or_default();
+    let mut walk = Walk::new(Purpose::Mount, true, undecided);
+    walk.add_source(&Source::new(root, name.into()))?;
+    walk.finish()
 }

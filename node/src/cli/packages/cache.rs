@@ -30,7 +30,8 @@ use crate::cli::{
     client::Client,
     packing::{
         self,
-        listing::Purpose,
+        decisions::with_decisions,
+        listing::{Purpose, Walk},
         mount::{LocalMount, store_parts},
     },
 };
@@ -167,7 +168,9 @@ impl Installation {
         {
             return Ok(reference);
         }
-        let mount = LocalMount::list(&self.folder, "the packages".to_owned(), Purpose::BindMount, false)?;
+        let mount = with_decisions(|undecided| {
+            LocalMount::list(&self.folder, "the packages".to_owned(), Walk::new(Purpose::Packages, false, undecided))
+        })?;
         let parts = mount.upload(client).await?;
         record.parts = Some(parts.clone());
         self.write_record(record)?;

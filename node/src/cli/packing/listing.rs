@@ -1,40 +1,29 @@
-//! Finds the files below some paths. `.tomboloignore` excludes files, or includes them again. `.gitignore` has no effect: it lists
-//! data and weights that programs need.
+//! Finds the files that travel below some paths, and checks that their links will work.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ffi::OsStr,
     fs::{self, Metadata},
-    os::unix::{ffi::OsStrExt as _, fs::MetadataExt as _},
+    os::unix::fs::MetadataExt as _,
     path::{Component, Path, PathBuf},
 };
 
-use anyhow::{Context as _, bail};
-use daemon::text;
-use ignore::{
-    Match,
-    gitignore::{Gitignore, GitignoreBuilder},
-};
+use anyhow::{Context as _, bail, ensure};
+use archive::MAX_DEPTH;
+use compose::Permitted;
 
+pub(crate) use super::rules::{Purpose, RULES};
+use super::{
+    decisions::Undecided,
+    rules::{Entry, Rules, Scope, Verdict},
+};
 use crate::cli::{
     cells::{count, listed_paths, size},
     client::stamps::{Links, Stamp, Stamps},
 };
 
-/// The file with further rules, written like `.gitignore`.
-pub(crate) const RULES: &str = ".tomboloignore";
-const MAX_RULES: usize = 1 << 20;
-
-/// What the files are for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    /// A job's working folder. Hidden names and caches stay at home.
-    Input,
-    /// A job's mount. Hidden files belong to it, as those of a Zarr store do.
-    Mount,
-    /// A mount that is written as for Docker, and so has every file and every link.
-    BindMount,
-}
+/// The most links that a path may lead through, as in Linux.
+const MAX_HOPS: usize = 40;
 
 /// A file, a link or a folder that travels.
 #[derive(Debug, Clone, Default)]
@@ -67,20 +56,27 @@ pub(crate) struct Source {
     pub(crate) name: PathBuf,
     /// Whether the user has chosen that path, so that it may replace the files of earlier sources.
     pub(crate) replaces: bool,
-    /// The folders below it that are left out, without links.
-    pub(crate) results: Vec<PathBuf>,
+    /// The paths below it that are left out, unless `.tomboloignore` includes them or their folder.
+    pub(crate) results: BTreeSet<PathBuf>,
+}
+
+/// The links that are replaced by their targets.
+enum Following {
+    None,
+    All,
+    /// Those that wouldn't work as links, if their targets may travel.
+    Permitted(Permitted),
 }
 
 /// Lists sources, one after another.
-pub(crate) struct Walk {
-    purpose: Purpose,
-    follows_links: bool,
-    /// Those of the current source.
-    rules: Gitignore,
+pub(crate) struct Walk<'a> {
+    rules: Rules,
+    following: Following,
+    undecided: &'a mut Undecided,
     files: BTreeMap<PathBuf, File>,
     left_out: Vec<PathBuf>,
-    /// The links that are left out, although they could be followed.
-    outer_links: Vec<PathBuf>,
+    /// The links whose targets must arrive too.
+    links: Vec<File>,
     replaced: Option<PathBuf>,
     /// The folders that are being listed, without links.
     open: Vec<PathBuf>,
@@ -90,6 +86,16 @@ impl File {
     pub(crate) fn new(path: PathBuf, name: PathBuf, metadata: &Metadata) -> Self {
         let size = if metadata.is_file() { metadata.len() } else { 0 };
         Self { path, name, size, is_folder: metadata.is_dir(), mode: metadata.mode(), stamp: Stamp::read(metadata) }
+    }
+
+    pub(crate) const fn is_link(&self) -> bool {
+        !self.is_folder && self.stamp.is_none()
+    }
+}
+
+impl Source {
+    pub(crate) const fn new(root: PathBuf, name: PathBuf) -> Self {
+        Self { root, name, replaces: false, results: BTreeSet::new() }
     }
 }
 
@@ -118,35 +124,54 @@ impl Listing {
     }
 }
 
-impl Walk {
-    pub(crate) fn new(purpose: Purpose, follows_links: bool) -> Self {
+impl<'a> Walk<'a> {
+    pub(crate) const fn new(purpose: Purpose, follows_links: bool, undecided: &'a mut Undecided) -> Self {
         Self {
-            purpose,
-            follows_links,
-            rules: Gitignore::empty(),
+            rules: Rules::new(purpose),
+            following: if follows_links { Following::All } else { Following::None },
+            undecided,
             files: BTreeMap::new(),
             left_out: Vec::new(),
-            outer_links: Vec::new(),
+            links: Vec::new(),
             replaced: None,
             open: Vec::new(),
         }
     }
 
+    pub(crate) fn for_container(permitted: Permitted, undecided: &'a mut Undecided) -> Self {
+        Self { following: Following::Permitted(permitted), ..Self::new(Purpose::Container, false, undecided) }
+    }
+
+    /// Adds a file or a folder that the user has named, and that travels whatever the rules say about it.
     pub(crate) fn add_source(&mut self, source: &Source) -> anyhow::Result<()> {
-        if self.purpose != Purpose::BindMount {
-            self.rules = rules(&source.root)?;
+        let root = &source.root;
+        let metadata = fs::metadata(root).with_context(|| format!("cannot read {}", root.display()))?;
+        if !source.name.as_os_str().is_empty() {
+            self.insert(File::new(root.clone(), source.name.clone(), &metadata), source.replaces)?;
         }
-        self.add(source, source.root.clone(), Path::new(""), fs::symlink_metadata(&source.root))
+        if metadata.is_dir() {
+            let scope = self.rules.start_at(root)?;
+            self.add_contents(source, root, Path::new(""), scope)?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether a path would travel with the folder `root`.
+    pub(crate) fn travels_with(&mut self, root: &Path, path: &Path) -> anyhow::Result<bool> {
+        self.rules.travels_with(root, path)
+    }
+
+    /// Returns the names that stay at home, for a caller that sends the others itself.
+    pub(crate) fn into_left_out(self) -> Vec<PathBuf> {
+        self.left_out
     }
 
     pub(crate) fn finish(self) -> anyhow::Result<Listing> {
-        let Self { files, mut left_out, replaced, outer_links, .. } = self;
+        self.check_links()?;
+        let Self { files, mut left_out, replaced, .. } = self;
         left_out.retain(|name| !files.contains_key(name));
         left_out.sort();
         let mut notes = Vec::new();
-        if let Some(name) = outer_links.iter().filter(|name| !files.contains_key(*name)).min() {
-            notes.push(format!("pass --follow-links to include the targets of links such as {}", name.display()));
-        }
         if let Some(name) = replaced {
             notes.push(format!("a later --in replaces some files from an earlier --in, including {}", name.display()));
         }
@@ -159,52 +184,123 @@ impl Walk {
         Ok(Listing { files, left_out, notes })
     }
 
-    /// Adds a file, or a folder with its contents. `below` is its path in the source, and `found` its own metadata.
-    fn add(
-        &mut self,
-        source: &Source,
-        mut path: PathBuf,
-        below: &Path,
-        found: std::io::Result<Metadata>,
-    ) -> anyhow::Result<()> {
-        let purpose = self.purpose;
-        let unreadable = || unreadable(&source.root.join(below), purpose);
-        let mut metadata = found.with_context(unreadable)?;
-        let target = if metadata.is_symlink() { self.target_of(&path) } else { None };
-        if let Some(target) = target.as_ref().filter(|_| self.follows_links) {
-            metadata = fs::metadata(target).with_context(unreadable)?;
-            path.clone_from(target);
+    /// Adds the entries of a folder, whose path in the source is `below`.
+    fn add_contents(&mut self, source: &Source, folder: &Path, below: &Path, scope: Scope) -> anyhow::Result<()> {
+        self.open.push(folder.to_owned());
+        self.rules.enter(&source.root.join(below))?;
+        for entry in fs::read_dir(folder).with_context(|| unreadable(folder))? {
+            let entry = entry.with_context(|| unreadable(folder))?;
+            self.add(source, &entry, &below.join(entry.file_name()), scope)?;
         }
-        let name: PathBuf = source.name.iter().chain(below).collect();
-        let is_folder = metadata.is_dir();
+        self.open.pop();
+        Ok(())
+    }
 
-        if below.file_name().is_some() {
-            let stays = self.stays_at_home(&path, below, is_folder);
-            let can_travel = if metadata.is_symlink() {
-                purpose == Purpose::BindMount || is_inside(below, &fs::read_link(&path)?)
-            } else {
-                is_folder || metadata.is_file()
-            };
-            if stays || !can_travel || is_folder && source.results.contains(&path) {
-                if !stays && metadata.is_symlink() && target.is_some() {
-                    self.outer_links.push(name.clone());
-                }
+    fn add(&mut self, source: &Source, found: &fs::DirEntry, below: &Path, scope: Scope) -> anyhow::Result<()> {
+        let real = found.path();
+        let name = source.name.join(below);
+        let kind = found.file_type().with_context(|| unreadable(&real))?;
+        let is_link_kept = self.rules.purpose == Purpose::Packages
+            || self.rules.purpose == Purpose::Container && scope == Scope::Installed;
+        let is_checked = kind.is_symlink() && !is_link_kept;
+        let target = if is_checked { self.followed(source, &real, below)? } else { None };
+
+        let is_folder = target.as_ref().map_or(kind.is_dir(), |target| target.is_dir());
+        let is_special = !(kind.is_file() || kind.is_dir() || kind.is_symlink());
+        let is_result = source.results.contains(&real) && !real.ancestors().take(2).any(|it| self.rules.includes(it));
+        let entry = Entry { path: &source.root.join(below), real: &real, is_folder };
+        let inner = match if is_special || is_result { Verdict::Stays } else { self.rules.decide(&entry, scope)? } {
+            Verdict::Travels(inner) => inner,
+            Verdict::Undecided => return Ok(self.undecided.add(&source.root, below)?),
+            Verdict::Stays => {
                 self.left_out.push(name);
                 return Ok(());
             }
-        }
-        if !name.as_os_str().is_empty() {
-            self.insert(File::new(path.clone(), name, &metadata), source.replaces)?;
-        }
+        };
+
+        let is_followed = target.is_some();
+        let metadata = target.as_ref().map_or_else(|| found.metadata(), fs::metadata);
+        let metadata = metadata.with_context(|| unreadable(&real))?;
+        let file = File::new(target.unwrap_or(real), name, &metadata);
         if is_folder {
-            self.open.push(path.clone());
-            for entry in fs::read_dir(path).with_context(unreadable)? {
-                let entry = entry.with_context(unreadable)?;
-                self.add(source, entry.path(), &below.join(entry.file_name()), entry.metadata())?;
+            ensure!(
+                file.name.iter().count() <= MAX_DEPTH,
+                "{} has folders that are more than {MAX_DEPTH} levels deep: list it in {RULES}",
+                source.root.join(below.iter().next().unwrap_or_default()).display()
+            );
+            if is_followed {
+                self.rules.start_at(&file.path)?;
             }
-            self.open.pop();
+            let before = (self.files.len(), self.left_out.len());
+            self.add_contents(source, &file.path, below, inner)?;
+            if inner == Scope::Excluded && self.files.len() == before.0 {
+                self.left_out.truncate(before.1);
+                self.left_out.push(file.name);
+                return Ok(());
+            }
+        } else if is_checked && !is_followed && has_content(&file.path) {
+            self.links.push(file.clone());
         }
-        Ok(())
+        self.insert(file, source.replaces)
+    }
+
+    /// Returns the target of a link, if that is sent in its place.
+    fn followed(&mut self, source: &Source, link: &Path, below: &Path) -> anyhow::Result<Option<PathBuf>> {
+        let target = if matches!(self.following, Following::None) { None } else { self.target_of(link) };
+        let Some(target) = target.filter(|target| has_content(target)) else { return Ok(None) };
+        if let Following::Permitted(Permitted { project, allowed }) = &self.following {
+            let is_inside = archive::link_target(below, &fs::read_link(link)?).is_some();
+            if is_inside && self.rules.travels_with(&source.root, &target)? {
+                return Ok(None);
+            }
+            let is_allowed = allowed.iter().any(|allowed| target.starts_with(allowed));
+            if !is_allowed && !project.as_ref().map_or(Ok(false), |it| self.rules.travels_with(it, &target))? {
+                return Ok(None);
+            }
+        }
+        Ok(Some(target))
+    }
+
+    /// Refuses links that work here, but wouldn't at the provider.
+    fn check_links(&self) -> anyhow::Result<()> {
+        let is_sent = |link: &&File| self.files.get(&link.name).is_some_and(|file| file.path == link.path);
+        let broken = self.links.iter().filter(is_sent).filter(|link| self.resolve(link, MAX_HOPS).is_none());
+        let broken: Vec<_> = broken.map(|link| &link.path).collect();
+        let Some(link) = broken.iter().min() else { return Ok(()) };
+        let target = link.canonicalize()?;
+        let target = target.display();
+        let remedy = match self.following {
+            Following::None => "pass --follow-links to send copies of the targets, or ".to_owned(),
+            Following::Permitted(_) if !link.starts_with(link.canonicalize()?) => {
+                format!("add '--allow {target}' to send a copy, or ")
+            }
+            Following::Permitted(_) | Following::All => String::new(),
+        };
+        let others = if broken.len() > 1 { format!(", like {} more", broken.len() - 1) } else { String::new() };
+        bail!(
+            "the link {} to {target} would be broken at the provider{others}: {remedy}list the link in {RULES}",
+            link.display()
+        )
+    }
+
+    /// Returns the name that a link leads to among the listed files.
+    fn resolve(&self, link: &File, hops: usize) -> Option<PathBuf> {
+        let mut name = link.name.parent()?.to_owned();
+        for part in fs::read_link(&link.path).ok()?.components() {
+            match part {
+                Component::CurDir => {}
+                Component::ParentDir => name = name.parent()?.to_owned(),
+                Component::Normal(part) => {
+                    name.push(part);
+                    let (_, file) = self.files.range(name.clone()..).next().filter(|it| it.0.starts_with(&name))?;
+                    if file.name == name && file.is_link() {
+                        name = self.resolve(file, hops.checked_sub(1)?)?;
+                    }
+                }
+                Component::RootDir | Component::Prefix(_) => return None,
+            }
+        }
+        Some(name)
     }
 
     /// Returns where a link leads; `None` for a folder above the link, which would be followed for ever.
@@ -213,20 +309,12 @@ impl Walk {
         if self.open.iter().any(|folder| folder.starts_with(&target)) { None } else { Some(target) }
     }
 
-    fn stays_at_home(&self, path: &Path, below: &Path, is_folder: bool) -> bool {
-        match self.rules.matched(below, is_folder) {
-            Match::Ignore(_) => true,
-            Match::None if self.purpose == Purpose::Input => {
-                let is_hidden = below.file_name().is_some_and(|name| name.as_bytes().starts_with(b"."));
-                is_hidden || is_folder && worker::is_cache(path)
-            }
-            Match::None | Match::Whitelist(_) => false,
-        }
-    }
-
     fn insert(&mut self, file: File, replaces: bool) -> anyhow::Result<()> {
         match self.files.get(&file.name) {
             Some(known) if known.is_folder && file.is_folder => return Ok(()),
+            Some(known) if file.is_link() && file.path.canonicalize().is_ok_and(|path| path == known.path) => {
+                return Ok(());
+            }
             Some(known) if known.path.canonicalize().is_ok_and(|path| path == file.path) => {}
             Some(known) if replaces && !known.is_folder => self.replaced = Some(file.name.clone()),
             Some(known) if known.path != file.path => return Err(clash(known, &file)),
@@ -234,18 +322,17 @@ impl Walk {
         }
         self.files.insert(file.name.clone(), file);
 
-        let (most, what, remedy) = match self.purpose {
+        let (most, what, remedy) = match self.rules.purpose {
             Purpose::Input => (
                 worker::archive::MAX_FILES,
                 "the input",
                 "leave some out with .tomboloignore, or send them with --mount",
             ),
-            Purpose::Mount => (
+            Purpose::Mount | Purpose::Container | Purpose::Packages => (
                 rear_proto::folders::MAX_FILES,
-                "the mount",
-                "leave some out with .tomboloignore, or mount its subfolders",
+                "the folder",
+                "leave some out with .tomboloignore, or send its subfolders separately",
             ),
-            Purpose::BindMount => (rear_proto::folders::MAX_FILES, "the mount", "mount its subfolders instead"),
         };
         if self.files.len() > most {
             let tops: Vec<_> = self.files.keys().filter_map(|name| name.iter().next()).collect();
@@ -257,11 +344,13 @@ impl Walk {
     }
 }
 
-fn unreadable(path: &Path, purpose: Purpose) -> String {
-    match purpose {
-        Purpose::Input | Purpose::Mount => format!("cannot read {}; to leave it out, use {RULES}", path.display()),
-        Purpose::BindMount => format!("cannot read {}", path.display()),
-    }
+/// Returns whether a path leads to a file or a folder, unlike a dangling link or one to a device.
+fn has_content(path: &Path) -> bool {
+    fs::metadata(path).is_ok_and(|metadata| metadata.is_file() || metadata.is_dir())
+}
+
+fn unreadable(path: &Path) -> String {
+    format!("cannot read {}; to leave it out, use {RULES}", path.display())
 }
 
 fn clash(one: &File, other: &File) -> anyhow::Error {
@@ -274,25 +363,5 @@ fn clash(one: &File, other: &File) -> anyhow::Error {
     )
 }
 
-fn rules(root: &Path) -> anyhow::Result<Gitignore> {
-    let file = root.join(RULES);
-    let mut builder = GitignoreBuilder::new(root);
-    if file.exists() {
-        let text = text::read(&file, MAX_RULES).with_context(|| format!("cannot read {}", file.display()))?;
-        for (line, number) in text.lines().zip(1_u32..) {
-            builder.add_line(None, line).with_context(|| format!("{}, line {number}", file.display()))?;
-        }
-    }
-    Ok(builder.build()?)
-}
-
-/// Returns whether the target of a link is below the folder, so that it travels, too.
-fn is_inside(link: &Path, target: &Path) -> bool {
-    let depth = |depth: usize, part| match part {
-        Component::Normal(_) => Some(depth + 1),
-        Component::CurDir => Some(depth),
-        Component::ParentDir => depth.checked_sub(1),
-        Component::RootDir | Component::Prefix(_) => None,
-    };
-    target.components().try_fold(link.components().count() - 1, depth).is_some()
-}
+#[cfg(test)]
+mod tests;

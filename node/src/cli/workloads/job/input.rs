@@ -1,8 +1,7 @@
 //! Finds the files that travel with a job.
-//!
-//! Hidden names, caches and the folders of results stay.
 
 use std::{
+    collections::BTreeSet,
     ffi::OsStr,
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
@@ -12,17 +11,24 @@ use anyhow::{Context as _, ensure};
 use clap::Args;
 use orchestrator::intent::Out;
 
-use super::destinations::result_folders;
+use super::{
+    claim,
+    destinations::{FAILED, TABLE},
+};
 use crate::cli::{
     packages::SentFolder,
-    packing::listing::{Listing, Purpose, Source, Walk},
-    paths,
+    packing::{
+        decisions::{Undecided, with_decisions},
+        listing::{Listing, Purpose, Source, Walk},
+    },
+    paths, terminal,
+    workloads::delivery::versions::numbers,
 };
 
 #[derive(Debug, Args)]
 pub(super) struct Sources {
     /// Copy a file, or a folder's contents, to the job's working folder; can be repeated. Add :PATH to choose a
-    /// destination inside the working folder. Hidden files and files listed in .tomboloignore are left out
+    /// destination inside the working folder. Caches, .git and the files listed in .tomboloignore are left out
     #[arg(long = "in", id = "in", value_name = "SOURCE[:PATH]", value_parser = paths())]
     pub(super) paths: Vec<PathBuf>,
     /// Follow symbolic links in the files that are sent, and copy their targets instead of the links
@@ -30,13 +36,52 @@ pub(super) struct Sources {
     pub(super) follow_links: bool,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct UnsentArgs {
+    /// Files and folders in the current folder
+    paths: Vec<PathBuf>,
+    /// A folder that the user has named, so that only its contents can stay
+    #[arg(long)]
+    named: Vec<PathBuf>,
+}
+
+/// Prints the paths that stay at home, for a program that packs the files of a job itself.
+pub(super) fn print_unsent(args: &UnsentArgs) -> anyhow::Result<()> {
+    let here = std::env::current_dir()?;
+    let unsent = with_decisions(|undecided| {
+        let mut unsent = Vec::new();
+        for path in args.paths.iter().chain(&args.named) {
+            let mut walk = Walk::new(Purpose::Input, true, undecided);
+            if !args.named.contains(path) && !walk.travels_with(&here, &here.join(path))? {
+                unsent.push(path.clone());
+            } else if path.is_dir() {
+                walk.add_source(&Source::new(path.canonicalize()?, path.clone()))?;
+                unsent.extend(walk.into_left_out());
+            }
+        }
+        Ok(unsent)
+    })?;
+    let names: Vec<_> = unsent.iter().map(|path| path.to_string_lossy()).collect();
+    Ok(terminal::print_line(&serde_json::to_string(&names)?)?)
+}
+
 impl Sources {
-    /// Lists the working folder, without the results of earlier runs; `None` without sources. Paths are relative to `base`.
+    /// Lists the working folder; `None` without sources. Paths are relative to `base`. `out` is empty unless the job is a sweep.
     pub(super) fn list(&self, base: &Path, out: &[Out]) -> anyhow::Result<Option<Listing>> {
+        with_decisions(|undecided| self.list_with(base, out, undecided))
+    }
+
+    /// Does the same for a command that also lists other files.
+    pub(super) fn list_with(
+        &self,
+        base: &Path,
+        out: &[Out],
+        undecided: &mut Undecided,
+    ) -> anyhow::Result<Option<Listing>> {
         if self.paths.is_empty() {
             return Ok(None);
         }
-        let mut walk = Walk::new(Purpose::Input, self.follow_links);
+        let mut walk = Walk::new(Purpose::Input, self.follow_links, undecided);
         for written in &self.paths {
             walk.add_source(&read_source(base, written, out)?)?;
         }
@@ -87,9 +132,20 @@ fn read_source(base: &Path, written: &Path, out: &[Out]) -> anyhow::Result<Sourc
             if is_parent { name.join(file_name) } else { name }
         }
     };
-    let results = result_folders(if name.as_os_str().is_empty() { &root } else { base }, out);
-    let results = results.iter().filter_map(|folder| folder.canonicalize().ok()).collect();
-    Ok(Source { root, name, replaces: target.is_some(), results })
+    Ok(Source { root, name, replaces: target.is_some(), results: earlier_tasks(out) })
+}
+
+/// Returns what an earlier sweep has left in the folders of this one's `--out`. It is about to be moved aside, and every task
+/// would get a copy.
+fn earlier_tasks(out: &[Out]) -> BTreeSet<PathBuf> {
+    let mut paths = BTreeSet::new();
+    let own = out.iter().filter(|out| out.shared.is_none() && out.path != ".");
+    for folder in own.filter_map(|out| Path::new(&out.path).canonicalize().ok()) {
+        let Some(last) = claim::last_listed(&folder) else { continue };
+        let tasks = numbers(&folder).filter(|task| *task <= last).map(|task| task.to_string());
+        paths.extend(tasks.chain([FAILED, TABLE].map(str::to_owned)).map(|name| folder.join(name)));
+    }
+    paths
 }
 
 #[cfg(test)]
@@ -99,11 +155,10 @@ mod tests {
     use std::{fs, os::unix::fs::symlink};
 
     use super::*;
-    use crate::cli::packing::listing::RULES;
 
     fn list(base: &Path, sources: &str, follow_links: bool) -> anyhow::Result<Listing> {
         let sources = Sources { paths: sources.split(' ').map(PathBuf::from).collect(), follow_links };
-        sources.list(base, &["results".parse().unwrap()]).map(Option::unwrap)
+        sources.list(base, &[]).map(Option::unwrap)
     }
 
     #[test]
@@ -114,38 +169,23 @@ mod tests {
             fs::create_dir_all(at(file).parent().unwrap()).unwrap();
             fs::write(at(file), "").unwrap();
         }
-        symlink("../data", at("code/link")).unwrap();
-        symlink(at("code"), at("data/back")).unwrap();
+        fs::write(at("code/.tomboloignore"), "\u{feff}.env\r\n").unwrap();
         let names = |sources, follows| {
             let files = list(folder.path(), sources, follows).ok()?.files;
             Some(files.iter().map(|file| file.name.to_str().unwrap()).collect::<Vec<_>>().join(" "))
         };
         assert_eq!(names("code 12:30 12:30:x/y data/a", false).unwrap(), "a b data/a x/y x/y/b");
         assert_eq!(names("code/.env:. code/a:x/ code/a:c code/../data/a", false).unwrap(), ".env a c x/a");
-        assert_eq!(names("code", true).unwrap(), "a link link/a");
         assert!(list(folder.path(), "code data/a:a", false).unwrap().files[0].path.ends_with("data/a"));
         for wrong in ["code data", "code data:a/b", "code:../up", "code:/data", "code:", "missing", ":a"] {
             assert_eq!(names(wrong, false), None, "{wrong}");
         }
-    }
-
-    #[test]
-    fn secrets_caches_and_results_stay_at_home() {
-        let folder = tempfile::tempdir().unwrap();
-        let at = |name: &str| folder.path().join(name);
-        for file in
-            [".env", ".Rprofile", ".git/config", "a/b.py", "a/big.log", "env/pyvenv.cfg", "results/1/x", "weights.bin"]
-        {
-            fs::create_dir_all(at(file).parent().unwrap()).unwrap();
-            fs::write(at(file), "").unwrap();
+        symlink("../data", at("code/link")).unwrap();
+        assert_eq!(names("code", false), None);
+        assert_eq!(names("code", true).unwrap(), "a link link/a");
+        for sources in ["code data:link", "data:link code"] {
+            assert_eq!(names(sources, false).unwrap(), "a link link/a");
         }
-        fs::write(at(".gitignore"), "weights.bin").unwrap();
-        fs::write(at(RULES), "\u{feff}*.log\r\n!.Rprofile\r\n").unwrap();
-        symlink("../weights.bin", at("a/near")).unwrap();
-        symlink("../../key", at("a/far")).unwrap();
-        let listing = list(folder.path(), ".", false).unwrap();
-        let names: Vec<_> = listing.files.iter().map(|file| file.name.to_str().unwrap()).collect();
-        assert_eq!(names, [".Rprofile", "a", "a/b.py", "a/near", "weights.bin"]);
-        assert!(listing.left_out.contains(&PathBuf::from("a/far")));
+        assert_eq!(names("code:code data:data", false).unwrap(), "code code/a code/link data data/a");
     }
 }

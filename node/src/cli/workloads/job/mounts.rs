@@ -15,7 +15,11 @@ use super::preview;
 use crate::cli::{
     client::Client,
     packages::Packages,
-    packing::{listing::Purpose, mount::LocalMount},
+    packing::{
+        decisions::Undecided,
+        listing::{Purpose, RULES, Walk},
+        mount::LocalMount,
+    },
 };
 
 /// One `DIR=SOURCE`.
@@ -68,7 +72,7 @@ pub(super) fn parse(text: &str) -> anyhow::Result<MountArg> {
 
 impl Mounts {
     /// Lists the files of the local mounts.
-    pub(super) fn list(args: &[MountArg], follows_links: bool) -> anyhow::Result<Self> {
+    pub(super) fn list(args: &[MountArg], follows_links: bool, undecided: &mut Undecided) -> anyhow::Result<Self> {
         let mut mounts = Self::default();
         for (position, MountArg { target, source }) in args.iter().enumerate() {
             ensure!(
@@ -88,8 +92,14 @@ impl Mounts {
                         "--mount: there is no '{written}' on this machine. For a provider's data set, write \
                          {DATA_SET}NAME, and for an item of the library, library.internal/NAME:REVISION"
                     );
-                    let mount = LocalMount::list(&path, written.clone(), Purpose::Mount, follows_links)
-                        .with_context(|| format!("cannot mount {written}"))?;
+                    let mount =
+                        LocalMount::list(&path, written.clone(), Walk::new(Purpose::Mount, follows_links, undecided))
+                            .with_context(|| format!("cannot mount {written}"))?;
+                    ensure!(
+                        !mount.listing.files.is_empty() || mount.listing.left_out.is_empty(),
+                        "cannot mount {written}, because all of its files are left out: include them with a line such as \
+                         '!*' in {written}/{RULES}"
+                    );
                     let reference = mount.reference.clone();
                     mounts.local.push((target.clone(), mount));
                     reference

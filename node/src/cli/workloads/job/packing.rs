@@ -51,16 +51,20 @@ pub(in crate::cli::workloads) async fn upload_for_document(
 ) -> anyhow::Result<()> {
     let paths = files.sources.iter().map(|source| daemon::data_dir::home::expand(Path::new(source))).collect();
     let sources = Sources { paths, follow_links: files.follows_links };
-    let input = Input::read(base, &sources, &files.each, intent, files.needs_storage)?;
+    let sweep = intent.job().map(|(_, tasks)| tasks).filter(|tasks| tasks.count > 1 || !files.each.is_empty());
+    let out = sweep.and_then(|tasks| tasks.worker.as_ref()).map_or(&[][..], |worker| &worker.out);
+    let listing = sources.list(base, out)?;
+    let input = Input::read(base, &sources, listing, &files.each, intent, files.needs_storage)?;
     input.upload_for(client, intent).await
 }
 
 impl Input {
-    /// Lists the files and reads the values of an intent's job. Sets the number of its tasks, and its storage if it
+    /// Reads the values of an intent's job. Sets the number of its tasks, and its storage if it
     /// `needs_storage`. Paths are relative to `base`.
     pub(super) fn read(
         base: &Path,
         sources: &Sources,
+        mut listing: Option<Listing>,
         each: &[String],
         intent: &mut Intent,
         needs_storage: bool,
@@ -71,7 +75,9 @@ impl Input {
         let command = component.command();
         let tasks = component.tasks.get_or_insert_default();
         let Some(worker) = &mut tasks.worker else { return Ok(Self::default()) };
-        let mut listing = sources.list(base, &worker.out)?;
+        if each.is_empty() && tasks.count > 1 {
+            values::check_placeholders(&command, &Values::default(), &[])?;
+        }
         let (values, mut notes) = values::read(base, each, listing.as_ref().map(|listing| &*listing.files), &command)?;
         let names: Vec<_> = values.lists.iter().filter_map(|list| list.name.as_deref()).collect();
         worker

@@ -64,7 +64,7 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     let job: Intent = client.read(intents::path(name)?).await?;
     let id = job.id.to_string();
     let tasks = job.tasks.with_context(|| format!("{name} has no tasks to retry"))?;
-    let out: Vec<_> = tasks.out.iter().filter_map(|out| out.parse().ok()).collect();
+    let out: Vec<_> = tasks.out.iter().filter(|_| tasks.count > 1).filter_map(|out| out.parse().ok()).collect();
     let mut listing = args.sources.list(Path::new(""), &out)?;
     ensure!(
         listing.is_none() || tasks.ended,

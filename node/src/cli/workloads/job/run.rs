@@ -34,6 +34,7 @@ use crate::cli::{
         local_images::{LocalImageArgs, Plan, Replaces},
         logins::LoginArgs,
     },
+    packing::decisions::with_decisions,
     process::background,
     terminal,
     workloads::options::{PortOption, Variables, constraints, option_of},
@@ -200,14 +201,18 @@ pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Opt
         (None, None) => defaults::name(&args.name_source(), &[]),
     };
     let (mut workload, component) = args.workload(&name)?;
-    let mounts = Mounts::list(&args.mount, args.sources.follow_links)?;
+    let is_sweep = !args.each.is_empty() || args.tasks > Some(1);
+    let (mounts, listing) = with_decisions(|undecided| {
+        let listing = args.sources.list_with(Path::new(""), if is_sweep { &args.out } else { &[] }, undecided);
+        Ok((Mounts::list(&args.mount, args.sources.follow_links, undecided)?, listing?))
+    })?;
     mounts.add_to(&mut workload)?;
     ensure!(
         !args.stdin || component.is_none(),
         "--stdin needs a container: for a WebAssembly component, pass the data with --mount"
     );
     let mut intent = args.intent(&name, workload)?;
-    let mut input = Input::read(Path::new(""), &args.sources, &args.each, &mut intent, args.disk.is_none())?;
+    let mut input = Input::read(Path::new(""), &args.sources, listing, &args.each, &mut intent, args.disk.is_none())?;
     input.notes.extend(args.unsent(component.is_none()));
     // Before anything is uploaded.
     intent.check().map_err(|invalid| anyhow::anyhow!("{}: {}", option_of(&invalid.path), invalid.why))?;

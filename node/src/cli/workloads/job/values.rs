@@ -12,9 +12,12 @@ use daemon::text;
 use globset::Glob;
 use orchestrator::intent::table::Table;
 use rear_proto::tasks::MAX_TASKS;
-use worker::values::{List, Values};
+use worker::{
+    command::Task,
+    values::{List, Values},
+};
 
-use super::{columns, preview::is_name};
+use super::{columns, preview::unknown_names};
 use crate::cells;
 use crate::cli::packing::listing::File;
 
@@ -34,7 +37,7 @@ pub(super) fn read(
 ) -> anyhow::Result<(Values, Vec<String>)> {
     let mut names: BTreeSet<_> = command.iter().flat_map(|word| worker::command::names(word)).collect();
     names.retain(|name| !sources.iter().any(|source| named_list(base, source).is_some_and(|list| list.0 == *name)));
-    let mut reader = Reader { base, files, names, notes: Vec::new(), unsplit_table: None };
+    let mut reader = Reader { base, files, names, notes: Vec::new(), columns: Vec::new(), unsplit_table: None };
     let mut values = Values::default();
     for source in sources {
         values.lists.extend(
@@ -47,7 +50,10 @@ pub(super) fn read(
             "{count} tasks exceed the limit of {MAX_TASKS} per job: divide them among several jobs"
         );
     }
-    reader.check_placeholders(&values)?;
+    if !sources.is_empty() {
+        reader.check_table(command, &values)?;
+        check_placeholders(command, &values, &reader.columns)?;
+    }
     for name in reader.names.into_iter().filter(|name| !name.is_empty()) {
         let columns = values.lists.iter().filter(|list| list.name.as_deref() == Some(name));
         ensure!(columns.count() <= 1, "several columns are named '{name}': rename all but one");
@@ -55,7 +61,24 @@ pub(super) fn read(
     Ok((values, reader.notes))
 }
 
+/// Refuses a sweep whose command has a name in braces that is none of its placeholders. `columns` may be unused.
+pub(super) fn check_placeholders(command: &[String], values: &Values, columns: &[String]) -> anyhow::Result<()> {
+    let unknown = unknown_names(command, values);
+    let Some(first) = unknown.first() else { return Ok(()) };
+    let task = Task { number: 1, values: values.of(1) };
+    let lists = values.lists.iter().filter_map(|list| list.name.as_ref()).filter(|name| !columns.contains(name));
+    let known: Vec<_> = ["#".to_owned()].iter().chain(lists).chain(columns).cloned().collect();
+    bail!(
+        "this job has no placeholder {}: it has {}{}. Correct the command, or write {{={first}}} to pass {{{first}}} as text",
+        columns::listed(&unknown),
+        if task.knows("") { "{}, " } else { "" },
+        columns::listed(&known)
+    )
+}
+
 struct Reader<'a> {
+    /// The names of all columns of the tables.
+    columns: Vec<String>,
     base: &'a Path,
     files: Option<&'a [File]>,
     /// The names in the command that may be those of columns.
@@ -83,6 +106,7 @@ impl Reader<'_> {
         } else {
             let text = text_of(&path)?;
             if let Some(table) = self.table(source, &text) {
+                self.columns.extend(table.header.iter().cloned());
                 let (lists, note) = columns::read(table, &self.names, check)?;
                 self.notes.extend(note.map(|note| format!("in {source}, {note}")));
                 return Ok(lists);
@@ -136,22 +160,16 @@ impl Reader<'_> {
     }
 
     /// Refuses a command whose placeholders were meant for a table, but are none of its columns.
-    fn check_placeholders(&self, values: &Values) -> anyhow::Result<()> {
+    fn check_table(&self, command: &[String], values: &Values) -> anyhow::Result<()> {
         let Some((source, columns)) = self.unsplit_table.as_ref().filter(|_| !self.uses_whole_value()) else {
             return Ok(());
         };
-        let mut unknown = Vec::new();
-        for name in &self.names {
-            let is_known = values.lists.iter().any(|list| list.name.as_deref() == Some(name));
-            if is_name(name) && name.contains(char::is_alphabetic) && !is_known && !columns::is_code(name) {
-                unknown.push(format!("{{{name}}}"));
-            }
-        }
+        let unknown = unknown_names(command, values);
         ensure!(
             unknown.is_empty(),
             "{source} has no column for {}: its first line has {columns}. Correct the command or the header. To pass \
              each whole line instead, put {{}} into the command",
-            unknown.join(", ")
+            columns::listed(&unknown)
         );
         Ok(())
     }
@@ -285,6 +303,13 @@ mod tests {
             ("well,type\nA1,Blank\nA2,Sample\nA3,Control", "{sample}", "no column for {sample}"),
             ("a,1\nb,2", "echo '{sample}' {#}", "no column for {sample}"),
             ("sample,rate\na,1", "{sample} {rates}", "write {rate}"),
+            (
+                "sample,learning_rate\na,1",
+                "{sample} {lr}",
+                "no placeholder {lr}: it has {}, {#}, {sample}, {learning_rate}",
+            ),
+            ("a\nb", "cat \"$f\" a.pdf' {} {seed-2}.txt", "write {=seed-2}"),
+            ("a\nb", "python -c 'print(f\"{x}\", {n})' {}", "no placeholder {n}:"),
             ("sample,my rate\na,1", "{sample} {my_rate}", "write {my rate}"),
         ] {
             let error = format!("{:#}", tasks("t.csv", text, &[], command).unwrap_err());
@@ -294,7 +319,18 @@ mod tests {
 
     #[test]
     fn code_in_braces_is_no_placeholder() {
-        for command in ["echo ${x}", "awk '{print}'", "awk '{print $1}'", "grep 'a{2}' {a,b}", "jq '{name}' {}"] {
+        for command in [
+            "echo ${x}",
+            "awk '{print}'",
+            "awk '{print $1}'",
+            "grep 'a{2}' {a,b}",
+            "jq -c '{name}' {}",
+            "find -exec wc {} +",
+            "curl -w %{http_code}",
+            "echo {=x} {{x}} {1..3} $h{key}",
+            r#"python -c "print(f'{x} {y.z}', '{n}'.format(n={'a': 1}))""#,
+            r#"echo {"a": {"b": 1}}"#,
+        ] {
             assert_eq!(tasks("t.csv", "a.txt\nb.txt", &[], command).unwrap(), ["a.txt", "b.txt"], "{command}");
         }
         assert_eq!(tasks("t.csv", "file,Print\na,1", &[], "awk '{print}' {file}; f'{x}'").unwrap(), ["a"]);

@@ -1,6 +1,7 @@
 //! `tombolo submit` with compose files: gives their reader the files and variables of this machine.
 
 use std::{
+    cell::RefCell,
     fs, io,
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
@@ -8,7 +9,7 @@ use std::{
 
 use anyhow::bail;
 use clap::Args;
-use compose::{Building, Found, Kind, LargeMount, Machine, Project, Sent};
+use compose::{Building, Found, Kind, LargeMount, Machine, Member, Permitted, Project, Sent};
 use daemon::{
     documents::{self, Described, Source},
     text,
@@ -19,7 +20,11 @@ use crate::{
     cells::{self, Cell},
     cli::{
         library::local_images::LocalImageArgs,
-        packing::{listing::Purpose, mount::LocalMount},
+        packing::{
+            decisions::{Undecided, with_decisions},
+            listing::{File, Walk},
+            mount::LocalMount,
+        },
         paths,
     },
     terminal::{self, DIM},
@@ -44,7 +49,7 @@ pub(super) struct ComposeArgs {
 }
 
 /// The machine on which the command runs.
-pub(super) struct Local;
+struct Local<'a>(RefCell<&'a mut Undecided>);
 
 impl ComposeArgs {
     /// Returns the absolute paths of `--allow`.
@@ -89,15 +94,22 @@ impl ComposeArgs {
             },
             ..Project::new(located.into_iter().zip(sources).map(file).collect(), folder)
         };
-        documents::read_compose(project, &Local).map(Some)
+        convert(&project).map(Some)
     }
+}
+
+/// Converts a project with the files and variables of this machine.
+pub(super) fn convert(project: &Project) -> anyhow::Result<Described> {
+    with_decisions(|undecided| documents::read_compose(project.clone(), &Local(RefCell::new(undecided))))
 }
 
 /// Returns the compose files of a folder; none if it holds other documents.
 pub(super) fn files_in(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
-    let files = compose::files_in(&folder, &Local).map_err(anyhow::Error::msg)?;
-    let first = files.first().and_then(|file| Local.text(file).ok());
+    let files = with_decisions(|undecided| {
+        compose::files_in(&folder, &Local(RefCell::new(undecided))).map_err(anyhow::Error::msg)
+    })?;
+    let first = files.first().and_then(|file| text::read(file, MAX_FILE).ok());
     Ok(if first.is_some_and(|text| !compose::is_compose(&text)) { Vec::new() } else { files })
 }
 
@@ -130,8 +142,10 @@ fn located(file: &Path) -> Option<PathBuf> {
 /// Lists the files of the mounts that travel through the library, and adds their sizes to what is sent.
 pub(super) fn list_large_mounts(sent: &mut Sent) -> anyhow::Result<Vec<LocalMount>> {
     let mut mounts = Vec::new();
-    for LargeMount { path, shown, volume_size } in sent.large_mounts.values() {
-        let mount = LocalMount::list(path, shown.clone(), Purpose::BindMount, false)?;
+    for LargeMount { path, shown, volume_size, permitted } in sent.large_mounts.values() {
+        let mount = with_decisions(|undecided| {
+            LocalMount::list(path, shown.clone(), Walk::for_container(permitted.clone(), undecided))
+        })?;
         let bytes = mount.listing.bytes();
         if let Some(room) = volume_size.filter(|room| bytes > *room) {
             bail!(
@@ -161,7 +175,7 @@ pub(super) fn print_sent(Sent { files, variables, .. }: &Sent) -> anyhow::Result
 pub(super) fn note_sent(Sent { files, variables, large_mounts, .. }: &Sent) {
     let mut parts = Vec::new();
     for LargeMount { shown, .. } in large_mounts.values() {
-        parts.push(format!("all of {shown} ({})", cells::size(files.get(shown).copied().unwrap_or(0))));
+        parts.push(format!("{shown} ({})", cells::size(files.get(shown).copied().unwrap_or(0))));
     }
     let small = files.len().saturating_sub(large_mounts.len());
     if small > 0 {
@@ -176,7 +190,7 @@ pub(super) fn note_sent(Sent { files, variables, large_mounts, .. }: &Sent) {
     }
 }
 
-impl Machine for Local {
+impl Machine for Local<'_> {
     fn variable(&self, name: &str) -> Option<String> {
         std::env::var_os(name).map(|value| value.to_string_lossy().into_owned())
     }
@@ -204,11 +218,30 @@ impl Machine for Local {
     }
 
     fn list(&self, folder: &Path) -> Result<Vec<String>, String> {
-        let name = |entry: io::Result<fs::DirEntry>| {
-            let name = entry.map_err(reason)?.file_name();
-            name.into_string().map_err(|name| format!("the name {} is not valid UTF-8: rename it", name.display()))
-        };
+        let name =
+            |entry: io::Result<fs::DirEntry>| Ok(entry.map_err(reason)?.file_name().to_string_lossy().into_owned());
         fs::read_dir(folder).map_err(reason)?.map(name).collect()
+    }
+
+    fn mounted(&self, folder: &Path, permitted: &Permitted) -> Result<Vec<(PathBuf, Member)>, String> {
+        let mut undecided = self.0.borrow_mut();
+        let walk = Walk::for_container(permitted.clone(), &mut undecided);
+        let mount =
+            LocalMount::list(folder, folder.display().to_string(), walk).map_err(|error| format!("{error:#}"))?;
+        let member = |file: File| {
+            let member = if file.is_link() {
+                match self.find(&file.path) {
+                    Ok(Some(Found { path, kind: Kind::File { size, mode } })) if path.starts_with(folder) => {
+                        Member::File { path, size, mode }
+                    }
+                    _ => Member::Link,
+                }
+            } else {
+                Member::File { path: file.path, size: file.size, mode: file.mode }
+            };
+            (file.name, member)
+        };
+        Ok(mount.listing.files.into_iter().filter(|file| !file.is_folder).map(member).collect())
     }
 
     fn bytes(&self, file: &Path) -> Result<Vec<u8>, String> {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, bail};
 use compose::Project;
-use daemon::documents::{self, Described, Origin};
+use daemon::documents::{Described, Origin};
 use kernel::Quantity;
 use manifests::{InvalidManifests, Note};
 use orchestrator::{
@@ -14,7 +14,7 @@ use orchestrator::{
 use serde_json::{Value, json};
 
 use super::{Document, ImageArgs, PortOption};
-use crate::cli::workloads::submit::{compose::Local, docker_options::option_of};
+use crate::cli::workloads::submit::{compose::convert, docker_options::option_of};
 
 /// Returns the compose file that has the settings of a document, and the options of `docker run`.
 pub(super) fn file(args: &ImageArgs, document: &Document) -> Value {
@@ -66,7 +66,7 @@ pub(super) fn read(
     let folder = std::env::current_dir().context("cannot find the current folder")?;
     let project = Project::new(vec![(PathBuf::new(), file.to_string())], Some(folder));
     let project = Project { name: Some(name.clone()), allowed, is_from_options: true, ..project };
-    let mut described = match documents::read_compose(project, &Local) {
+    let mut described = match convert(&project) {
         Ok(described) => Described { origin: Origin::Intent, ..described },
         Err(error) => {
             let InvalidManifests(problems) = error.downcast()?;

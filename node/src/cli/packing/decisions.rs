@@ -1,0 +1,160 @@
+//! Lets the user decide on the hidden files that may hold secrets, but that a program may also need.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::OpenOptions,
+    io::{self, IsTerminal as _, Read as _, Write as _},
+    os::unix::ffi::OsStrExt as _,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, bail};
+use rustix::fs::{Access, access};
+
+use super::rules::RULES;
+use crate::cli::{
+    cells::{Cell as _, listed_paths},
+    terminal,
+};
+
+/// The files that need a decision. Only [`with_decisions`] makes one, so no listing can go unchecked.
+pub(crate) struct Undecided {
+    paths: BTreeSet<PathBuf>,
+    /// Their patterns, by the file that is to record them.
+    patterns: BTreeMap<PathBuf, BTreeSet<String>>,
+}
+
+/// Lists all files of a command. If some need a decision, asks at a terminal and lists them again, or else refuses.
+pub(crate) fn with_decisions<T>(mut list: impl FnMut(&mut Undecided) -> anyhow::Result<T>) -> anyhow::Result<T> {
+    loop {
+        let mut undecided = Undecided { paths: BTreeSet::new(), patterns: BTreeMap::new() };
+        let listed = list(&mut undecided);
+        if undecided.paths.is_empty() {
+            return listed;
+        }
+        match undecided.ask()? {
+            Some(sends) => undecided.record(sends)?,
+            None => undecided.refuse()?,
+        }
+    }
+}
+
+impl Undecided {
+    /// Adds a file that is below the folder `root`.
+    pub(super) fn add(&mut self, root: &Path, below: &Path) -> io::Result<()> {
+        let path = root.join(below);
+        let own = root.join(RULES);
+        let here = std::env::current_dir()?;
+        let is_writable = access(if own.exists() { &own } else { root }, Access::WRITE_OK).is_ok();
+        let (file, name) = match path.strip_prefix(&here) {
+            _ if is_writable => (own, below),
+            Ok(inner) => (here.join(RULES), inner),
+            Err(_) => (here.join(RULES), path.strip_prefix("/").unwrap_or(&path)),
+        };
+        self.patterns.entry(file).or_default().insert(pattern(name));
+        self.paths.insert(path.strip_prefix(&here).unwrap_or(&path).to_owned());
+        Ok(())
+    }
+
+    /// Returns whether to send them; `None` if nobody has said so.
+    fn ask(&self) -> io::Result<Option<bool>> {
+        if cfg!(test) || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+            return Ok(None);
+        }
+        terminal::eprint_line("These hidden files may hold secrets, or settings that your program needs:");
+        self.paths.iter().for_each(|path| terminal::eprint_line(&format!("  {}", path.display().to_string().cell())));
+        write!(
+            io::stderr(),
+            "Send them? Whoever receives them can read them. [y/n, or Enter to edit {RULES} yourself] "
+        )?;
+        let mut answer = String::new();
+        io::stdin().read_line(&mut answer)?;
+        Ok(match &*answer.trim().to_lowercase() {
+            "y" | "yes" => Some(true),
+            "n" | "no" => Some(false),
+            _ => None,
+        })
+    }
+
+    fn record(&self, sends: bool) -> anyhow::Result<()> {
+        for (file, patterns) in &self.patterns {
+            append(file, patterns, sends).with_context(|| format!("cannot record the answer in {}", file.display()))?;
+            terminal::eprint_line(&format!("recorded the answer in {}", file.display().to_string().cell()));
+        }
+        Ok(())
+    }
+
+    fn refuse(&self) -> anyhow::Result<()> {
+        for (file, patterns) in &self.patterns {
+            let file = file.display().to_string().cell();
+            terminal::eprint_line(&format!("Add these lines to {file}, without the ! for a file that must stay here:"));
+            patterns.iter().for_each(|pattern| terminal::eprint_line(&format!("!{pattern}")));
+        }
+        bail!(
+            "hidden files may hold secrets, or settings that your program needs: decide on {} by adding the lines \
+             above to {RULES}",
+            listed_paths(&self.paths)
+        )
+    }
+}
+
+fn append(path: &Path, patterns: &BTreeSet<String>, sends: bool) -> anyhow::Result<()> {
+    anyhow::ensure!(path.is_file() || !path.exists(), "it is not a regular file");
+    let mut file = OpenOptions::new().read(true).append(true).create(true).open(path)?;
+    let mut old = String::new();
+    file.read_to_string(&mut old).context("save it as UTF-8")?;
+    let start = if old.is_empty() || old.ends_with('\n') { "" } else { "\n" };
+    let lines: Vec<_> = patterns.iter().map(|pattern| [if sends { "!" } else { "" }, pattern, "\n"].concat()).collect();
+    Ok(file.write_all([start, &lines.concat()].concat().as_bytes())?)
+}
+
+/// Returns the pattern for just this path. A `?` stands for each byte that a line can't have.
+fn pattern(path: &Path) -> String {
+    let mut pattern = String::from("/");
+    for chunk in path.as_os_str().as_bytes().utf8_chunks() {
+        for letter in chunk.valid().chars() {
+            match letter {
+                '\\' | '*' | '?' | '[' | ']' | '{' | '}' | ' ' => pattern.extend(['\\', letter]),
+                _ if letter.is_control() || letter.is_whitespace() => pattern += &"?".repeat(letter.len_utf8()),
+                _ => pattern.push(letter),
+            }
+        }
+        pattern += &"?".repeat(chunk.invalid().len());
+    }
+    pattern
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use std::{ffi::OsStr, fs};
+
+    use super::*;
+    use crate::cli::packing::listing::{Purpose, Source, Walk};
+
+    #[test]
+    fn recorded_answer_covers_exactly_the_files_that_were_named() {
+        let names: [&[u8]; 8] =
+            [b".a*", b".b[1]", b".c{d,e}", b".f ", b".g\nh", b".i\\", b".j\xff", ".k\u{a0}\u{fc}".as_bytes()];
+        for sends in [true, false] {
+            let folder = tempfile::tempdir().unwrap();
+            let root = folder.path().canonicalize().unwrap();
+            let write = |name: &[u8]| fs::write(root.join(OsStr::from_bytes(name)), "").unwrap();
+            let list = || {
+                let mut undecided = Undecided { paths: BTreeSet::new(), patterns: BTreeMap::new() };
+                let mut walk = Walk::new(Purpose::Input, false, &mut undecided);
+                walk.add_source(&Source::new(root.clone(), PathBuf::new())).unwrap();
+                (walk.finish().unwrap().files.len(), undecided)
+            };
+            names.into_iter().for_each(write);
+            fs::write(root.join(RULES), "no line end").unwrap();
+            list().1.record(sends).unwrap();
+
+            fs::create_dir(root.join("sub")).unwrap();
+            [&b".ab"[..], b".b1", b".cd", b".f", b"sub/.a*"].into_iter().for_each(write);
+            let (sent, undecided) = list();
+            assert_eq!((sent, undecided.paths.len()), (if sends { 9 } else { 1 }, 5));
+        }
+    }
+}

@@ -1,0 +1,161 @@
+#![allow(clippy::unwrap_used)]
+
+use std::{os::unix::fs::symlink, process::Command};
+
+use super::*;
+use crate::cli::packing::decisions::with_decisions;
+
+struct Project {
+    root: PathBuf,
+    _folder: tempfile::TempDir,
+}
+
+impl Project {
+    /// Creates files, and links that are written as `LINK>TARGET`.
+    fn new(entries: &str) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let project = Self { root: folder.path().canonicalize().unwrap().join("project"), _folder: folder };
+        project.add(entries);
+        project
+    }
+
+    fn add(&self, entries: &str) {
+        for entry in entries.split(' ') {
+            let (name, target) = entry.split_once('>').unwrap_or((entry, ""));
+            let path = self.root.join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            if target.is_empty() { fs::write(path, "") } else { symlink(target, path) }.unwrap();
+        }
+    }
+
+    fn ignore(&self, lines: &str) {
+        fs::write(self.root.join(RULES), lines.replace(' ', "\n")).unwrap();
+    }
+
+    fn track(&self, repository: &str, files: &str) {
+        for arguments in ["init -q", &format!("add -f {files}")] {
+            let mut git = Command::new("git");
+            assert!(git.args(arguments.split(' ')).current_dir(self.root.join(repository)).status().unwrap().success());
+        }
+    }
+
+    /// Returns the names of the files and links that travel, or the error.
+    fn sent_by(&self, folder: &str, walk: impl Fn(&mut Undecided) -> Walk<'_>) -> String {
+        let listed = with_decisions(|undecided| {
+            let mut walk = walk(undecided);
+            walk.add_source(&Source::new(self.root.join(folder).canonicalize()?, PathBuf::new()))?;
+            walk.finish()
+        });
+        let name = |file: &File| format!("{}{}", file.name.display(), if file.is_link() { "@" } else { "" });
+        match listed {
+            Ok(Listing { files, .. }) => Vec::from_iter(files.iter().filter(|it| !it.is_folder).map(name)).join(" "),
+            Err(error) => format!("refused: {error:#}").replace(&format!("{}/", self.root.display()), ""),
+        }
+    }
+
+    fn sent(&self, folder: &str) -> String {
+        self.sent_by(folder, |undecided| Walk::new(Purpose::Input, false, undecided))
+    }
+
+    fn mounted(&self, folder: &str, allowed: &[&str]) -> String {
+        let allowed = allowed.iter().map(|path| self.root.join(path).canonicalize().unwrap()).collect();
+        let permitted = Permitted { project: Some(self.root.clone()), allowed };
+        self.sent_by(folder, |undecided| Walk::for_container(permitted.clone(), undecided))
+    }
+}
+
+#[test]
+fn data_formats_travel_and_clutter_stays() {
+    let project = Project::new(
+        "a.zarr/.zattrs .git/config .DS_Store .a.py.swp .mypy_cache/x .env/pyvenv.cfg venv/pyvenv.cfg target/CACHEDIR.TAG \
+         __pycache__/a node_modules/a/.env results/.earlier/1/x results/.tombolo-job .git.untrusted-1a2b3c/config",
+    );
+    for name in ["pipe", RULES] {
+        assert!(Command::new("mkfifo").arg(project.root.join(name)).status().unwrap().success());
+    }
+    assert_eq!(project.sent(""), "a.zarr/.zattrs node_modules/a/.env");
+    project.add("venv/python>/bin/sh");
+    assert_eq!(
+        project.mounted("", &[]),
+        "a.zarr/.zattrs node_modules/a/.env target/CACHEDIR.TAG venv/python@ venv/pyvenv.cfg"
+    );
+    project.add("venv/.env");
+    assert!(project.mounted("", &[]).contains("decide on venv/.env by"));
+}
+
+#[test]
+fn hidden_files_travel_if_git_tracks_them_unless_they_look_secret() {
+    let project = Project::new(".Rprofile .env.example .ci/run sub/.flake8 inner/.babelrc");
+    project.track("inner", ".babelrc");
+    project.track("", ".Rprofile .env.example .ci sub");
+    assert_eq!(project.sent(""), ".Rprofile .ci/run .env.example inner/.babelrc sub/.flake8");
+    assert_eq!(project.sent("sub"), ".flake8");
+
+    project.add(".ci/token .env .env.local .settings/a");
+    project.track("", ".env .env.local");
+    assert!(project.sent("").contains("decide on .ci/token, .env, .env.local, .settings by"));
+    project.ignore(".ci/token .env .env.local !.settings");
+    assert_eq!(project.sent(""), ".Rprofile .ci/run .env.example .settings/a inner/.babelrc sub/.flake8");
+}
+
+#[test]
+fn lines_with_an_exclamation_mark_win() {
+    let project = Project::new(".git/.probe .git/config .git/HEAD data/a.csv data/raw/b.csv data/raw/c.csv d.csv");
+    for (lines, expected) in [
+        ("data *.csv !.git .git/config", ".git/.probe .git/HEAD"),
+        ("data/ !data/raw/b.csv !.git/HEAD", ".git/HEAD d.csv data/raw/b.csv"),
+        ("* !data/raw/*.csv", "data/raw/b.csv data/raw/c.csv"),
+        ("data !data/raw data/raw/c.csv", "d.csv data/raw/b.csv"),
+        ("data !**/b.csv", "d.csv data/raw/b.csv"),
+        ("data *.csv !*.csv !data/raw/b.csv", "d.csv data/raw/b.csv"),
+    ] {
+        project.ignore(lines);
+        assert_eq!(project.sent(""), expected, "{lines}");
+    }
+    project.add("data/.env");
+    project.ignore("!data");
+    assert!(project.sent("").contains("decide on data/.env by"));
+}
+
+#[test]
+fn rules_of_parents_and_subfolders_apply() {
+    let project = Project::new("data/patients.csv data/a.log data/b.log data/c www/link>../data");
+    project.ignore("/data/patients.csv *.log");
+    fs::write(project.root.join("data").join(RULES), "!b.log\nc").unwrap();
+    assert_eq!(project.sent(""), "data/b.log www/link@");
+    assert_eq!(project.mounted("data", &[]), "b.log");
+    assert_eq!(project.mounted("www", &[]), "link/b.log");
+    // The user names this folder itself.
+    project.ignore("data");
+    assert_eq!(project.sent("data"), "b.log patients.csv");
+}
+
+#[test]
+fn links_are_refused_unless_their_targets_arrive() {
+    let entries = "../outside .git/annex/x big/y data/a data/near>../data/a latest>data chain>latest/a gone>../missing";
+    let arriving = "chain@ data/a data/near@ gone@ latest@";
+    for target in ["../outside", ".git/annex/x", "big/y", "big/../data/a", "../project/data/a", "/bin/sh"] {
+        let project = Project::new(entries);
+        project.ignore("big");
+        assert_eq!(project.sent(""), arriving);
+        project.add(&format!("x>{target}"));
+        let refusal = project.sent("");
+        assert!(["link x", "--follow-links", RULES].iter().all(|part| refusal.contains(part)), "{refusal}");
+        let followed = project.sent_by("", |undecided| Walk::new(Purpose::Input, true, undecided));
+        assert_eq!(followed, "chain data/a data/near gone@ latest/a latest/near x");
+        project.ignore("big x");
+        assert_eq!(project.sent(""), arriving);
+    }
+}
+
+#[test]
+fn container_gets_copies_of_permitted_targets() {
+    let project = Project::new("../key private logo www/a www/b>a www/logo>../logo");
+    project.ignore("private");
+    assert_eq!(project.mounted("www", &[]), "a b@ logo");
+    project.add("www/private>../private");
+    assert!(project.mounted("www", &[]).contains("--allow private"));
+    project.add("www/key>../../key");
+    assert!(project.mounted("www", &["private"]).contains("link www/key"));
+    assert_eq!(project.mounted("www", &["private", "../key"]), "a b@ key logo private");
+}

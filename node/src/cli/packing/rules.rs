@@ -1,0 +1,278 @@
+//! Decides which files of a folder travel.
+//!
+//! `.tomboloignore` comes first. `.gitignore` has no effect: it lists data and weights that programs need.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ffi::OsStr,
+    os::unix::{ffi::OsStrExt as _, fs::MetadataExt as _},
+    path::{Path, PathBuf},
+    process::Command,
+    sync::LazyLock,
+};
+
+use anyhow::Context as _;
+use daemon::text;
+use ignore::{
+    Match,
+    gitignore::{Gitignore, GitignoreBuilder},
+};
+
+/// The file with the user's rules, written like `.gitignore`.
+pub(crate) const RULES: &str = ".tomboloignore";
+const MAX_RULES: usize = 1 << 20;
+const NODE_MODULES: &str = "node_modules";
+/// The bit in the mode of a folder that all users share.
+const STICKY: u32 = 0o1000;
+const WHOLE: Verdict = Verdict::Travels(Scope::Whole);
+
+/// Hidden names that no program's result depends on.
+static CLUTTER: LazyLock<Gitignore> = LazyLock::new(|| {
+    patterns(&[
+        ".git .hg .svn .jj .bzr",
+        ".cache .*_cache .eslintcache .coverage .hypothesis .gradle .locks .snakemake .nextflow .nextflow.log* .quarto",
+        ".venv .tox .nox .pixi .direnv",
+        ".idea .vscode .vs .ipynb_checkpoints .Rproj.user .Rhistory .*.sw[a-p] .#* .~lock.*",
+        ".DS_Store ._* .Trash .Trashes .Trash-* .Spotlight-V100 .fseventsd .directory .nfs[0-9a-f]*",
+        ".tomboloignore .tombolo-* .earlier .*.untrusted-??????",
+    ])
+});
+/// Hidden names that belong to a data format, or only describe a project.
+static HARMLESS: LazyLock<Gitignore> = LazyLock::new(|| {
+    patterns(&[
+        ".zarray .zattrs .zgroup .zmetadata .bidsignore .*.crc .no_exist .snakemake_timestamp",
+        ".gitignore .gitattributes .gitkeep .keep .dockerignore .python-version",
+    ])
+});
+/// Hidden names that often hold secrets even if Git tracks them.
+static SECRETS: LazyLock<Gitignore> = LazyLock::new(|| {
+    patterns(&[
+        ".env .env[._-]* .Renviron .secret .secrets .netrc .pgpass .pypirc .git-credentials .ssh .aws .gnupg",
+        "!*example !*sample !*template !*.dist",
+    ])
+});
+
+/// What the files are for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// A job's working folder.
+    Input,
+    /// A job's mount, or a revision in the library.
+    Mount,
+    /// A mount that is written as for Docker. Its program may be in a visible environment or build folder.
+    Container,
+    /// A folder that this program has filled, and that travels whole.
+    Packages,
+}
+
+/// What a folder means for the entries that no line of `.tomboloignore` matches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    Visible,
+    /// Each entry counts as hidden.
+    Hidden,
+    /// The user has included a folder that wouldn't travel otherwise.
+    Whole,
+    /// It has installed packages, whose hidden files belong to them.
+    Installed,
+    /// It stays at home, but a line with `!` may name something in it.
+    Excluded,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// With the scope of its contents, if it is a folder.
+    Travels(Scope),
+    Stays,
+    /// The user has to decide.
+    Undecided,
+}
+
+/// A file, a link or a folder to decide on.
+pub(super) struct Entry<'a> {
+    /// Its absolute path, through any links that are followed.
+    pub(super) path: &'a Path,
+    /// The same, with no links in its parent.
+    pub(super) real: &'a Path,
+    pub(super) is_folder: bool,
+}
+
+/// One `.tomboloignore`.
+struct Lines {
+    all: Gitignore,
+    /// Without the `!` lines that are only a name, since `!*.csv` must not reach into an excluded folder.
+    paths: Gitignore,
+    /// The folders that those paths lead through.
+    parents: Gitignore,
+}
+
+pub(super) struct Rules {
+    pub(super) purpose: Purpose,
+    /// By their folders.
+    files: BTreeMap<PathBuf, Lines>,
+    /// The hidden paths that Git tracks, by the folders of their repositories.
+    tracked: BTreeMap<PathBuf, BTreeSet<PathBuf>>,
+}
+
+impl Rules {
+    pub(super) const fn new(purpose: Purpose) -> Self {
+        Self { purpose, files: BTreeMap::new(), tracked: BTreeMap::new() }
+    }
+
+    /// Reads the rules of a folder and of its parents, and returns its scope as a folder that the user has named.
+    pub(super) fn start_at(&mut self, root: &Path) -> anyhow::Result<Scope> {
+        // Anybody can put a file into a folder such as /tmp.
+        let is_public = |folder: &Path| folder.metadata().is_ok_and(|it| it.mode() & STICKY != 0);
+        root.ancestors().skip(1).filter(|folder| !is_public(folder)).try_for_each(|folder| self.enter(folder))?;
+        self.enter(root)?;
+        Ok(if root.ends_with(NODE_MODULES) { Scope::Installed } else { Scope::Visible })
+    }
+
+    /// Reads the rules of a folder, before its entries are decided.
+    pub(super) fn enter(&mut self, folder: &Path) -> anyhow::Result<()> {
+        if self.purpose != Purpose::Packages
+            && !self.files.contains_key(folder)
+            && let Some(lines) = Lines::read(folder)?
+        {
+            self.files.insert(folder.to_owned(), lines);
+        }
+        Ok(())
+    }
+
+    pub(super) fn decide(&mut self, entry: &Entry<'_>, scope: Scope) -> anyhow::Result<Verdict> {
+        if self.purpose == Purpose::Packages {
+            return Ok(Verdict::Travels(Scope::Whole));
+        }
+        let is_excluded = scope == Scope::Excluded;
+        let line = self.matched(entry, |lines| if is_excluded { &lines.paths } else { &lines.all });
+        if line.is_ignore() || line.is_none() && is_excluded {
+            let has_exception = entry.is_folder && !self.matched(entry, |lines| &lines.parents).is_none();
+            return Ok(if has_exception { Verdict::Travels(Scope::Excluded) } else { Verdict::Stays });
+        }
+        let verdict = self.by_default(entry, scope);
+        if matches!(verdict, Verdict::Travels(_)) {
+            return Ok(if line.is_whitelist() && verdict == Verdict::Travels(Scope::Hidden) { WHOLE } else { verdict });
+        }
+        let line = if line.is_none() && verdict == Verdict::Undecided { by_absolute_path(entry)? } else { line };
+        Ok(match line {
+            Match::Whitelist(()) => WHOLE,
+            Match::None if entry.is_folder && !self.matched(entry, |lines| &lines.parents).is_none() => {
+                Verdict::Travels(if verdict == Verdict::Stays { Scope::Excluded } else { Scope::Hidden })
+            }
+            Match::None => verdict,
+            Match::Ignore(()) => Verdict::Stays,
+        })
+    }
+
+    /// Returns whether a path without links would travel with the folder `root`.
+    pub(super) fn travels_with(&mut self, root: &Path, path: &Path) -> anyhow::Result<bool> {
+        let Ok(below) = path.strip_prefix(root) else { return Ok(false) };
+        let mut scope = self.start_at(root)?;
+        let mut path = root.to_owned();
+        for name in below {
+            self.enter(&path)?;
+            path.push(name);
+            let entry = Entry { path: &path, real: &path, is_folder: path.is_dir() };
+            let Verdict::Travels(inner) = self.decide(&entry, scope)? else { return Ok(false) };
+            scope = inner;
+        }
+        Ok(scope != Scope::Excluded)
+    }
+
+    /// Returns whether a line with `!` matches a path.
+    pub(super) fn includes(&self, path: &Path) -> bool {
+        self.matched(&Entry { path, real: path, is_folder: path.is_dir() }, |lines| &lines.all).is_whitelist()
+    }
+
+    /// Returns the last matching line of the nearest file that has one.
+    fn matched(&self, entry: &Entry<'_>, choose: impl Fn(&Lines) -> &Gitignore) -> Match<()> {
+        let paths = [entry.path].into_iter().chain((entry.real != entry.path).then_some(entry.real));
+        let mut matches = paths.flat_map(|path| {
+            let files = self.files.iter().rev();
+            files.filter_map(move |(folder, lines)| Some((path.strip_prefix(folder).ok()?, lines)))
+        });
+        let found = matches.find_map(|(below, lines)| {
+            let line = choose(lines).matched(below, entry.is_folder).map(drop);
+            (!line.is_none() && below.file_name().is_some()).then_some(line)
+        });
+        found.unwrap_or(Match::None)
+    }
+
+    fn by_default(&mut self, entry: &Entry<'_>, scope: Scope) -> Verdict {
+        let name = entry.path.file_name().unwrap_or_default();
+        let is_hidden = name.as_bytes().starts_with(b".");
+        let is_in = |list: &LazyLock<Gitignore>| is_hidden && list.matched(name, false).is_ignore();
+        match scope {
+            // `python -m venv .` makes an environment of the project itself.
+            Scope::Installed if is_in(&SECRETS) && !entry.path.iter().any(|part| part == NODE_MODULES) => {
+                Verdict::Undecided
+            }
+            Scope::Whole | Scope::Installed => Verdict::Travels(scope),
+            _ if is_in(&CLUTTER) => Verdict::Stays,
+            _ if entry.is_folder && worker::is_cache(entry.real) => {
+                let is_needed = self.purpose == Purpose::Container && scope != Scope::Hidden && name != "__pycache__";
+                if is_needed && !is_hidden { Verdict::Travels(Scope::Installed) } else { Verdict::Stays }
+            }
+            _ if is_in(&SECRETS) => Verdict::Undecided,
+            _ if is_in(&HARMLESS) => Verdict::Travels(Scope::Visible),
+            _ if is_hidden || scope == Scope::Hidden => {
+                if self.is_tracked(entry.real) {
+                    Verdict::Travels(Scope::Hidden)
+                } else {
+                    Verdict::Undecided
+                }
+            }
+            _ => Verdict::Travels(if name == NODE_MODULES { Scope::Installed } else { Scope::Visible }),
+        }
+    }
+
+    /// Returns whether the nearest repository tracks a hidden file, or something in a hidden folder.
+    fn is_tracked(&mut self, path: &Path) -> bool {
+        let Some(top) = path.ancestors().skip(1).find(|folder| folder.join(".git").exists()) else { return false };
+        let tracked = self.tracked.entry(top.to_owned()).or_insert_with(|| {
+            let mut git = Command::new("git");
+            // A repository's settings can name any program as its monitor.
+            git.args(["-c", "core.fsmonitor=", "--git-dir=.git", "ls-files", "-z", "--", ".*", "*/.*"]);
+            let listed = git.current_dir(top).env_remove("GIT_INDEX_FILE").output().map(|output| output.stdout);
+            listed.unwrap_or_default().split(|byte| *byte == 0).map(|name| top.join(OsStr::from_bytes(name))).collect()
+        });
+        tracked.range(path.to_owned()..).next().is_some_and(|first| first.starts_with(path))
+    }
+}
+
+/// Looks for the entry's absolute path in the current folder's rules, which decide for folders that the user can't write to.
+fn by_absolute_path(entry: &Entry<'_>) -> anyhow::Result<Match<()>> {
+    let Some(lines) = Lines::read(Path::new(""))? else { return Ok(Match::None) };
+    Ok(lines.paths.matched(entry.path.strip_prefix("/")?, entry.is_folder).map(drop))
+}
+
+impl Lines {
+    fn read(folder: &Path) -> anyhow::Result<Option<Self>> {
+        let file = folder.join(RULES);
+        if !file.is_file() {
+            return Ok(None);
+        }
+        let text = text::read(&file, MAX_RULES).with_context(|| format!("cannot read {}", file.display()))?;
+        let [mut all, mut paths, mut parents] = [(); 3].map(|()| GitignoreBuilder::new("."));
+        for (line, number) in text.lines().zip(1_u32..) {
+            all.add_line(None, line).with_context(|| format!("{}, line {number}", file.display()))?;
+            let included = line.strip_prefix('!').map(|path| path.trim_end().trim_end_matches('/'));
+            if included.is_none_or(|path| path.contains('/')) {
+                paths.add_line(None, line)?;
+            }
+            let path = included.unwrap_or_default().trim_start_matches('/');
+            for (end, _) in path.match_indices('/') {
+                // A slash between braces doesn't end a pattern.
+                let _ = parents.add_line(None, &format!("/{}", &path[..end]));
+            }
+        }
+        Ok(Some(Self { all: all.build()?, paths: paths.build()?, parents: parents.build()? }))
+    }
+}
+
+fn patterns(lists: &[&str]) -> Gitignore {
+    let mut builder = GitignoreBuilder::new(".");
+    let built =
+        lists.iter().flat_map(|list| list.split(' ')).try_fold(&mut builder, |it, line| it.add_line(None, line));
+    built.and_then(|builder| builder.build()).unwrap_or_else(|_| Gitignore::empty())
+}
