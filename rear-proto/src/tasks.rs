@@ -41,6 +41,8 @@ pub const UNMANAGED_VARIABLE: &str = "TOMBOLO_UNMANAGED_MEMORY";
 pub const READY_LINE: &str = "the worker is ready";
 /// The variable that makes a command in a job's container begin with the worker's variables instead of its own.
 pub const INHERIT_VARIABLE: &str = "TOMBOLO_INHERIT";
+/// The variable that marks the processes of a token's command. Such a command starts with `env` and this variable.
+pub const MARK_VARIABLE: &str = "TOMBOLO_COMMAND";
 /// The first word of the command that connects its standard streams to a port in a job's container.
 pub const PORT_PROGRAM: &str = "tombolo-port";
 /// The name whose TXT records list the hosts that a pod's name server has refused to look up.

@@ -11,7 +11,7 @@ use std::{
     thread,
 };
 
-use rear_proto::tasks::{INHERIT_VARIABLE, JOB_FOLDER, KEY_VARIABLE, PORT_PROGRAM, SHELL_PROGRAM};
+use rear_proto::tasks::{INHERIT_VARIABLE, JOB_FOLDER, KEY_VARIABLE, MARK_VARIABLE, PORT_PROGRAM, SHELL_PROGRAM};
 
 use crate::{
     process::{NOT_EXECUTABLE, NOT_FOUND},
@@ -26,6 +26,13 @@ pub fn enter(command: &[String]) -> ExitCode {
     let Some((program, arguments)) = command.split_first() else { return ExitCode::FAILURE };
     if std::env::var_os(INHERIT_VARIABLE).is_some() {
         let Err(error) = start_again_with_workers_variables(command);
+        return fail(&format!("cannot enter the container: {error}"), &error);
+    }
+    // `env` itself wouldn't find the programs that only the worker has.
+    if let ("env", [variable, marked @ ..]) = (program.as_str(), arguments)
+        && let Some((MARK_VARIABLE, mark)) = variable.split_once('=')
+    {
+        let error = own_command(marked).map_or_else(|error| error, |mut again| again.env(MARK_VARIABLE, mark).exec());
         return fail(&format!("cannot enter the container: {error}"), &error);
     }
     if let (PORT_PROGRAM, [port]) = (program.as_str(), arguments) {

@@ -6,7 +6,10 @@
 use std::time::Duration;
 
 use containers::command_client::{self, End};
-use rear_proto::pod::{PodCommand, Streams, Upgrade};
+use rear_proto::{
+    pod::{PodCommand, Streams, Upgrade},
+    tasks::MARK_VARIABLE,
+};
 use tokio::{
     sync::{mpsc, watch},
     time::timeout,
@@ -42,7 +45,7 @@ impl Mark {
             return None;
         }
         let mark =
-            Self { variable: format!("TOMBOLO_COMMAND={:032x}", rand::random::<u128>()), user: request.user.clone() };
+            Self { variable: format!("{MARK_VARIABLE}={:032x}", rand::random::<u128>()), user: request.user.clone() };
         if !mark.run(state, target, &["env", "sh", "-c", "command -v grep"]).await {
             return None;
         }
