@@ -73,6 +73,8 @@ pub(crate) struct Walk<'a> {
     rules: Rules,
     following: Following,
     undecided: &'a mut Undecided,
+    /// The names that need a decision unless another source has them, each with its source's root and its path below that.
+    doubtful: Vec<(PathBuf, PathBuf, PathBuf)>,
     files: BTreeMap<PathBuf, File>,
     left_out: Vec<PathBuf>,
     /// The links whose targets must arrive too.
@@ -130,6 +132,7 @@ impl<'a> Walk<'a> {
             rules: Rules::new(purpose),
             following: if follows_links { Following::All } else { Following::None },
             undecided,
+            doubtful: Vec::new(),
             files: BTreeMap::new(),
             left_out: Vec::new(),
             links: Vec::new(),
@@ -162,11 +165,18 @@ impl<'a> Walk<'a> {
     }
 
     /// Returns the names that stay at home, for a caller that sends the others itself.
-    pub(crate) fn into_left_out(self) -> Vec<PathBuf> {
-        self.left_out
+    pub(crate) fn into_left_out(mut self) -> anyhow::Result<Vec<PathBuf>> {
+        self.report_undecided()?;
+        Ok(self.left_out)
     }
 
-    pub(crate) fn finish(self) -> anyhow::Result<Listing> {
+    fn report_undecided(&mut self) -> std::io::Result<()> {
+        let mut open = self.doubtful.iter().filter(|(name, ..)| !self.files.contains_key(name));
+        open.try_for_each(|(_, root, below)| self.undecided.add(root, below))
+    }
+
+    pub(crate) fn finish(mut self) -> anyhow::Result<Listing> {
+        self.report_undecided()?;
         self.check_links()?;
         let Self { files, mut left_out, replaced, .. } = self;
         left_out.retain(|name| !files.contains_key(name));
@@ -211,7 +221,10 @@ impl<'a> Walk<'a> {
         let entry = Entry { path: &source.root.join(below), real: &real, is_folder };
         let inner = match if is_special || is_result { Verdict::Stays } else { self.rules.decide(&entry, scope)? } {
             Verdict::Travels(inner) => inner,
-            Verdict::Undecided => return Ok(self.undecided.add(&source.root, below)?),
+            Verdict::Undecided => {
+                self.doubtful.push((name, source.root.clone(), below.to_owned()));
+                return Ok(());
+            }
             Verdict::Stays => {
                 self.left_out.push(name);
                 return Ok(());

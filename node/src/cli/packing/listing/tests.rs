@@ -127,7 +127,7 @@ fn rules_of_parents_and_subfolders_apply() {
     assert_eq!(project.mounted("www", &[]), "link/b.log");
     // The user names this folder itself.
     project.ignore("data");
-    assert_eq!(project.sent("data"), "b.log patients.csv");
+    assert_eq!(project.sent("data"), "a.log b.log patients.csv");
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn links_are_refused_unless_their_targets_arrive() {
 #[test]
 fn container_gets_copies_of_permitted_targets() {
     let project = Project::new("../key private logo www/a www/b>a www/logo>../logo");
-    project.ignore("private");
+    project.ignore("/private");
     assert_eq!(project.mounted("www", &[]), "a b@ logo");
     project.add("www/private>../private");
     assert!(project.mounted("www", &[]).contains("--allow private"));

@@ -56,7 +56,7 @@ pub(super) fn print_unsent(args: &UnsentArgs) -> anyhow::Result<()> {
                 unsent.push(path.clone());
             } else if path.is_dir() {
                 walk.add_source(&Source::new(path.canonicalize()?, path.clone()))?;
-                unsent.extend(walk.into_left_out());
+                unsent.extend(walk.into_left_out()?);
             }
         }
         Ok(unsent)
@@ -180,6 +180,9 @@ mod tests {
         for wrong in ["code data", "code data:a/b", "code:../up", "code:/data", "code:", "missing", ":a"] {
             assert_eq!(names(wrong, false), None, "{wrong}");
         }
+        fs::write(at("12:30/.c"), "").unwrap();
+        assert_eq!(names("12:30", false), None);
+        assert_eq!(names("12:30 12:30/.c:.", false).unwrap(), ".c b");
         symlink("../data", at("code/link")).unwrap();
         assert_eq!(names("code", false), None);
         assert_eq!(names("code", true).unwrap(), "a link link/a");

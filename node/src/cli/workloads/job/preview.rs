@@ -96,7 +96,7 @@ fn is_in_code(before: &str, after: &str) -> bool {
     let is_f_string = |quote: char| {
         let start = before.trim_end_matches(|c| c != quote).trim_end_matches([quote, '\\']);
         let start = start.strip_suffix('f').filter(|_| before.contains(quote));
-        start.is_some_and(|start| start.ends_with([' ', '\n', '(', '[', ',', '=', '+']))
+        start.is_some_and(|start| start.is_empty() || start.ends_with([' ', '\n', '(', '[', ',', '=', '+']))
     };
     let is_format = after.split_once(['\'', '"']).is_some_and(|(_, rest)| rest.starts_with(".format("));
     let program = before.split_whitespace().rfind(|word| !word.starts_with(['-', '\'', '"']));
