@@ -179,6 +179,8 @@ pub struct TaskResult {
     /// Whether the output is known to go back to the start of the task. Results stored by Tombolo 0.3 lack what a
     /// resumed task had printed before its checkpoint.
     pub whole_output: bool,
+    /// Whether the archive lacks files that the attempt has written, because they couldn't be read or packed.
+    pub incomplete: bool,
     /// The peak memory use of the attempt's container in bytes; `null` if it wasn't measured.
     pub peak_memory: Option<u64>,
     /// Notes on how the attempt differed from running the command locally. They may come from the provider, so escape

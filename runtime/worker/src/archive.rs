@@ -15,6 +15,7 @@ use std::{
 
 use ::archive::{Destination, LocalFile};
 use kernel::Digest;
+use rustix::fs::FileType;
 use sha2::{Digest as _, Sha256};
 use tar::{Builder, EntryType, Header};
 
@@ -251,6 +252,21 @@ pub(crate) fn links(archive: &Path) -> io::Result<Vec<(PathBuf, Digest)>> {
         if let Some(target) = entry.link_name_bytes() {
             found.push((entry.path()?.into_owned(), Digest::of(&target)));
         }
+    }
+    Ok(found)
+}
+
+/// Returns the name, the kind and the size of each entry.
+pub(crate) fn kinds(archive: &Path) -> io::Result<Vec<(PathBuf, FileType, u64)>> {
+    let mut found = Vec::new();
+    for entry in tar::Archive::new(File::open(archive)?).entries_with_seek()? {
+        let entry = entry?;
+        let kind = match entry.header().entry_type() {
+            EntryType::Directory => FileType::Directory,
+            EntryType::Symlink => FileType::Symlink,
+            _ => FileType::RegularFile,
+        };
+        found.push((entry.path()?.into_owned(), kind, entry.size()));
     }
     Ok(found)
 }

@@ -10,7 +10,6 @@ use std::{
     fs::File,
     io,
     path::{Path, PathBuf},
-    sync::Arc,
     thread,
     time::Duration,
 };
@@ -28,7 +27,7 @@ use crate::{
 };
 
 /// The pause between two looks at the folder.
-const INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
 /// Checkpoints take at most one in this many parts of the time.
 const REST: u32 = 10;
 /// The looks after which it stops waiting for a quiet folder.
@@ -155,10 +154,7 @@ fn offer(shared: &Shared, history: &mut History, logs: &BTreeSet<PathBuf>, famil
     history.behind = 0;
     warn(shared, saved.warning.clone());
     shared.change(|state| {
-        if let Some(running) = state.running.as_mut().filter(|running| running.run == history.run && running.is_saving)
-        {
-            running.checkpoint = Some((messages::new_id(), packed));
-            state.checkpoint = Some(Arc::new(file));
+        if state.offer(history.run, file, packed) {
             state.saved = saved;
         }
     });

@@ -194,13 +194,19 @@ impl Folder {
         let fingerprints = BTreeSet::from_iter(fingerprints);
         let mut folder = Self { archives: origins.archives, ..Self::unlisted(path, out, &[]) };
         folder.originals.lock().unseen.extend(origins.unseen.into_iter().map(PathBuf::from));
-        // Only the names of the input are still known. Any of them may have been a file.
-        let file = Stamp { modified: Some((0, 0)), ..Stamp::default() };
-        let entries = folder.archives.iter().flat_map(|archive| archive::entries(archive).unwrap_or_default());
-        folder.unpacked = entries.map(|(name, _)| (name, file)).collect();
+        // Only the kinds and sizes of the input's files are still known.
+        let entries = folder.archives.iter().flat_map(|archive| archive::kinds(archive).unwrap_or_default());
+        let stamp = |kind: FileType, size| Stamp {
+            size,
+            mode: kind.as_raw_mode(),
+            modified: (!kind.is_dir()).then_some((0, 0)),
+            ..Stamp::default()
+        };
+        folder.unpacked = entries.map(|(name, kind, size)| (name, stamp(kind, size))).collect();
         folder.before = folder.list();
         folder.before.retain(|name, stamp| fingerprints.contains(&fingerprint((name, stamp))));
         folder.unpacked.extend(folder.before.clone());
+        folder.initial = Some(folder.unpacked.clone());
         folder
     }
 
@@ -303,13 +309,16 @@ impl Folder {
         self.originals.lock().unseen.extend(names.iter().cloned());
     }
 
+    pub(crate) fn stamp(&self, name: &Path) -> Option<Stamp> {
+        self.path.join(name).symlink_metadata().ok().map(|metadata| Stamp::of(&metadata))
+    }
+
     pub(crate) fn changes(&self) -> Changes {
         let Some(initial) = &self.initial else { return Changes::default() };
-        let stamp_of = |name: &Path| self.path.join(name).symlink_metadata().ok().map(|metadata| Stamp::of(&metadata));
         let written = self.written(false).files.into_keys();
-        let outputs: Listing = written.filter_map(|name| stamp_of(&name).map(|stamp| (name, stamp))).collect();
+        let outputs: Listing = written.filter_map(|name| self.stamp(&name).map(|stamp| (name, stamp))).collect();
         let mut scratch = self.list_except(&is_cache);
-        let is_gone = |name: &&PathBuf| !scratch.contains_key(*name) && stamp_of(name).is_none();
+        let is_gone = |name: &&PathBuf| !scratch.contains_key(*name) && self.stamp(name).is_none();
         let deleted = initial.keys().filter(is_gone).cloned().collect();
         scratch.retain(|name, now| {
             let is_same = initial.get(name).is_some_and(|old| self.is_untouched(old, now));
@@ -365,11 +374,16 @@ impl Folder {
         self.is_named(name) && !self.unpacked.get(name).is_some_and(is_input) && !self.created.contains(name)
     }
 
-    /// Returns what an ended task has [written](Self::written), after taking over the files that it wrote as another user.
+    /// Returns what an ended task has [written](Self::written), after taking over the files that it wrote as another user, and
+    /// making them readable.
     pub(crate) fn collect(&self, is_reset: bool) -> Written {
         let mut written = self.written(is_reset);
         let disposable = written.files.iter().filter(|(_, may_move)| **may_move).map(|(name, _)| self.path.join(name));
         if sudo::take_trees(disposable) {
+            written = self.written(is_reset);
+        }
+        // Each round looks one level deeper into folders that were closed.
+        while written.files.keys().filter(|name| make_readable(&self.path.join(name))).count() > 0 {
             written = self.written(is_reset);
         }
         let replaced = written.files.keys().filter_map(|name| Some((name.clone(), self.original(name)?.1?)));
@@ -462,6 +476,15 @@ pub(crate) fn is_unreadable(path: &Path) -> bool {
         metadata.is_file() && is_denied(Access::READ_OK)
             || metadata.is_dir() && is_denied(Access::READ_OK | Access::EXEC_OK)
     })
+}
+
+/// Lets the owner of an unreadable file or folder read it. Returns whether that has helped the worker.
+fn make_readable(path: &Path) -> bool {
+    let allow = |found: Metadata| {
+        let mode = found.mode() | if found.is_dir() { 0o500 } else { 0o400 };
+        fs::set_permissions(path, fs::Permissions::from_mode(mode))
+    };
+    is_unreadable(path) && path.symlink_metadata().and_then(allow).is_ok() && !is_unreadable(path)
 }
 
 /// Removes whatever is at a path.

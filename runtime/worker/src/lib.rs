@@ -17,6 +17,7 @@
 //! | `pause.rs`, `sqlite.rs` | pausing a task while its checkpoint is copied; databases that can be copied while they are open |
 //! | `ipc.rs` | the System V objects that a task leaves behind |
 //! | `salvage.rs` | the result of a task that was killed along with its worker |
+//! | `autosave.rs` | the files of a shell, in case of a crash |
 //! | `memory_kills.rs` | whether a task or its machine has run out of memory |
 //! | `reaping.rs`, `kernel_files.rs` | waiting for child processes; reading `/proc` and `/sys` |
 //! | `sudo.rs` | cleaning up after a task that has acted as another user |
@@ -31,6 +32,7 @@
 //! | `folder.rs`, `archive.rs`, `checkpoints.rs` | the working folder; archives of files; those that a task saves while it runs |
 
 pub mod archive;
+mod autosave;
 mod baseline;
 mod checkpoints;
 mod clock;
@@ -82,7 +84,7 @@ use std::{
 
 use kernel::Key;
 use rear_proto::tasks::{
-    INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, SALVAGE_VARIABLE, SHARED_FOLDER_VARIABLE, WORKER_PORT,
+    INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, SALVAGE_VARIABLE, SHARED_FOLDER_VARIABLE, SHELL_PROGRAM, WORKER_PORT,
 };
 
 use self::state::Shared;
@@ -105,6 +107,8 @@ pub struct Settings {
     pub key: Key,
     /// The command, with its placeholders.
     pub command: Vec<String>,
+    /// Whether its task holds the terminal of `tombolo shell`.
+    pub is_shell: bool,
     /// Whether a task sees what the earlier ones have left.
     pub shares_folder: bool,
     /// The folders for temporary files, which are reset along with the working folder.
@@ -133,6 +137,7 @@ pub fn run(command: Vec<String>) -> io::Result<()> {
         folder: JOB_FOLDER.into(),
         input: INPUT_FOLDER.into(),
         key,
+        is_shell: command.first().is_some_and(|program| program == SHELL_PROGRAM),
         command,
         shares_folder: std::env::var_os(SHARED_FOLDER_VARIABLE).is_some(),
         temporary: Vec::from_iter(temporary.filter(|_| is_contained).collect::<BTreeSet<_>>()),
@@ -141,7 +146,6 @@ pub fn run(command: Vec<String>) -> io::Result<()> {
     if let Ok(limit) = std::env::var(SALVAGE_VARIABLE) {
         return salvage::run(&settings, limit.parse().ok());
     }
-    salvage::Unfinished::forget(&settings);
     let is_unmanaged = unmanaged::memory_limit().is_some();
     let listener = if is_unmanaged {
         unmanaged::listener()?
@@ -171,6 +175,7 @@ fn work(shared: &Arc<Shared>, listener: socket2::Socket) -> io::Result<()> {
     let server = Arc::clone(shared);
     let watcher = Arc::clone(shared);
     thread::Builder::new().spawn(move || server::accept(&server, &listener))?;
-    thread::Builder::new().spawn(move || checkpoints::watch(&watcher))?;
+    let watch = if shared.settings.is_shell { autosave::watch } else { checkpoints::watch };
+    thread::Builder::new().spawn(move || watch(&watcher))?;
     runner::run(shared)
 }

@@ -145,6 +145,9 @@ pub struct Details {
     /// Whether its output is known to go back to the start of the task, even if it has resumed from a checkpoint.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_whole_output: bool,
+    /// Whether it lacks files that the task has written, because they couldn't be read or packed.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_incomplete: bool,
     /// The checkpoint that a stopped task has left, with its id. The worker removes it along with the result.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checkpoint: Option<(u64, Packed)>,

@@ -2,17 +2,18 @@
 
 use std::{
     collections::BTreeSet,
-    fs, io,
+    fs::{self, File},
+    io,
     path::{Path, PathBuf},
 };
 
 use kernel::Quantity;
 use rear_proto::workload::Cause;
-use rustix::fs::{Access, access};
+use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::{
     archive::{FILES, Fidelity, STREAMS, max_size},
-    folder::Written,
+    folder::{Written, is_unreadable},
     messages::Outcome,
     parcel::{Item, Parcel},
     process::note,
@@ -22,6 +23,15 @@ use crate::{
 const MAX_NAMED: usize = 5;
 /// The most bytes for the headers of a file, with the longest name and the longest target of a link.
 const HEADERS: u64 = 16 << 10;
+/// The bytes that a shell sets aside for its result. They are enough for the headers of several thousand files.
+const RESERVE: u64 = 8 << 20;
+
+/// Takes space on a volume until the file is dropped, so that a result can be packed even if the task has filled the disk.
+pub(crate) fn reserve(volume: &Path) -> io::Result<File> {
+    let file = tempfile::tempfile_in(volume)?;
+    fallocate(&file, FallocateFlags::empty(), 0, RESERVE)?;
+    Ok(file)
+}
 
 /// Adds the output and the written files on the worker's volume to a result.
 pub(crate) fn pack(mut outcome: Outcome, written: &Written, volume: &Path, storage: u64) -> io::Result<Outcome> {
@@ -38,7 +48,7 @@ pub(crate) fn pack(mut outcome: Outcome, written: &Written, volume: &Path, stora
             "on a borrowed machine, the cause may be the loan's storage limit rather than the task's disk limit",
         )?;
     }
-    let (files, special) = select(written, &volume.join("work"));
+    let (files, special, unreadable) = select(written, &volume.join("work"));
     let mut items = Vec::from_iter(streams(&output).into_iter().chain(files));
     if let Some(names) = name_some(&keep_fitting(&mut items, max_size(storage))) {
         *failure = failure.or(Some(Cause::DiskLimit));
@@ -52,10 +62,19 @@ pub(crate) fn pack(mut outcome: Outcome, written: &Written, volume: &Path, stora
         name_some(&written.caches)
             .map(|names| format!("left out caches or environments ({names}): to get them, name them with --out")),
     );
-    notes.extend(name_some(&special).map(|names| format!("left out pipes, sockets or unreadable files ({names})")));
+    notes.extend(name_some(&special).map(|names| format!("left out pipes or sockets ({names})")));
+    if let Some(names) = name_some(&unreadable) {
+        *failure = failure.or(Some(Cause::Crashed));
+        outcome.details.is_incomplete = true;
+        notes.push(format!(
+            "the image's user can't read some of the task's files ({names}): make them readable before the task ends, or \
+             use an image that runs as root"
+        ));
+    }
     outcome.archive = parcel.pack(&items, Fidelity::Exact).or_else(|error| {
         parcel.remove();
         *failure = failure.or(Some(cause_of(&error)));
+        outcome.details.is_incomplete = true;
         notes.push(format!("cannot pack the files of the task: {error}"));
         parcel.pack(&streams(&output), Fidelity::Exact)
     })?;
@@ -67,23 +86,26 @@ pub(crate) fn cause_of(error: &io::Error) -> Cause {
     if is_full { Cause::DiskLimit } else { Cause::Crashed }
 }
 
-/// Returns the written files that an archive can hold, and the names of the others.
-fn select(written: &Written, work: &Path) -> (Vec<Item>, Vec<PathBuf>) {
+/// Returns the written files that an archive can hold, the names of special ones, and those of unreadable ones.
+fn select(written: &Written, work: &Path) -> (Vec<Item>, Vec<PathBuf>, Vec<PathBuf>) {
     let mut files = Vec::new();
     let mut special = Vec::new();
+    let mut unreadable = Vec::new();
     for (name, may_move) in &written.files {
         let path = work.join(name);
-        let is_readable = || access(&path, Access::READ_OK).is_ok();
         match fs::symlink_metadata(&path) {
-            Ok(metadata) if metadata.is_symlink() || (metadata.is_file() || metadata.is_dir()) && is_readable() => {
+            Ok(_) if is_unreadable(&path) => unreadable.push(name.clone()),
+            Ok(metadata) if metadata.is_symlink() || metadata.is_file() || metadata.is_dir() => {
                 let size = if metadata.is_file() { metadata.len() } else { 0 };
                 let replaces = written.replaced.get(name).copied();
                 files.push(Item { path, name: Path::new(FILES).join(name), size, may_move: *may_move, replaces });
             }
-            Ok(_) | Err(_) => special.push(name.clone()),
+            Ok(_) => special.push(name.clone()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(_) => unreadable.push(name.clone()),
         }
     }
-    (files, special)
+    (files, special, unreadable)
 }
 
 /// Returns the task's standard output and error, as far as it has any.

@@ -130,7 +130,9 @@ impl Runner<'_> {
         let started = clock::time();
         let began = clock::now();
         let task = Task { number: attempt.task, values: self.values.of(attempt.task) };
+        let reserve = shared.settings.is_shell.then(|| result::reserve(&shared.settings.folder));
         let ran = prepared.and_then(|failure| failure.map_or_else(|| self.run_task(&task, attempt.number), Ok));
+        drop(reserve);
         let mut ended = ran.or_else(|error| note(&output, &error.to_string()).map(|()| failed(cause_of(&error))))?;
         ended.notes.extend(ended.is_shortage.then(|| diagnosis::SHORTAGE.to_owned()));
         let end = TaskEnd { attempt, failure: ended.failure, duration: Span::from_std(clock::now() - began) };
@@ -242,6 +244,7 @@ impl Runner<'_> {
     /// Saves what is needed to salvage the result of the running task.
     fn record(&self, folder: Option<&Folder>) {
         let Some(Running { attempt, run, .. }) = self.shared.state.lock().running else { return };
+        let streams = self.shared.state.lock().saved.streams;
         let unfinished = Unfinished {
             attempt,
             run,
@@ -253,6 +256,7 @@ impl Runner<'_> {
             storage: self.brief.storage,
             fingerprints: folder.map(|folder| folder.fingerprints(self.baseline.is_some())),
             origins: folder.map(Folder::origins).unwrap_or_default(),
+            streams,
         };
         unfinished.save(&self.shared.settings);
     }
@@ -291,6 +295,7 @@ impl Runner<'_> {
             has_whole_output: self.shared.state.lock().saved.streams.are_whole,
             is_interrupted: ended.failure == Some(Cause::Lost),
             is_shortage: ended.is_shortage,
+            is_incomplete: false,
             checkpoint,
             peak_memory: ended.peak_memory,
             notes: skipped.into_iter().chain(ended.notes.iter().cloned()).chain(warning).chain(refused).collect(),

@@ -20,6 +20,7 @@ use crate::{
     messages::{Details, Outcome},
     process::note,
     result,
+    streams::Streams,
 };
 
 const FILE: &str = "unfinished";
@@ -43,6 +44,8 @@ pub(crate) struct Unfinished {
     pub(crate) fingerprints: Option<Vec<u64>>,
     #[serde(default)]
     pub(crate) origins: Origins,
+    #[serde(default)]
+    pub(crate) streams: Streams,
 }
 
 impl Unfinished {

@@ -14,13 +14,14 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use rear_proto::tasks::{Attempt, Brief, Plan, Progress, STOP_GRACE, Share};
 
 use crate::{
-    Settings, clock,
+    Settings, autosave, clock,
     folder::{self, Folder, Listing},
     journal::Journal,
-    messages::{Assignment, Hello, Outcome, Packed, WINDOW, heartbeat},
+    messages::{Assignment, Hello, Outcome, Packed, WINDOW, heartbeat, new_id},
     parcel::Parcel,
     pause::Pause,
     process::Halt,
+    salvage::Unfinished,
     scratch::Scratch,
     streams::Streams,
     supplies::{Archive, Supplies},
@@ -151,6 +152,11 @@ impl Shared {
             has_ended: false,
         };
         let shared = Self { settings, state: Mutex::new(state), pause: Pause::default(), changed: Condvar::new() };
+        if shared.settings.is_shell {
+            // If this fails, the shell starts from the customer's checkpoint.
+            let _ = autosave::recover(&shared);
+        }
+        Unfinished::forget(&shared.settings);
         // A worker that has filled the disk must not start with a full one.
         ["work", "output", "checkpoint", "restored", "copies", "supplies"]
             .iter()
@@ -226,6 +232,16 @@ impl State {
         self.is_leaving = true;
         self.must_report_leaving = self.connection > 0;
         self.halt(Halt::Interrupt(self.grace));
+    }
+
+    /// Offers a checkpoint to the customer. Returns `false` if its run has ended meanwhile.
+    pub(crate) fn offer(&mut self, run: u64, file: File, archive: Packed) -> bool {
+        let Some(running) = self.running.as_mut().filter(|running| running.run == run && running.is_saving) else {
+            return false;
+        };
+        running.checkpoint = Some((new_id(), archive));
+        self.checkpoint = Some(Arc::new(file));
+        true
     }
 
     /// Ends the running task, with its result if anybody wants that.

@@ -6,6 +6,7 @@ mod holds;
 mod independence;
 mod results;
 mod resuming;
+mod shells;
 
 use std::{
     collections::BTreeMap,
@@ -41,6 +42,10 @@ impl Worker {
     }
 
     fn start_in(folder: TempDir, script: String) -> Self {
+        Self::start_as(folder, script, false)
+    }
+
+    fn start_as(folder: TempDir, script: String, is_shell: bool) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let command = vec!["sh".to_owned(), "-c".to_owned(), script.clone()];
         let settings = Settings {
@@ -48,6 +53,7 @@ impl Worker {
             input: folder.path().join("input"),
             key: KEY,
             command,
+            is_shell,
             shares_folder: false,
             temporary: Vec::new(),
             image_folder: None,

@@ -252,6 +252,7 @@ pub(crate) fn result(Entry { outcome, node, inline }: Entry) -> TaskResult {
         archive: outcome.archive.map(|archive| ResultArchive { digest: archive.digest, size: archive.size, data }),
         interrupted: details.is_interrupted,
         whole_output: details.has_whole_output,
+        incomplete: details.is_incomplete,
         peak_memory: details.peak_memory,
         notes: details.notes,
     }

@@ -85,12 +85,14 @@ impl Follower<'_> {
         Ok(())
     }
 
-    /// Returns whether the job's only run has handed over its result. That is newer than any checkpoint, unlike the result of a later
-    /// run that was lost or couldn't start.
-    async fn has_run_once(&mut self) -> anyhow::Result<bool> {
+    /// Returns whether the latest result has all that a checkpoint could have. That of a later run that was lost or couldn't start
+    /// doesn't.
+    async fn supersedes_checkpoint(&mut self) -> anyhow::Result<bool> {
         let Results { results, more, .. } = read(&self.client.get(results_path(&self.job.id.to_string(), 0)?).await?)?;
+        let Some((last, earlier)) = results.split_last().filter(|_| !more) else { return Ok(false) };
+        let has_exited = last.failure.as_ref().is_none_or(|failure| failure.exit_code.is_some());
         // A run whose worker was killed has lost its output along with its files.
-        Ok(!more && matches!(&results[..], [only] if only.whole_output))
+        Ok(last.whole_output && !last.incomplete && (earlier.is_empty() || has_exited))
     }
 
     /// Deletes the job, unless that would lose something. Returns whether it has.
@@ -111,7 +113,7 @@ impl Follower<'_> {
             "you may still need the output of its task's last run"
         } else if !stored.checkpoints.is_empty() && !tasks.is_shell {
             "a failed task has a checkpoint"
-        } else if !stored.checkpoints.is_empty() && !self.has_run_once().await? {
+        } else if !stored.checkpoints.is_empty() && !self.supersedes_checkpoint().await? {
             &format!("its checkpoint may have more files, which `tombolo job fetch {name} --checkpoint` downloads")
         } else {
             let deleted = self.client.now().delete(self.path()?).await;

@@ -127,6 +127,7 @@ pub(super) fn run_slot(
         input: input.to_owned(),
         key,
         command,
+        is_shell: false,
         shares_folder: false,
         temporary: Vec::new(),
         image_folder: None,
