@@ -6,7 +6,9 @@ import pty
 import struct
 import subprocess
 import termios
+import time
 from contextlib import contextmanager, suppress
+from urllib.request import urlopen
 
 from lab.commands import PATIENCE, eventually
 
@@ -36,7 +38,8 @@ class Terminal:
 
 
 def options(mira):
-    return ["shell", "--name", "app", "--image", mira.image("tools"), "--cpu", "500m", "--memory", "256Mi", "--in", "."]
+    size = ["--cpu", "500m", "--memory", "256Mi"]
+    return ["shell", "--name", "app", "--image", mira.image("tools"), *size, "--no-tools", "--in", "."]
 
 
 @contextmanager
@@ -76,6 +79,46 @@ def test_a_shell_outlives_its_terminal_and_returns_files_without_overwriting_loc
         assert terminal.process.wait(PATIENCE) == 3
     assert [mira.read(name) for name in ["remote", "both", "both.app"]] == ["new", "mine", "new"]
     eventually(lambda: "app" not in mira("job", "list"))
+
+
+def test_a_terminal_loses_the_modes_of_a_program_when_it_leaves_and_gets_them_when_it_returns(mira):
+    with shell(mira) as terminal:
+        terminal.type("printf '\\033[?1049h\\033[?1000h%s' $((6*7)); sleep 600\r")
+        terminal.expect("h42")
+        terminal.process.terminate()
+        terminal.expect("\x1b[?1000l\x1b[?1049l")
+    with shell(mira) as terminal:
+        for text in ["\x1b[?1049h", "42", "\x1b[?1000h"]:
+            terminal.expect(text)
+
+
+def test_exit_asks_before_it_stops_programs(mira):
+    mira.write("notes", "old\n")
+    mira.write("train", "trap 'echo saved >notes; exit' TERM; touch /tmp/up; while :; do sleep 1; done\n")
+    with shell(mira) as terminal:
+        terminal.type("setsid sh train & until [ -e /tmp/up ]; do sleep 1; done; exit\r")
+        terminal.expect("still running: sh")
+        terminal.type("\r")
+        terminal.expect("to attach again")
+    with shell(mira) as terminal:
+        terminal.type("echo $((6*7))x; exit 3\r")
+        terminal.expect("42x")
+        terminal.expect("[y/N]")
+        terminal.type("y\r")
+        assert terminal.process.wait(PATIENCE) == 3
+    assert mira.read("notes") == "saved"
+
+
+def test_a_detached_shell_has_a_log_and_is_not_idle_while_its_port_is_used(mira):
+    mira.write("index.html", "hello\n")
+    mira(*options(mira), "--port", "8888", "--idle", "5s", "--detach", "--", "sh", "-c", "echo up; httpd -f -p 8888")
+    address = mira.address()
+    eventually(lambda: urlopen(f"http://{address}", timeout=PATIENCE).read())
+    for _ in range(20):
+        assert urlopen(f"http://{address}", timeout=PATIENCE).read() == b"hello\n"
+        time.sleep(1)
+    assert mira("job", "logs", "app") == "up"
+    assert "no terminal and no work" in mira.attempt("job", "attach", "app").stderr
 
 
 def test_the_notice_of_the_owner_appears_and_the_files_arrive(mira, lender, request):

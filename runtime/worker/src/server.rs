@@ -48,6 +48,7 @@ pub(crate) fn accept(shared: &Arc<Shared>, listener: &Socket) {
 }
 
 fn serve(shared: &Shared, mut stream: Socket) -> io::Result<()> {
+    crate::session::count_call(&stream);
     // A Unix socket has no such option, and no delay.
     let _ = stream.set_tcp_nodelay(true);
     stream.set_read_timeout(Some(TIMEOUT))?;

@@ -8,10 +8,13 @@
 //! |---|---|
 //! | `frames.rs` | the messages between the command line and `serve` |
 //! | `server.rs` | `serve` |
+//! | `output.rs`, `screen.rs` | where the output goes; the state in which it leaves a terminal |
 //! | `activity.rs` | whether anything is still going on in the container |
 
 mod activity;
 pub mod frames;
+mod output;
+mod screen;
 mod server;
 
 use std::{
@@ -25,15 +28,19 @@ use std::{
 use kernel::Span;
 use rear_proto::tasks::SHELL_PROGRAM;
 
+pub(crate) use self::activity::count_call;
+pub use self::screen::Screen;
 use crate::program::own_command;
 
 const SOCKET: &str = "/job/session";
 /// The pause between two attempts to reach a session whose files are still being unpacked or set up.
 const CONNECT_PAUSE: Duration = Duration::from_millis(20);
 
-/// Returns the command of a job whose task is a session. Without a `program`, that runs the image's shell.
-pub fn serve_command(idle: Span, program: &[String]) -> Vec<String> {
-    let own = [SHELL_PROGRAM.to_owned(), "serve".to_owned(), idle.as_secs().to_string()];
+/// Returns the command of a job whose task is a session. Without a `program`, that runs the image's shell. Traffic on
+/// its `ports` keeps it from being `idle`.
+pub fn serve_command(idle: Span, ports: &[u16], program: &[String]) -> Vec<String> {
+    let ports: String = ports.iter().map(|port| format!(":{port}")).collect();
+    let own = [SHELL_PROGRAM.to_owned(), "serve".to_owned(), format!("{}{ports}", idle.as_secs())];
     [&own, program].concat()
 }
 
@@ -51,8 +58,11 @@ pub fn later_command(command: &[String]) -> Vec<String> {
 pub(crate) fn run(arguments: &[String]) -> io::Result<u8> {
     match arguments {
         [part, idle, program @ ..] if part == "serve" => {
-            server::serve(Duration::from_secs(idle.parse().map_err(io::Error::other)?), program)
+            let mut numbers = idle.split(':');
+            let idle = numbers.next().unwrap_or_default().parse().map_err(io::Error::other)?;
+            server::serve(Duration::from_secs(idle), numbers.flat_map(str::parse).collect(), program)
         }
+        [part, names] if part == "ask" => take_terminal().and_then(|()| ask(names)).map(|agrees| u8::from(!agrees)),
         [part] if part == "attach" => attach().map(|()| 0),
         [part, command @ ..] if part == "later" => {
             drop(connect());
@@ -92,10 +102,24 @@ fn forward(mut from: impl Read, mut to: impl Write) -> io::Result<()> {
     Ok(())
 }
 
-/// Makes standard input the controlling terminal, and becomes the program. Only returns if that fails.
+/// Asks the user whether her shell should end, although programs still run in it.
+fn ask(names: &str) -> io::Result<bool> {
+    write!(io::stderr(), "tombolo: programs are still running: {names}\nStop them, and end the shell? [y/N] ")?;
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer)?;
+    Ok(matches!(&*answer.trim().to_lowercase(), "y" | "yes"))
+}
+
+/// Makes standard input the controlling terminal.
+fn take_terminal() -> io::Result<()> {
+    rustix::process::setsid()?;
+    Ok(rustix::process::ioctl_tiocsctty(io::stdin())?)
+}
+
+/// Takes the terminal, and becomes the program. Only returns if that fails.
 fn log_in(program: &[String]) -> io::Error {
-    if let Err(error) = rustix::process::setsid().and_then(|_| rustix::process::ioctl_tiocsctty(io::stdin())) {
-        return error.into();
+    if let Err(error) = take_terminal() {
+        return error;
     }
     if let Some((program, arguments)) = program.split_first() {
         let error = Command::new(program).args(arguments).exec();

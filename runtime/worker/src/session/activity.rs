@@ -1,9 +1,20 @@
 //! Finds out whether anybody or anything is using a session's container.
 
-use std::{collections::BTreeMap, fs};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::{self, File},
+    io::{self, Write as _},
+};
 
 use rustix::process::{Pid, getpid};
+use socket2::Socket;
 
+use crate::kernel_files;
+
+/// The file that gets a byte for each TCP connection to the worker.
+const CALLS: &str = "/job/session-calls";
+/// The state of an open connection in `/proc/net/tcp`.
+const ESTABLISHED: &str = "01";
 /// The clock ticks, of a hundredth of a second, that a process must compute per second to count as work. An editor that was left
 /// open or an idle notebook server stays far below this.
 const BUSY_TICKS: f64 = 2.0;
@@ -11,8 +22,12 @@ const BUSY_TICKS: f64 = 2.0;
 /// A process of the container.
 pub(super) struct Process {
     pub(super) id: Pid,
-    name: String,
-    pub(super) session: i32,
+    pub(super) name: String,
+    /// 0 for a command that `exec` has started.
+    parent: i32,
+    group: i32,
+    /// Whether it is the first process of a terminal, such as an interactive shell. Those ignore SIGTERM.
+    pub(super) leads_terminal: bool,
     /// The time that it and its ended children have computed.
     ticks: u64,
 }
@@ -31,7 +46,86 @@ impl Activity {
             ticks += process.ticks.saturating_sub(before.get(&id).copied().unwrap_or(0));
             self.0.insert(id, process.ticks);
         }
-        ticks as f64 >= BUSY_TICKS * seconds || processes.iter().any(|process| process.name.starts_with("sshd"))
+        ticks as f64 >= BUSY_TICKS * seconds || processes.iter().any(Process::is_ssh)
+    }
+}
+
+impl Process {
+    fn is_ssh(&self) -> bool {
+        self.name.starts_with("sshd")
+    }
+}
+
+/// Tells the user's programs from the helpers of a session.
+pub(super) struct Helpers {
+    /// The process groups of the setup's servers.
+    groups: BTreeSet<i32>,
+    /// The name of this program, which also attaches terminals and forwards ports.
+    own_name: String,
+}
+
+impl Helpers {
+    /// Must be called before the shell starts.
+    pub(super) fn find() -> Self {
+        let groups = processes().iter().filter(|process| process.parent == 1).map(|process| process.group).collect();
+        Self { groups, own_name: kernel_files::read("/proc/self/comm").unwrap_or_default().trim_end().to_owned() }
+    }
+
+    /// Returns the other processes.
+    pub(super) fn exclude_from(&self, mut all: Vec<Process>) -> Vec<Process> {
+        let mut servers = BTreeSet::new();
+        while let Some(server) =
+            all.iter().position(|process| self.groups.contains(&process.group) || servers.contains(&process.parent))
+        {
+            servers.insert(all.swap_remove(server).id.as_raw_pid());
+        }
+        let scripts: Vec<_> = all.iter().filter(|process| process.is_ssh()).map(|process| process.parent).collect();
+        all.retain(|one| !one.is_ssh() && one.name != self.own_name && !scripts.contains(&one.id.as_raw_pid()));
+        all
+    }
+}
+
+/// Watches the ports of a session.
+pub(super) struct Traffic {
+    ports: Vec<u16>,
+    /// The connections that programs had accepted at the last look.
+    accepted: Option<u64>,
+}
+
+impl Traffic {
+    pub(super) fn watch(ports: Vec<u16>) -> io::Result<Self> {
+        if !ports.is_empty() {
+            File::create(CALLS)?;
+        }
+        Ok(Self { ports, accepted: None })
+    }
+
+    /// Returns whether a connection to one of the ports is open, or any has been accepted since the last look. Linux keeps no
+    /// trace of a short connection, except in a count for the whole container.
+    pub(super) fn look(&mut self) -> bool {
+        let table = |name| kernel_files::read(format!("/proc/net/{name}")).unwrap_or_default();
+        let calls = fs::metadata(CALLS).map_or(0, |file| file.len());
+        !self.ports.is_empty() && self.compare(&table("snmp"), calls, &(table("tcp") + &table("tcp6")))
+    }
+
+    fn compare(&mut self, counters: &str, calls: u64, sockets: &str) -> bool {
+        let mut rows = counters.lines().filter(|row| row.starts_with("Tcp:")).map(str::split_whitespace);
+        let all = rows.next().zip(rows.next()).and_then(|(names, values)| {
+            names.zip(values).find(|(name, _)| *name == "PassiveOpens")?.1.parse::<u64>().ok()
+        });
+        let before = std::mem::replace(&mut self.accepted, all.map(|all| all.saturating_sub(calls)));
+        let is_open = |row: &str| {
+            matches!(Vec::from_iter(row.split_whitespace())[..], [_, local, _, ESTABLISHED, ..]
+                if self.ports.iter().any(|port| local.ends_with(&format!(":{port:04X}"))))
+        };
+        self.accepted > before || sockets.lines().any(is_open)
+    }
+}
+
+/// Notes a connection to the worker, so that a session doesn't take it for traffic.
+pub(crate) fn count_call(connection: &Socket) {
+    if connection.local_addr().is_ok_and(|address| !address.is_unix()) {
+        let _ = File::options().append(true).open(CALLS).and_then(|mut file| file.write_all(b"."));
     }
 }
 
@@ -53,8 +147,11 @@ fn parse(stat: &str) -> Option<Process> {
         return None;
     }
     let ticks = fields.get(11..15)?.iter().filter_map(|field| field.parse::<u64>().ok()).sum();
-    let session = fields.get(3)?.parse().ok()?;
-    Some(Process { id: Pid::from_raw(id.parse().ok()?)?, name: name.to_owned(), session, ticks })
+    let number = |field: usize| fields.get(field)?.parse::<i32>().ok();
+    let id = id.parse().ok()?;
+    let leads_terminal = number(3)? == id && number(4)? != 0;
+    let (parent, group) = (number(1)?, number(2)?);
+    Some(Process { id: Pid::from_raw(id)?, name: name.to_owned(), parent, group, leads_terminal, ticks })
 }
 
 #[cfg(test)]
@@ -72,6 +169,35 @@ mod tests {
         assert!(!activity.look(&[process("a) (b", 503)], 10.0));
         assert!(activity.look(&[process("a) (b", 600)], 10.0));
         assert!(activity.look(&[process("sshd-session", 0)], 10.0));
-        assert_eq!(process("vim", 0).session, 9);
+    }
+
+    #[test]
+    fn programs_exclude_the_servers_of_the_setup_and_what_carries_connections() {
+        let all = [
+            (11, "database", 10, 11),
+            (10, "server", 1, 8),
+            (20, "sh", 0, 20),
+            (21, "sshd", 20, 20),
+            (22, "rsync", 21, 22),
+            (30, "tombolo", 0, 30),
+            (40, "python", 1, 40),
+        ]
+        .map(|(id, name, parent, group)| parse(&format!("{id} ({name}) S {parent} {group} 9 0 -1 0 0 0 0 0 0 0 0 0")));
+        let helpers = Helpers { groups: [8].into(), own_name: "tombolo".to_owned() };
+        let programs = helpers.exclude_from(all.into_iter().flatten().collect());
+        assert_eq!(BTreeSet::from_iter(programs.iter().map(|program| &*program.name)), ["python", "rsync"].into());
+    }
+
+    #[test]
+    fn connections_count_but_listening_and_calls_to_the_worker_do_not() {
+        let mut traffic = Traffic { ports: vec![0x22B8], accepted: Some(0) };
+        let mut look = |accepted: u64, calls, socket| {
+            traffic.compare(&format!("Ip: A\nIp: 7\nTcp: ActiveOpens PassiveOpens\nTcp: 9 {accepted}\n"), calls, socket)
+        };
+        assert!(!look(0, 0, "0: 00000000:22B8 00000000:0000 0A 0"));
+        assert!(!look(3, 3, "0: 0100007F:9000 0100007F:9001 01 0"));
+        assert!(look(4, 3, ""));
+        assert!(!look(4, 3, ""));
+        assert!(look(4, 3, "0: 0100007F:22B8 0100007F:9001 01 0"));
     }
 }

@@ -14,9 +14,10 @@ pub enum Frame {
     Bytes(Vec<u8>),
     /// The size of the user's terminal.
     Size { columns: u16, rows: u16 },
-    /// The first message of a terminal: how much of the output it has got, unless it is new.
+    /// The message with which a terminal attaches, after its size: how much of the output it has got, unless it is new.
     Hello(Option<u64>),
-    /// A position in the output. The session says where it continues, and the terminal regularly says how far it has got.
+    /// A position in the output. The session says where it continues after it has redrawn the screen, and the terminal
+    /// regularly says how far it has got.
     Position(u64),
     /// The last message of a connection.
     End(Ending),
@@ -30,6 +31,8 @@ pub enum Ending {
     Stopped,
     /// Another terminal has attached.
     Replaced,
+    /// The user has exited, but left her programs running.
+    Left,
 }
 
 /// Collects the pieces of a stream, and returns its whole frames.
@@ -44,6 +47,7 @@ impl Frame {
             Self::End(Ending::Exited) => (2, Vec::new()),
             Self::End(Ending::Stopped) => (3, Vec::new()),
             Self::End(Ending::Replaced) => (4, Vec::new()),
+            Self::End(Ending::Left) => (7, Vec::new()),
             Self::Hello(None) => (5, Vec::new()),
             Self::Hello(Some(position)) => (5, position.to_be_bytes().into()),
             Self::Position(position) => (6, position.to_be_bytes().into()),
@@ -64,6 +68,7 @@ impl Frame {
             (4, _) => Some(Self::End(Ending::Replaced)),
             (5, _) => Some(Self::Hello(contents.try_into().ok().map(u64::from_be_bytes))),
             (6, _) => contents.try_into().ok().map(u64::from_be_bytes).map(Self::Position),
+            (7, _) => Some(Self::End(Ending::Left)),
             _ => None,
         }
     }
@@ -103,6 +108,7 @@ mod tests {
             Frame::Hello(Some(7)),
             Frame::Position(1 << 40),
             Frame::End(Ending::Stopped),
+            Frame::End(Ending::Left),
         ];
         let stream: Vec<_> = frames.iter().flat_map(Frame::encode).collect();
         for size in 1..=stream.len() {

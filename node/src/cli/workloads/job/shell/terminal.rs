@@ -1,17 +1,21 @@
 //! Connects the user's terminal to the one that a shell's task holds.
 
 use std::{
-    cell::{Cell, RefCell},
+    cell::Cell,
     io::{self, Write as _},
     thread,
     time::Duration,
 };
 
 use containers::command_client::{self, End, Printed, Size};
-use daemon::api::schema::Intent;
-use tokio::sync::{mpsc, watch};
+use daemon::api::schema::{ApiError, Intent};
+use reqwest::StatusCode;
+use tokio::{
+    signal::unix::{SignalKind, signal},
+    sync::{mpsc, watch},
+};
 use worker::session::{
-    attach_command,
+    Screen, attach_command,
     frames::{Decoder, Ending, Frame, HEARTBEAT},
 };
 
@@ -28,8 +32,12 @@ use crate::cli::{
 
 /// The pause between two looks at the job, for the notice of the machine's owner.
 const NOTICE_INTERVAL: Duration = Duration::from_secs(1);
-/// As in SSH, these keys at the start of a line detach the terminal.
-const DETACH_KEYS: &[u8] = b"\r~.";
+/// The most keys that arrive together without being pasted text.
+const MAX_TYPED: usize = 3;
+/// The failed attempts to attach after which the user learns why. A few are normal while a shell ends or moves.
+const QUIET_FAILURES: u32 = 3;
+/// The most bytes that are kept of the errors of such an attempt.
+const MAX_ERRORS: usize = 1 << 10;
 
 /// Why a terminal is no longer attached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,13 +55,36 @@ pub(super) struct Terminal {
     sizes: watch::Receiver<Option<Size>>,
     /// How much of the output it has shown; `None` before its first connection.
     position: Option<u64>,
+    /// The attempts to attach that have failed in a row, and the reason that the user has been told.
+    failures: u32,
+    reason: String,
+}
+
+/// How far the user has typed the keys that detach the terminal. As in SSH, those are Enter, `~` and `.`.
+#[derive(Clone, Copy)]
+enum Escape {
+    None,
+    Enter,
+    Tilde,
+}
+
+/// The user's terminal while a shell draws on it. Dropping this resets the modes that the shell has set.
+struct Lent {
+    screen: Screen,
+    _raw_mode: Option<RawMode>,
+}
+
+impl Drop for Lent {
+    fn drop(&mut self) {
+        let _ = io::stdout().write_all(self.screen.undo().as_bytes()).and_then(|()| io::stdout().flush());
+    }
 }
 
 impl Terminal {
     pub(super) fn new(name: String) -> Self {
         let (size, sizes) = watch::channel(None);
         tokio::spawn(follow_size(size));
-        Self { name, keys: None, sizes, position: None }
+        Self { name, keys: None, sizes, position: None, failures: 0, reason: String::new() }
     }
 
     /// Attaches to the shell that a replica of a job runs, until one side leaves.
@@ -61,30 +92,50 @@ impl Terminal {
         let path = intents::path(&job.id.to_string())?.push("exec").with_query("workload", replica)?;
         let path =
             path.with_query("command", &serde_json::to_string(&attach_command())?)?.with_query("stdin", "true")?;
-        let Ok(stream) = client.upgrade(path, command_client::upgrade_headers()).await else {
-            return Ok(Parting::Lost);
+        let stream = match client.upgrade(path, command_client::upgrade_headers()).await {
+            Ok(stream) => stream,
+            Err(error) if error.downcast_ref().is_some_and(is_denial) => {
+                return Err(error.context(format!("cannot attach to {}, which keeps running", self.name.cell())));
+            }
+            Err(error) => return Ok(self.fail(format!("{error:#}"))),
         };
 
         // Until the session responds, Ctrl-C still ends this command.
-        let raw_mode = RefCell::new(None);
+        let mut lent = None;
+        let mut errors = Vec::new();
+        // The output that redraws the screen has no position.
+        let mut is_redrawn = false;
         let (arrival, arrived) = watch::channel(false);
         let ending = Cell::new(None);
         let position = Cell::new(self.position);
         let mut decoder = Decoder::default();
         let greeting = self.greeting();
         let print = |printed: Printed<'_>| {
-            let Printed::Output(piece) = printed else { return Ok(()) };
-            for frame in decoder.push(piece)? {
-                if !arrival.send_replace(true) {
-                    terminal::eprint_line(&greeting);
-                    raw_mode.replace(RawMode::enter());
+            let piece = match printed {
+                Printed::Output(piece) => piece,
+                Printed::Errors(piece) => {
+                    errors.extend(piece.iter().take(MAX_ERRORS - errors.len()));
+                    return Ok(());
                 }
+            };
+            for frame in decoder.push(piece)? {
+                let Lent { screen, .. } = lent.get_or_insert_with(|| {
+                    arrival.send_replace(true);
+                    terminal::eprint_line(&greeting);
+                    Lent { screen: Screen::default(), _raw_mode: RawMode::enter() }
+                });
                 match frame {
                     Frame::Bytes(bytes) => {
+                        screen.write(&bytes);
                         io::stdout().write_all(&bytes)?;
-                        position.set(position.get().map(|shown| shown.saturating_add(bytes.len() as u64)));
+                        if is_redrawn {
+                            position.set(position.get().map(|shown| shown.saturating_add(bytes.len() as u64)));
+                        }
                     }
-                    Frame::Position(start) => position.set(Some(start)),
+                    Frame::Position(start) => {
+                        is_redrawn = true;
+                        position.set(Some(start));
+                    }
                     Frame::End(reason) => ending.set(Some(reason)),
                     Frame::Size { .. } | Frame::Hello(_) => {}
                 }
@@ -94,27 +145,40 @@ impl Terminal {
 
         let (frames, input) = mpsc::channel(QUEUE);
         let (_no_size, no_sizes) = watch::channel(None);
-        let name = self.name.clone();
         let end = tokio::select! {
             end = command_client::run(stream, input, no_sizes, print) => Some(end?),
             () = self.send_input(frames, arrived.clone(), &position) => None,
             () = show_notes(client, job) => None,
         };
-        drop(raw_mode);
+        let has_arrived = lent.take().is_some();
 
-        let has_arrived = *arrived.borrow();
         self.position = position.get();
+        let errors = String::from_utf8_lossy(&errors);
         Ok(match (ending.get(), end) {
             (Some(reason), _) => Parting::Ended(reason),
             (None, None) => Parting::Detached,
-            (None, Some(End::Exited(_) | End::Refused(_) | End::Lost)) => {
-                if has_arrived {
-                    terminal::eprint_line("");
-                    note(&name, "lost the connection; attaching again (Ctrl-C stops waiting)");
-                }
+            (None, Some(_)) if has_arrived => {
+                (self.failures, self.reason) = (0, String::new());
+                note(&self.name, "lost the connection; attaching again (Ctrl-C stops waiting)");
                 Parting::Lost
             }
+            (None, Some(_)) if !errors.trim().is_empty() => self.fail(errors.trim().to_owned()),
+            (None, Some(End::Exited(code))) => {
+                self.fail(format!("the command that attaches has exited with code {code}"))
+            }
+            (None, Some(End::Refused(reason))) => self.fail(reason),
+            (None, Some(End::Lost)) => self.fail("the connection has ended before the shell responded".to_owned()),
         })
+    }
+
+    /// Counts a failed attempt to attach, and tells each new reason once they persist.
+    fn fail(&mut self, reason: String) -> Parting {
+        self.failures += 1;
+        if self.failures >= QUIET_FAILURES && self.reason != reason {
+            note(&self.name, &format!("cannot attach: {reason}; trying again (Ctrl-C stops waiting)"));
+            self.reason = reason;
+        }
+        Parting::Lost
     }
 
     pub(super) const fn has_attached(&self) -> bool {
@@ -138,7 +202,8 @@ impl Terminal {
         position: &Cell<Option<u64>>,
     ) {
         // The connection reports its own end.
-        let _ = frames.send(Frame::Hello(position.get()).encode()).await;
+        let size = size_frame(&mut self.sizes);
+        let _ = frames.send(size.iter().chain([&Frame::Hello(position.get())]).flat_map(Frame::encode).collect()).await;
         let _ = arrived.wait_for(|has_arrived| *has_arrived).await;
         let keys = self.keys.get_or_insert_with(|| {
             let (typed, keys) = mpsc::channel(QUEUE);
@@ -146,18 +211,17 @@ impl Terminal {
             thread::spawn(move || read_input(&typed));
             keys
         });
-        let mut recent = vec![DETACH_KEYS[0]];
+        let mut escape = Escape::Enter;
         let mut heartbeat = tokio::time::interval(HEARTBEAT);
-        self.sizes.mark_changed();
         loop {
             let frame = tokio::select! {
-                typed = keys.recv() => match typed {
-                    Some(typed) if !detaches(&mut recent, &typed) => Frame::Bytes(typed),
-                    Some(_) | None => return,
+                typed = keys.recv() => match typed.and_then(|typed| escape.filter(&typed)) {
+                    Some(keys) => Frame::Bytes(keys),
+                    None => return,
                 },
-                Ok(()) = self.sizes.changed() => match *self.sizes.borrow() {
-                    Some(Size { width: columns @ 1.., height: rows }) => Frame::Size { columns, rows },
-                    Some(_) | None => continue,
+                Ok(()) = self.sizes.changed() => match size_frame(&mut self.sizes) {
+                    Some(size) => size,
+                    None => continue,
                 },
                 _ = heartbeat.tick() => Frame::Position(position.get().unwrap_or_default()),
             };
@@ -166,16 +230,44 @@ impl Terminal {
     }
 }
 
-/// Notes typed keys, and returns whether they ask to detach. Keys that arrive together are pasted text, and don't count.
-fn detaches(recent: &mut Vec<u8>, typed: &[u8]) -> bool {
-    if typed.len() > DETACH_KEYS.len() {
-        recent.clear();
-        recent.extend(typed.last());
-        return false;
+fn size_frame(sizes: &mut watch::Receiver<Option<Size>>) -> Option<Frame> {
+    let size = sizes.borrow_and_update().filter(|size| size.width > 0)?;
+    Some(Frame::Size { columns: size.width, rows: size.height })
+}
+
+/// Returns whether the node denies the user access, so that another attempt would fail too.
+fn is_denial(error: &ApiError) -> bool {
+    error.status == StatusCode::UNAUTHORIZED || error.status == StatusCode::FORBIDDEN
+}
+
+/// Waits for the signals besides SIGINT and SIGTERM that would end this program with the terminal in the shell's modes.
+pub(super) async fn hangup() -> io::Result<()> {
+    let (mut hangup, mut quit) = (signal(SignalKind::hangup())?, signal(SignalKind::quit())?);
+    tokio::select! {
+        _ = hangup.recv() => Ok(()),
+        _ = quit.recv() => Ok(()),
     }
-    recent.extend(typed);
-    recent.drain(..recent.len().saturating_sub(DETACH_KEYS.len()));
-    recent == DETACH_KEYS
+}
+
+impl Escape {
+    /// Returns the keys for the shell, or `None` if they ask to detach. The tilde waits for the next key, because it would change
+    /// the text in an editor.
+    fn filter(&mut self, typed: &[u8]) -> Option<Vec<u8>> {
+        let is_typed = typed.len() <= MAX_TYPED;
+        let mut keys = Vec::new();
+        for &key in typed {
+            match (*self, key) {
+                (Self::Tilde, b'.') if is_typed => return None,
+                (Self::Enter, b'~') if is_typed => *self = Self::Tilde,
+                (before, _) => {
+                    keys.extend(matches!(before, Self::Tilde).then_some(b'~'));
+                    keys.push(key);
+                    *self = if key == b'\r' { Self::Enter } else { Self::None };
+                }
+            }
+        }
+        Some(keys)
+    }
 }
 
 /// Prints each new note of the job, such as the notice of the machine's owner. Never returns.
@@ -200,13 +292,14 @@ mod tests {
 
     #[test]
     fn only_a_tilde_and_a_dot_at_the_start_of_a_line_detach() {
-        let typed = |pieces: &[&str]| {
-            let mut recent = Vec::new();
-            pieces.iter().any(|piece| detaches(&mut recent, piece.as_bytes()))
+        let sent = |pieces: &[&str]| {
+            let mut escape = Escape::None;
+            let keys = pieces.iter().map(|piece| escape.filter(piece.as_bytes()).unwrap_or_else(|| b"<left>".into()));
+            String::from_utf8(keys.flatten().collect()).unwrap()
         };
-        assert!(typed(&["ls\r", "~", "."]));
-        assert!(typed(&["make all\r", "~."]));
-        assert!(!typed(&["cd ", "~", "."]));
-        assert!(!typed(&["text\r~."]));
+        assert_eq!(sent(&["ls\r", "~", "."]), "ls\r<left>");
+        assert_eq!(sent(&["make all\r", "~."]), "make all\r<left>");
+        assert_eq!(sent(&["\r", "~", "/", "cd ", "~", "."]), "\r~/cd ~.");
+        assert_eq!(sent(&["text\r~."]), "text\r~.");
     }
 }
