@@ -24,7 +24,7 @@ from lab.servers import CLUSTER, KEPT_FOLDER, KEPT_NUMBER, Servers
 # The lender `containerd` has a new Docker with containerd's image store.
 DRIVERS = ["docker", "containerd", "podman", "kubernetes", "apptainer"]
 # Apptainer only runs the tests of these files, without those marked `servers`.
-JOB_FILES = ["test_folders.py", "test_jobs.py", "test_packages.py", "test_shells.py"]
+JOB_FILES = ["test_folders.py", "test_jobs.py", "test_packages.py", "test_shell_access.py", "test_shells.py"]
 # The borrowers and lenders of a test.
 PARTIES = pytest.StashKey[dict[str, Borrower | Lender]]()
 NUMBERS = itertools.count(1)

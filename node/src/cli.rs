@@ -181,11 +181,14 @@ enum Command {
     /// The shell is a job, and takes the options of `job run`. When you exit it, the files that you have changed come
     /// back. It survives a lost connection: pass its name with --name to attach again.
     Shell(Box<job::ShellArgs>),
-    /// Print settings that let ssh, rsync and editors reach a shell
+    /// Install or print settings that let ssh, rsync and editors reach a shell
     ///
-    /// Add them to ~/.ssh/config. Shells that you start afterwards bring OpenSSH and rsync along, and the one called
-    /// NAME is the host NAME.tombolo.
-    SshConfig,
+    /// The shell called NAME is then the host NAME.tombolo. Printed settings belong at the top of ~/.ssh/config.
+    SshConfig {
+        /// Write the settings to ~/.ssh/tombolo.conf, and include that file at the top of ~/.ssh/config
+        #[arg(long)]
+        install: bool,
+    },
     /// Connect standard input and output to the SSH server of a shell; ssh starts this
     #[command(name = "ssh-proxy", hide = true)]
     SshProxy {
@@ -539,7 +542,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         | Command::RunTasks { .. }
         | Command::EnterTask { .. } => Ok(()),
         Command::Shell(args) => Box::pin(job::shell(&global, *args)).await.map_err(exit::OwnError::wrap),
-        Command::SshConfig => job::ssh::print_config(&global),
+        Command::SshConfig { install } => job::ssh::configure(&global, install),
         Command::SshProxy { host, key } => job::ssh::proxy(&global, &host, &key).await,
         Command::InPod(command) => in_pod::run(command).await,
         Command::ServeTier => crate::demo::tier::serve().await,

@@ -69,6 +69,7 @@ mod sending;
 mod service_names;
 mod services;
 mod shutdown;
+mod ssh;
 mod start;
 mod states;
 mod story;

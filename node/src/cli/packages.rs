@@ -34,6 +34,7 @@ use tokio::task::block_in_place;
 use self::{
     cache::{Installation, Record},
     source::Source,
+    tool::Installer,
 };
 pub(crate) use self::{local::SentFolder, source::Search};
 use crate::cli::client::{Client, response::read};
@@ -85,6 +86,14 @@ impl Packages {
         Ok(Self { source: Source::named(file)?, image, is_required: true, sent, place: place.to_owned() })
     }
 
+    /// Returns the conda packages of a file that Tombolo has written. Their only note is that they are being installed.
+    pub(crate) fn built_in(file: &Path, place: &str) -> anyhow::Result<Self> {
+        anyhow::ensure!(Installer::Conda.find().is_some(), "to bring them, {}", Installer::Conda.advice());
+        let mut packages = Self::named(file, place, None, Vec::new())?;
+        packages.source.tool.is_quiet = true;
+        Ok(packages)
+    }
+
     /// Installs the packages unless that has been done, and stores them in the library.
     pub(crate) async fn prepare(
         self,
@@ -100,7 +109,9 @@ impl Packages {
         let installation = block_in_place(|| Installation::open(&source, &target))?;
         let hint = if is_required { "" } else { "; pass --no-packages to run without them" };
         let mut record = if let Some(record) = installation.current(&target) {
-            note(&format!("using the packages of {}{hint}", source.shown));
+            if !source.tool.is_quiet {
+                note(&format!("using the packages of {}{hint}", source.shown));
+            }
             record
         } else {
             note(&format!("installing the packages of {} with {}{hint}", source.shown, source.tool.name));

@@ -188,6 +188,9 @@ impl Installation {
 }
 
 fn failure(source: &Source, target: &Target, error: &anyhow::Error) -> anyhow::Error {
+    if source.tool.is_quiet {
+        return anyhow::anyhow!("{} cannot install them; check that it reaches conda-forge", source.tool.name);
+    }
     anyhow::anyhow!(
         "cannot install the packages of {} for linux/{}: {error:#}. Correct the file or, if the problem is a package that \
          has to be compiled, install that at the provider with `--setup` and `--reach packages`",

@@ -29,6 +29,8 @@ pub(super) enum Installer {
 pub(super) struct Tool {
     pub(super) name: &'static str,
     path: PathBuf,
+    /// Whether it installs a list of Tombolo's own, so that its messages would mean nothing to the user.
+    pub(super) is_quiet: bool,
 }
 
 /// What an installer has left behind.
@@ -95,7 +97,7 @@ impl Tool {
 
     /// Runs one of its commands. A terminal shows the tool's progress, whereas a script only gets the output of a failure.
     pub(super) fn run(&self, command: &mut Command) -> anyhow::Result<()> {
-        if !io::stderr().is_terminal() {
+        if self.is_quiet || !io::stderr().is_terminal() {
             return self.read(command).map(drop);
         }
         let status = command.stdout(io::stderr()).status().with_context(|| self.cannot_start())?;
@@ -107,7 +109,7 @@ impl Tool {
     pub(super) fn read(&self, command: &mut Command) -> anyhow::Result<String> {
         let output = command.output().with_context(|| self.cannot_start())?;
         let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
-        if !output.status.success() {
+        if !output.status.success() && !self.is_quiet {
             for line in stdout.lines().chain(String::from_utf8_lossy(&output.stderr).lines()) {
                 terminal::eprint_line(&terminal::escape_controls(line));
             }
@@ -123,10 +125,10 @@ impl Tool {
 
 fn on_path(name: &'static str) -> Option<Tool> {
     let path = env::split_paths(&env::var_os("PATH")?).map(|folder| folder.join(name)).find(|path| path.is_file())?;
-    Some(Tool { name, path: std::path::absolute(path).ok()? })
+    Some(Tool { name, path: std::path::absolute(path).ok()?, is_quiet: false })
 }
 
 fn exported(name: &'static str, variable: &str) -> Option<Tool> {
     let path = PathBuf::from(env::var_os(variable)?);
-    path.is_file().then_some(Tool { name, path })
+    path.is_file().then_some(Tool { name, path, is_quiet: false })
 }

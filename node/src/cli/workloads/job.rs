@@ -9,7 +9,7 @@
 //! | `amounts.rs`, `columns.rs`, `stdin.rs` | reads sizes and durations; tables of values; standard input |
 //! | `follow.rs`, `progress.rs`, `interrupts.rs` | follows a job to its end; tells the user about it; Ctrl-C |
 //! | `mounts.rs`, `packages.rs` | the options `--mount` and `--packages` |
-//! | `shell.rs`, `ssh.rs` | a job that is a terminal; reaches it with OpenSSH |
+//! | `shell.rs`, `tools.rs`, `ssh.rs` | a job that is a terminal; its usual programs; reaches it with OpenSSH |
 //! | `unpacking.rs`, `output.rs`, `results.rs`, `destinations.rs` | reads results; prints their output; writes their files; decides where these go |
 //! | `claim.rs` | keeps the results of different jobs apart |
 //! | `remarks.rs`, `table.rs`, `screen.rs` | notes on the written files; `tasks.tsv`; filters output for terminals |
@@ -43,6 +43,7 @@ mod stdin;
 mod stop;
 mod stored;
 mod table;
+mod tools;
 mod transcript;
 mod unpacking;
 mod values;

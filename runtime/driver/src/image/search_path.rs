@@ -1,11 +1,11 @@
-//! Lets a container add folders to its image's `PATH`, as in `PATH=/opt/tools:$(PATH)`.
+//! Lets a container add folders to its image's `PATH`, as in `PATH=/opt/first:$(PATH):/opt/last`.
 //!
 //! Other references only know the variables of the pod, and the borrower can't look into an image that only the provider pulls.
 
 use rear_proto::pod::{Container, Value, Variable};
 
 const NAME: &str = "PATH";
-const REFERENCE: &str = ":$(PATH)";
+const REFERENCE: &str = "$(PATH)";
 /// What engines use for an image that sets none.
 const USUAL: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -24,16 +24,17 @@ pub fn resolve(container: &Container, of_image: Option<&str>) -> Vec<Variable> {
     let mut variables = container.env.clone();
     if let Some((position, own)) = own_folders(container) {
         let rest = of_image.unwrap_or(USUAL).replace('$', "$$");
-        variables[position].value = Value::Text(format!("{own}:{rest}"));
+        let folders: Vec<_> = own.split(':').map(|folder| if folder == REFERENCE { &rest } else { folder }).collect();
+        variables[position].value = Value::Text(folders.join(":"));
     }
     variables
 }
 
-/// Returns the position of the first `PATH` and the folders that it adds, if it ends with the reference.
+/// Returns the position of the first `PATH` and its folders, if one of them is the reference.
 fn own_folders(container: &Container) -> Option<(usize, &str)> {
     let position = container.env.iter().position(|variable| variable.name == NAME)?;
     let Value::Text(text) = &container.env[position].value else { return None };
-    Some((position, text.strip_suffix(REFERENCE)?))
+    text.split(':').any(|folder| folder == REFERENCE).then_some((position, text))
 }
 
 #[cfg(test)]
@@ -55,6 +56,7 @@ mod tests {
     #[test]
     fn only_a_reference_that_the_pod_cannot_resolve_means_the_image() {
         assert_eq!(resolved(&["/own:$(PATH)"], Some("/opt/conda/bin")), [text("/own:/opt/conda/bin")]);
+        assert_eq!(resolved(&["$(PATH):/last"], Some("/c")), [text("/c:/last")]);
         assert_eq!(resolved(&["/own:$(PATH)"], None), [text(&format!("/own:{USUAL}"))]);
         assert_eq!(resolved(&["/a", "/b:$(PATH)"], Some("/c")), [text("/a"), text("/b:$(PATH)")]);
         assert_eq!(resolved(&["/own:$$(PATH)"], Some("/c")), [text("/own:$$(PATH)")]);

@@ -29,6 +29,10 @@ pub(super) struct PackageArgs {
 }
 
 impl PackageArgs {
+    pub(super) const fn are_wanted(&self, may_search: bool) -> bool {
+        self.packages.is_some() || may_search && !self.no_packages
+    }
+
     /// Returns the packages of a job. If it `may_search`, the user needn't name their file.
     pub(super) fn find(
         &self,
@@ -42,7 +46,7 @@ impl PackageArgs {
         if let Some(file) = &self.packages {
             return Packages::named(file, PACKAGES_FOLDER, image, sent).map(Some);
         }
-        if self.no_packages || !may_search {
+        if !self.are_wanted(may_search) {
             return Ok(None);
         }
 

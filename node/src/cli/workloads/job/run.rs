@@ -24,7 +24,7 @@ use super::{
     mounts::{self, MountArg, Mounts},
     packages::{self, PackageArgs},
     packing::Input,
-    preview, stdin,
+    preview, stdin, tools,
 };
 use crate::cli::{
     Global,
@@ -34,6 +34,7 @@ use crate::cli::{
         local_images::{LocalImageArgs, Plan, Replaces},
         logins::LoginArgs,
     },
+    packages::SentFolder,
     packing::decisions::with_decisions,
     process::background,
     terminal,
@@ -150,13 +151,13 @@ pub(crate) struct RunArgs {
     keep_order: bool,
     /// Print only the name of the job, and let it run in the background
     #[arg(short, long)]
-    detach: bool,
+    pub(super) detach: bool,
     /// Remove the job once it has ended and its output files have been copied back
     #[arg(long, conflicts_with = "detach")]
     rm: bool,
     /// Print the command of the first task, without sending or running anything
     #[arg(long)]
-    dry_run: bool,
+    pub(super) dry_run: bool,
     /// The program and its arguments, or a single string to run with sh. {} is replaced by the task's value from
     /// --each. If that value is a path, {.} removes its extension, {/} removes its folders, and {/.} removes both.
     /// {NAME} is replaced by the value from the list or column called NAME, and {#} by the task's number
@@ -165,6 +166,11 @@ pub(crate) struct RunArgs {
     /// For a shell: how long it may be idle.
     #[arg(skip)]
     idle: Option<Span>,
+    #[arg(skip)]
+    brings_tools: bool,
+    /// Whether to stop once the job has been checked and its packages have been installed.
+    #[arg(skip)]
+    pub(super) only_prepares: bool,
 }
 
 pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
@@ -177,13 +183,14 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
         interrupt: Interrupt::Stops,
         ..Follow::of(Selection::all(String::new()))
     };
-    match submit(global, args).await? {
+    let detaches = args.detach;
+    match submit(global, args).await?.filter(|_| !detaches) {
         Some(id) => Follow { selection: Selection::all(id.to_string()), ..follow }.run(global).await,
         None => Ok(()),
     }
 }
 
-/// Submits a job. Returns `None` if there is nothing to follow, after a dry run or with `--detach`.
+/// Submits a job. Returns `None` after a dry run, or if it `only_prepares`.
 pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Option<IntentId>> {
     ensure!(
         !args.stdin || !args.each.iter().any(|source| matches!(&**source, "-" | "/dev/stdin")),
@@ -234,6 +241,12 @@ pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Opt
         return preview::show(global, &intent, &input.values, &input.summary("would send")).map(|()| None);
     };
     let image = packages::bring(&client, packages, &args.command, &mut intent).await?;
+    if args.only_prepares {
+        return Ok(None);
+    }
+    if args.brings_tools {
+        tools::bring(&client, &mut intent, is_image_default).await;
+    }
     if is_image_default {
         intent.image_names_mut().for_each(|(reference, _)| reference.clone_from(&image));
         note_image(&name, &image);
@@ -253,7 +266,6 @@ pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Opt
     notes.iter().for_each(|note| preview::note(&name, note));
     if args.detach {
         terminal::print_line(&if global.json() { response.to_string() } else { name })?;
-        return Ok(None);
     }
     Ok(Some(id))
 }
@@ -264,7 +276,7 @@ fn note_image(job: &str, image: &str) {
 
 impl RunArgs {
     /// Turns the job into a terminal with the command, or else with the image's shell.
-    pub(super) fn into_shell(mut self, idle: Span, tools: Option<MountArg>) -> anyhow::Result<Self> {
+    pub(super) fn into_shell(mut self, idle: Span, brings_tools: bool) -> anyhow::Result<Self> {
         ensure!(
             self.each.is_empty() && self.tasks.is_none() && !self.stdin && !self.use_entrypoint && self.retries == 0,
             "a shell is a single task: for --each, --tasks, --stdin, --retries and --use-entrypoint, use `tombolo job run`"
@@ -277,13 +289,32 @@ impl RunArgs {
             shared = Some(home.to_str().context("the folder's path is not valid UTF-8: rename it")?.to_owned());
         }
         self.out.push(Out { path: ".".to_owned(), shared, kind: OutKind::Any });
-        self.mount.extend(tools);
+        self.brings_tools = brings_tools;
         self.idle = Some(idle);
         Ok(self)
     }
 
-    pub(super) const fn stays_attached(&self) -> bool {
-        !self.detach && !self.dry_run
+    /// Returns whether the working folder is a copy of one local folder, which then gets all of a shell's changes.
+    pub(super) fn mirrors_folder(&self) -> bool {
+        let is_whole = |folders: Vec<SentFolder>| folders.iter().any(|folder| folder.name.as_os_str().is_empty());
+        self.sources.paths.len() == 1 && self.sources.folders().is_ok_and(is_whole)
+    }
+
+    /// Returns whether it gets the packages that its project lists.
+    pub(super) const fn takes_packages(&self) -> bool {
+        self.packages.are_wanted(self.image.is_none() && self.setup.is_none())
+    }
+
+    pub(super) fn variables_digest(&self) -> anyhow::Result<Digest> {
+        Ok(Digest::of(&serde_json::to_vec(&self.variables.read()?)?))
+    }
+
+    /// Returns a digest of the names, sizes and modification times of the working folder's files.
+    pub(super) fn files_digest(&self) -> anyhow::Result<Digest> {
+        let files = self.sources.list(Path::new(""), &[])?.unwrap_or_default().files;
+        let states =
+            files.iter().map(|file| (file.name.as_os_str(), file.size, file.stamp.map(|stamp| stamp.modified)));
+        Ok(Digest::of(&serde_json::to_vec(&Vec::from_iter(states))?))
     }
 
     /// Returns the words after which the job is named.
@@ -348,7 +379,8 @@ impl RunArgs {
         let shell = ["sh", "-c"].into_iter().filter(|_| is_script).map(str::to_owned);
         let mut command: Vec<_> = shell.chain(self.command.iter().map(literal)).collect();
         if let Some(idle) = self.idle {
-            command = worker::session::serve_command(idle, &command);
+            let ports: Vec<_> = self.port.iter().map(|option| option.to_port().port).collect();
+            command = worker::session::serve_command(idle, &ports, &command);
         }
         for container in workload.make_pod().into_iter().flat_map(|pod| &mut pod.containers) {
             let words = if self.use_entrypoint { &mut container.args } else { &mut container.command };

@@ -1,10 +1,10 @@
 # shellcheck shell=sh
 # Serves one SSH connection on standard input and output, in the container of a shell. $1 is the public key that may log in.
 set -e
-PATH=$PATH:/opt/ssh/bin:/usr/sbin
+# A stored shell may have OpenSSH at either path.
+PATH=$PATH:/usr/sbin:/opt/shell/bin:/opt/ssh/bin
 if ! sshd=$(command -v sshd); then
-    # shellcheck disable=SC2016
-    echo 'this shell has no SSH server: run `tombolo ssh-config`, follow its notes, and start a new shell' >&2
+    echo 'this shell has no SSH server: install micromamba on your machine, and start a new shell without --no-tools' >&2
     exit 127
 fi
 
@@ -24,7 +24,8 @@ case $SSH_ORIGINAL_COMMAND in
 *) exec "$SHELL" -c "$SSH_ORIGINAL_COMMAND" ;;
 esac
 END
-for sftp in /opt/ssh/libexec/sftp-server /usr/lib/openssh/sftp-server /usr/libexec/openssh/sftp-server; do
+for sftp in /usr/lib/openssh/sftp-server /usr/libexec/openssh/sftp-server /usr/lib/ssh/sftp-server \
+    /opt/shell/libexec/sftp-server /opt/ssh/libexec/sftp-server; do
     [ ! -x $sftp ] || break
 done
 
