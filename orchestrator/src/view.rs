@@ -119,6 +119,9 @@ pub struct IntentView {
     /// The data that providers keep of ended, removed and deleted replicas.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<KeptData>,
+    /// The earliest time at which a provider deletes data that its owner still wants.
+    #[serde(skip)]
+    pub data_expiry: Option<Time>,
     /// The services and schedules that its user has stopped.
     #[serde(skip)]
     pub stopped: Vec<String>,

@@ -50,12 +50,28 @@ pub struct VolumeView {
     pub capacity: Option<u64>,
     /// The bytes in the volume, as last reported.
     pub used: Option<u64>,
+    /// Whether `used` is from before this node's start, and the volume may have been written since.
+    pub is_use_outdated: bool,
     pub state: VolumeUse,
     /// When the volume expires or becomes overdue; `None` while it has a contract.
     pub until: Option<Time>,
     /// Whether the provider keeps the volume after `until`, although it may then delete it.
     pub becomes_overdue: bool,
     pub origin: VolumeOrigin,
+    /// Whether the owner has fetched the files of a [mount](Self::mounted_path) since its workload last ran.
+    pub is_home: bool,
+}
+
+impl VolumeView {
+    /// Returns the owner's folder or file that the volume stands for, as her compose file names it.
+    pub fn mounted_path(&self) -> Option<&str> {
+        self.origin.name.as_deref().filter(|name| name.starts_with(['.', '/']))
+    }
+
+    /// Returns the [path](Self::mounted_path), if the volume may have files that belong there and haven't arrived.
+    pub fn unfetched_path(&self) -> Option<&str> {
+        self.mounted_path().filter(|_| !self.is_home && !self.is_deleted && self.state != VolumeUse::Missing)
+    }
 }
 
 /// What a backup stores about a volume, to find its place in an application that is submitted again.

@@ -223,13 +223,7 @@ impl Allocation {
 
     /// Sets the terms for keeping data that the data's owner is told from now on. The terms never become worse.
     pub(crate) fn apply_retention(&mut self, retention: RetentionTerms) {
-        // Only the data of this domain and of borrowers that don't pay outlasts its retention period.
-        let is_borrowed = self.share().is_some_and(|share| share.is_loan) && self.is_free();
-        let is_of_own_domain = self.custody.customer == Some(Customer::Domain);
-        if retention.becomes_overdue && (is_borrowed || is_of_own_domain) {
-            self.custody.becomes_overdue = true;
-        }
-
+        self.custody.becomes_overdue |= retention.becomes_overdue;
         self.custody.kept_for = self.custody.kept_for.max(retention.kept_for);
         self.custody.restore = retention.restore;
     }

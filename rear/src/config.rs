@@ -46,9 +46,9 @@ kernel::settings! {
         /// Contracts and intents claim their allocations right after the start, so this is only a safety margin.
         pub settle: Span,
         /// How long to keep a workload's data after its contract ends, or after one of this node's own intents ends. 0s
-        /// deletes it immediately. If you set any value, even "7d", the data is deleted after that time. If you leave
-        /// this unset, data that belongs to this domain or to a non-paying borrower is only marked as overdue after 7
-        /// days, and stays until you or its owner delete it. The data of deleted applications always expires.
+        /// deletes it immediately. If you set any value, even "7d", new data is deleted after that time, and your offers
+        /// say so. If you leave this unset, the data is only marked as overdue after 7 days, and stays until you or its
+        /// owner delete it. The data of deleted workloads always expires.
         ///
         /// The time in which this node is off doesn't count.
         pub keep_data: Span,
@@ -134,7 +134,7 @@ impl Default for Weights {
 }
 
 impl Config {
-    /// Returns whether the data of this domain and of borrowers becomes overdue instead of expiring.
+    /// Returns whether data that its owner has not deleted becomes overdue instead of expiring.
     pub fn becomes_overdue(&self) -> bool {
         self.keep_data > Span::ZERO && self.overdue.unwrap_or(self.keep_data == KEEP_DATA)
     }

@@ -15,6 +15,8 @@ use crate::hours::Hours;
 pub const LENDING_KEY: &[u8] = b"lending";
 /// The name of a property that makes the contracts of an offer firm, whatever the notice.
 pub const FIRM_PROPERTY: &str = "firm";
+/// The name of a property that says how long after a contract the provider deletes data that its owner still wants.
+pub const KEEP_DATA_PROPERTY: &str = "keep-data";
 /// The notice of a machine's first loan. It is long enough for most tasks to save a checkpoint, and short enough for an
 /// owner to wait for.
 pub const DEFAULT_NOTICE: Span = Span::secs(120);

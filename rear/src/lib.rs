@@ -125,7 +125,9 @@ pub use conditions::conditions;
 pub use config::{Config, Weights};
 pub use drain::DRAIN_KEY;
 pub use hours::{BadHours, Hours};
-pub use lending::{DEFAULT_NOTICE, FIRM_PROPERTY, LENDING_KEY, Lending, LendingChange, MAX_NOTICE, Pause};
+pub use lending::{
+    DEFAULT_NOTICE, FIRM_PROPERTY, KEEP_DATA_PROPERTY, LENDING_KEY, Lending, LendingChange, MAX_NOTICE, Pause,
+};
 pub use manager::Manager;
 pub use manager_messages::{ClusterId, EngineState, Notice, OutsideUse};
 pub use max_price::MaxPrice;

@@ -138,6 +138,22 @@ fn owners_decision_outlasts_the_contract_and_a_restart() {
 }
 
 #[test]
+fn results_of_a_stopped_worker_are_wanted() {
+    let container = Container { name: "web".to_owned(), image: "web".to_owned(), worker: true, ..Container::default() };
+    let worker = Workload { image: Image::Pod(Pod::single(container).to_json()), ..workload("web") };
+    let mut test = ManagerTest::with(Config {
+        runtimes: vec!["oci".to_owned(), rear_proto::tasks::WORKERS.to_owned()],
+        ..config()
+    });
+    let stop = Input::Manager(ToVfabric::Undeploy { request: WEB, on: HERE, workload: "web".into(), keep: Keep::Data });
+    for input in [deploy_with(HERE, worker, docker(0)), data(report(&["a"], 9)), stop, gone_with(&["a"])] {
+        test.effects_of(input);
+    }
+    test.effects_of(clear_with(Keep::All));
+    assert_eq!(left(&test), Some(LeftData { bytes: 9, is_wanted: true }));
+}
+
+#[test]
 fn volumes_that_have_disappeared_are_still_expected() {
     for end in [gone_with(&["a"]), gone("web")] {
         let mut test = hosting(&["a", "b"]);
@@ -233,7 +249,9 @@ fn log_of_a_workload_that_ended_with_its_contract_awaits_the_owner() {
             Restart::Never => {
                 effect!(test, Effect::Orchestrator(ToOrchestrator::LastLines { lines, .. }) => lines.clone())
             }
-            Restart::Always | Restart::OnFailure => started(&test).map(|options| options.earlier_log),
+            Restart::Always | Restart::OnFailure | Restart::OnInterruption => {
+                started(&test).map(|options| options.earlier_log)
+            }
         };
         assert_eq!(lines, Some(vec![line(4)]), "{restart:?}");
     }

@@ -34,12 +34,12 @@ const Stop = ({ intent }) => html`
     run=${async () => void (await call("POST", `/v1/intents/${intent.id}/stop`))} />`;
 
 const StopServices = ({ intent }) => html`
-  <${Act} label="Stop" isForUsers title=${`Stop ${intent.name}?`} text="Its services release their cores and memory, but keep their data and addresses."
+  <${Act} label="Stop" isForUsers title=${`Stop ${intent.name}?`} text="Its services release their cores and memory, but keep their data and addresses. If a provider limits how long it keeps data, this page will show the date."
     command=${() => `tombolo stop ${intent.id}`}
     run=${async () => void (await call("POST", `/v1/intents/${intent.id}/services/stop`, { services: [] }))} />`;
 
 const StartServices = ({ intent }) => html`
-  <${Act} label="Start" isForUsers isMain title=${`Start ${intent.name}?`} text="Its stopped services start again, with their data."
+  <${Act} label="Start" isForUsers isMain title=${`Start ${intent.name}?`} text=${`Its stopped services start again, with their data${intent.dataExpiry ? `, but ${intent.dataExpiry.text}` : ""}.`}
     command=${() => `tombolo start ${intent.id}`}
     run=${async () => void (await call("POST", `/v1/intents/${intent.id}/services/start`, { services: [] }))} />`;
 

@@ -101,6 +101,7 @@ export function Intent({ id }) {
     </div>
     ${isJob && html`<${Progress} intent=${intent} />`}
     ${intent.problem && html`<p class=${`cause is-${intent.state}`}><${Words} text=${intent.problem} /></p>`}
+    ${intent.dataExpiry && html`<p class="problem">Warning: ${intent.dataExpiry.text}.</p>`}
     ${isJob && html`<${Tasks} intent=${intent} nameOf=${nameOf} />`}
     <section class="stack">
       <${Addresses} intent=${intent} />

@@ -35,6 +35,7 @@ export function Machines({ node }) {
     ],
     has((it) => it.price) && ["Price", (it) => price(it.price)],
     has((it) => it.hours) && ["Hours", (it) => it.hours],
+    has((it) => it.keepData) && ["Deletes data", (it) => it.keepData && `${it.keepData} after a stop`],
     has((it) => it.dataSets.length) && ["Data sets", (it) => it.dataSets.join(", ")],
   ].filter(Boolean);
   return html`

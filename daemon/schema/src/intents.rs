@@ -51,6 +51,9 @@ pub struct Intent {
     /// The data that providers retain from replicas that have ended or been removed; left out if there is none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<KeptData>,
+    /// The earliest time at which a provider deletes data that you haven't deleted; left out if no such time is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_expiry: Option<DataExpiry>,
     /// The services and schedules that have been stopped; left out if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stopped: Vec<String>,
@@ -203,6 +206,15 @@ pub struct KeptData {
     /// Overdue data stays until somebody deletes it.
     #[serde(default, rename = "becomesOverdue", skip_serializing_if = "std::ops::Not::not")]
     pub becomes_overdue: bool,
+}
+
+/// The end of the time for which a provider keeps the data of a workload that isn't running.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DataExpiry {
+    /// The time, in milliseconds since 1970.
+    pub at: Time,
+    /// A sentence with the date, for people.
+    pub text: String,
 }
 
 /// The query of a submission.

@@ -116,9 +116,9 @@ pub use federator::{Federator, FederatorBody, OwnFederator, Secret};
 pub use flavours::{Aggregatable, Characteristics, Flavour, Location, OfferBody, Partitionable, Policies, Properties};
 pub use gpus::{Gpu, GpuReadings, ReplicaGpu};
 pub use intents::{
-    Address, ApplicationBody, Applied, CreateQuery, Created, DeleteQuery, Endpoint, Intent, IntentEvent, KeptData,
-    MoveBody, Phases, PlannedWorkload, ScaleBody, Schedule, ServiceNames, Silent, Step, SubmitBody, SubmitQuery,
-    Submitted, SubmittedIntent, Uploaded, Workload,
+    Address, ApplicationBody, Applied, CreateQuery, Created, DataExpiry, DeleteQuery, Endpoint, Intent, IntentEvent,
+    KeptData, MoveBody, Phases, PlannedWorkload, ScaleBody, Schedule, ServiceNames, Silent, Step, SubmitBody,
+    SubmitQuery, Submitted, SubmittedIntent, Uploaded, Workload,
 };
 pub use jobs::{
     Checkpoint, FailedTask, Failure, FetchedBody, InputBody, JobInput, Position, ResultArchive, Results, RetryBody,
@@ -166,8 +166,8 @@ pub use usage::{Capacity, Lending, NodePoint, ReplicaUsage, Usage, UsagePoint};
 pub use users::User;
 pub use versions::{IncompatiblePeer, OtherVersion, StrandedIntent};
 pub use volumes::{
-    ApplicationBackups, Backup, BackupBody, CopyProgress, HostedVolume, ResizeBody, VOLUME_PROTOCOL, Volume,
-    VolumeMount,
+    ApplicationBackups, Backup, BackupBody, CopyProgress, HostedVolume, LocalMount, ResizeBody, VOLUME_PROTOCOL,
+    Volume, VolumeMount,
 };
 pub use zones::{
     FederationShareBody, Limits, OfferedZone, OwnZone, PartnerBody, ShareBody, Zone, ZoneBody, ZoneFederation,

@@ -34,6 +34,10 @@ pub struct Machine {
     pub price: Option<Rate>,
     /// The hours in which other domains can use the machine, with their time zone; `null` if they always can.
     pub hours: Option<String>,
+    /// How long after a workload has stopped the machine deletes its data, such as `7d`; left out if it only does so on
+    /// request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_data: Option<String>,
     /// When a paused or closed machine becomes available, in milliseconds since 1970, if that is known.
     pub resumes_at: Option<Time>,
     /// The data sets that jobs can mount there.

@@ -1,6 +1,7 @@
-//! Warnings about the data that this node keeps.
+//! Warnings about the data that this node keeps, and the date on which a provider deletes the data of an intent.
 
 use agent::Managers;
+use daemon_schema::DataExpiry;
 use federation::{Warning, WarningKind};
 use kernel::Time;
 use rear::{Allocation, Excess, Expiry, KeptData};
@@ -11,26 +12,35 @@ const LIST: &str = "`tombolo ps --disk`";
 
 /// Returns the warnings about overdue data, data that the ledger doesn't explain, and too much data.
 pub(crate) fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = Warning> {
-    let about = |is_meant: fn(&KeptData) -> bool, problem: &str| {
-        let mut all = managers.rear.kept().filter(|allocation| allocation.kept.as_ref().is_some_and(is_meant));
+    let about = |is_meant: fn(&KeptData) -> bool, awaits_upgrade: bool, problem: &str| {
+        let mut all = managers.rear.kept().filter(|allocation| {
+            allocation.kept.as_ref().is_some_and(is_meant) && allocation.awaits_upgrade == awaits_upgrade
+        });
         let first = all.next()?;
         let (more, list) = match all.count() {
             0 => (String::new(), String::new()),
             more => (format!(", and {more} more"), format!("; {LIST} lists them all")),
         };
         let text = format!("{problem}: {}{more}", described(managers, now, first));
-        let remedy = format!(
-            "wait for the data's owner to return, or delete the data with `tombolo release {} --delete-data`{list}",
-            first.id
-        );
+        let remedy = if awaits_upgrade {
+            format!("ask the data's owner to upgrade too, since older versions can't reach this node{list}")
+        } else {
+            format!(
+                "wait for the data's owner to return, or delete the data with `tombolo release {} --delete-data`{list}",
+                first.id
+            )
+        };
         Some(Warning::new(WarningKind::Data, text, remedy))
     };
-    let overdue = about(KeptData::is_overdue, "this node is storing data whose retention period has ended");
-    let unknown = about(
-        |kept| kept.expiry == Expiry::Never,
-        "this node is storing data in volumes that its ledger has no record of",
-    );
-    overdue.into_iter().chain(unknown).chain(managers.rear.excesses().map(excess))
+    let is_unknown = |kept: &KeptData| kept.expiry == Expiry::Never;
+    let unknown = "this node is storing data in volumes that its ledger has no record of";
+    let all = [
+        about(KeptData::is_overdue, false, "this node is storing data whose retention period has ended"),
+        about(KeptData::is_overdue, true, "this node is storing data whose owner hasn't been back since the upgrade"),
+        about(is_unknown, false, unknown),
+        about(is_unknown, true, unknown),
+    ];
+    all.into_iter().flatten().chain(managers.rear.excesses().map(excess))
 }
 
 /// Names the workloads of an allocation, and their customer.
@@ -68,4 +78,14 @@ fn excess(excess: Excess) -> Warning {
         ),
     };
     Warning::new(WarningKind::Data, text, remedy)
+}
+
+/// Describes the time at which a provider deletes data that its owner still wants.
+pub(crate) fn expiry(at: Time) -> Option<DataExpiry> {
+    Some(DataExpiry { at, text: format!("its provider only keeps the data until {}", date(at)?) })
+}
+
+/// Writes a time with its zone, since the reader may be in another one.
+pub(crate) fn date(at: Time) -> Option<String> {
+    Some(jiff::Timestamp::from_millisecond(at.0.try_into().ok()?).ok()?.strftime("%-d %B, %H:%M UTC").to_string())
 }

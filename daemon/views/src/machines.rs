@@ -54,6 +54,7 @@ fn of_provider(provider: &Provider, own_lab: &str) -> Vec<Machine> {
         gpu_model: None,
         price: None,
         hours: None,
+        keep_data: None,
         resumes_at: None,
         data_sets: Vec::new(),
         only_for: None,
@@ -83,6 +84,7 @@ fn with_offer(mut row: Machine, Offer { flavour, limit, .. }: &Offer) -> Machine
     };
     row.resumes_at = closed.and_then(|closed| closed.until);
     row.only_for = manager_messages::allocations::only_user(&flavour.properties).map(|user| user.to_string());
+    row.keep_data = flavour.properties.additional.get(rear::KEEP_DATA_PROPERTY).cloned();
     row.free = Amounts(free);
     row.total = Some(Amounts(total));
     let is_charged = !row.is_this_machine && flavour.price.amount.0 > 0;

@@ -483,6 +483,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         workloads: workloads.collect(),
         addresses: addresses.collect(),
         kept: kept.collect(),
+        data_expiry: view.data_expiry.and_then(crate::kept::expiry),
         stopped: view.stopped.clone(),
         stopping: view.is_stopping,
         moving: view.is_moving,

@@ -68,7 +68,7 @@ fn stranded(managers: &Managers, intent: &IntentView, depends: impl Fn(&NodeId) 
 /// Returns a sentence about the earliest time at which volumes may be deleted, to follow another one.
 fn deadline(intents: &[StrandedIntent], place: &str) -> Option<String> {
     let first = intents.iter().filter_map(|intent| intent.deletable_after).min()?;
-    let time = jiff::Timestamp::from_millisecond(first.0.try_into().ok()?).ok()?.strftime("%-d %B, %H:%M UTC");
+    let time = crate::kept::date(first)?;
     let at_risk = intents.iter().filter(|intent| intent.deletable_after.is_some());
     let names: Vec<_> = at_risk.map(|intent| intent.name.clone()).collect();
     Some(format!(". The volumes of {} may be deleted {place} after {time}", listed(&names)))

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use agent::Managers;
-use daemon_schema::{HostedVolume, Volume, VolumeMount, VolumeState};
+use daemon_schema::{HostedVolume, LocalMount, Volume, VolumeMount, VolumeState};
 use federation::{Warning, WarningKind};
 use kernel::{Digest, Time};
 use orchestrator::{
@@ -61,8 +61,14 @@ fn row(view: &VolumeView, application: &str) -> Volume {
         node: view.node,
         size_bytes: view.size,
         capacity_bytes: view.capacity,
-        used_bytes: view.used,
+        used_bytes: view.used.filter(|_| !view.is_use_outdated),
         kept_until: view.until,
+        local: view.mounted_path().map(|path| LocalMount {
+            path: path.to_owned(),
+            is_file: view.key.ends_with(".file"),
+            is_home: view.is_home,
+            created_at: view.created,
+        }),
     }
 }
 
@@ -89,6 +95,18 @@ pub fn hosted(managers: &Managers, now: Time) -> Vec<HostedVolume> {
         }
     });
     rows.collect()
+}
+
+/// Returns a warning about the mounts of services that no longer run, whose files haven't come home.
+pub(crate) fn unfetched(managers: &Managers) -> Option<Warning> {
+    let mut views = managers.orchestrator.volumes();
+    views.retain(|view| view.state != VolumeUse::InUse && view.unfetched_path().is_some());
+    let first = &views.first()?.application;
+    let name = |view: &VolumeView| Some(format!("{} of {}", view.mounted_path()?, view.application));
+    let mut names: Vec<_> = views.iter().filter_map(name).collect();
+    names.dedup();
+    let text = format!("what containers wrote to {} is still at the provider", crate::warnings::listed(&names));
+    Some(Warning::new(WarningKind::Data, text, format!("run `tombolo volume fetch {first}`")))
 }
 
 /// Returns a warning about the fullest volume, if it is nearly full.

@@ -59,6 +59,7 @@ pub(crate) fn warnings_besides(
     let warnings = warnings
         .chain(crate::kept::warnings(managers, now))
         .chain(crate::volumes::warning(managers))
+        .chain(crate::volumes::unfetched(managers))
         .chain(crate::ports::warning(managers));
     let warnings = warnings
         .chain(supernode(managers, now, is_incompatible))
@@ -66,7 +67,8 @@ pub(crate) fn warnings_besides(
         .chain(crate::lost_access::warnings(managers, now))
         .chain(crate::gpus::warnings(managers));
     let of_intents = intents(managers, now).into_iter().chain(schedules(managers)).chain(silence(managers, now));
-    let of_data = ended_loans(managers, now).into_iter().chain(data_at_risk(managers, now));
+    let of_data =
+        ended_loans(managers, now).into_iter().chain(data_at_risk(managers, now)).chain(expiring_data(managers));
     warnings.chain(of_intents).chain(of_data).chain(unfetched_jobs(managers, now)).collect()
 }
 
@@ -112,6 +114,19 @@ fn data_at_risk(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
         (!names.is_empty())
             .then(|| Warning::new(WarningKind::Data, format!("the data of {} {text}", listed(&names)), remedy))
     })
+}
+
+/// Returns a warning about the data that providers will delete by themselves, with the earliest date.
+fn expiring_data(managers: &Managers) -> Option<Warning> {
+    let mut all: Vec<_> = managers.orchestrator.data_expiries().collect();
+    all.sort_unstable();
+    let names: Vec<_> = all.iter().map(|(_, id)| name(managers, id)).collect();
+    let (first, others) = names.split_first()?;
+    let more =
+        if others.is_empty() { String::new() } else { format!(". The data of {} expires later", listed(others)) };
+    let text = format!("{first} isn't running, and {}{more}", crate::kept::expiry(all[0].0)?.text);
+    let remedy = "run the workload again before then, or save its volumes with `tombolo volume export`";
+    Some(Warning::new(WarningKind::Data, text, remedy))
 }
 
 /// A node without a supernode finds no offers of partners, and can't renew its certificate.

@@ -75,6 +75,7 @@ impl IntentState {
             times: self.set.timeline.times(&self.set.replicas),
             steps,
             kept: self.set.custody.kept_data(),
+            data_expiry: self.set.custody.expiry(&self.set.replicas),
             stopped: if is_live { self.set.stopped().into_iter().collect() } else { Default::default() },
             domains: self.intent().place.domains.clone(),
             is_moving: self.volume_move.is_some(),

@@ -62,6 +62,11 @@ impl Manager {
         })
     }
 
+    /// Returns the times at which providers delete data that its owner still wants, each with the data's intent.
+    pub fn data_expiries(&self) -> impl Iterator<Item = (Time, IntentId)> {
+        self.known().filter_map(|(id, state)| Some((state.set.custody.expiry(&state.set.replicas)?, id)))
+    }
+
     /// Returns whether `--delete-data` would let a replica of an intent start empty.
     pub fn is_cut_off(&self, id: &IntentId) -> bool {
         self.intents.get(id).is_some_and(|state| state.set.replicas.is_cut_off())

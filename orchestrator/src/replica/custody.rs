@@ -102,6 +102,11 @@ impl Custody {
             .map(|idle| &*idle.component)
     }
 
+    /// Returns whether the provider of the wanted data in a place has yet to confirm that its workload has stopped.
+    pub(super) fn is_stop_unconfirmed(&self, place: DataPlace) -> bool {
+        self.at(place).is_some_and(|idle| idle.keep == Keep::Wanted && idle.notice != Notice::Confirmed)
+    }
+
     pub(crate) fn has_data_to_delete(&self) -> bool {
         self.idle.iter().any(|idle| idle.keep.deletion().is_some())
     }
@@ -214,6 +219,15 @@ impl Custody {
             let mut owners = replicas.iter().filter(|replica| idle.is_of(replica));
             !owners.any(|owner| owner.data.is_some_and(|data| data.place == idle.data.place))
         });
+    }
+
+    /// Returns the earliest time at which a provider deletes data that no replica is using, but that is still wanted.
+    pub(crate) fn expiry(&self, replicas: &Replicas) -> Option<Time> {
+        let unplaced = replicas.iter().filter(|replica| replica.on().is_none());
+        let awaited = unplaced.filter_map(|replica| replica.own_data().or_else(|| replica.uncollected_results()));
+        let wanted = self.idle.iter().filter(|idle| idle.keep == Keep::Wanted).map(|idle| &idle.data);
+        let timed = awaited.chain(wanted).filter(|data| !data.becomes_overdue && !data.is_gone);
+        timed.filter_map(ReplicaData::promised_until).min()
     }
 
     /// Returns why data of the intent may be lost without its owner's command.

@@ -30,6 +30,9 @@ pub(crate) struct Contents {
     pub(crate) is_reported: bool,
     /// The `where` that applied when a workload last used the volumes.
     pub(crate) constraints: Option<Constraints>,
+    /// Whether the provider has listed the volumes since this node started. Their stored use may be much older.
+    #[serde(skip)]
+    pub(crate) is_current: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -52,6 +55,9 @@ pub(crate) struct Volume {
     /// Whether the provider has reported missing data, and hasn't listed the volume since.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_missing: bool,
+    /// Whether the owner has fetched the volume's files since its workload last ran.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_home: bool,
     /// When the volume last became empty, by being created or deleted. Zero in rows of version 0.4 and earlier.
     #[serde(skip_serializing_if = "is_unknown")]
     pub(crate) created: Time,
@@ -89,7 +95,8 @@ fn is_unknown(time: &Time) -> bool {
 impl Inventory {
     /// Returns the contents of a place, which are empty if the place is unknown.
     pub(crate) fn at(&self, place: DataPlace) -> &Contents {
-        static NOTHING: Contents = Contents { volumes: BTreeMap::new(), is_reported: false, constraints: None };
+        static NOTHING: Contents =
+            Contents { volumes: BTreeMap::new(), is_reported: false, constraints: None, is_current: false };
         self.0.iter().find(|(at, _)| *at == place).map_or(&NOTHING, |(_, contents)| contents)
     }
 
@@ -192,6 +199,7 @@ impl Contents {
             }
         }
         self.is_reported = true;
+        self.is_current = true;
 
         // Of the volumes that the list lacks, only keep the declared ones and a limited number of missing ones.
         // Otherwise a provider could make the row grow by listing different volumes each time.

@@ -11,11 +11,10 @@ impl Record for Allocation {
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
         let mut allocation = Self::read_earlier(version, bytes)?;
-        if matches!(allocation.role, Role::Node { .. }) {
-            allocation.awaits_upgrade = true;
-            if let Some(kept) = &mut allocation.kept {
-                kept.expiry = kept.expiry.max(Expiry::Overdue);
-            }
+        allocation.awaits_upgrade = matches!(allocation.role, Role::Node { .. });
+        // Earlier versions also let data expire that its owner had not deleted.
+        if let Some(kept) = &mut allocation.kept {
+            kept.expiry = kept.expiry.max(Expiry::Overdue);
         }
         Ok(allocation)
     }

@@ -266,6 +266,7 @@ impl Queue {
 
         offered.available = available;
         shown.write(&mut offered.properties);
+        terms.announce_retention(&mut offered);
         if let Some(hours) = terms.hours_of(&offered) {
             manager_messages::hours::announce(&mut offered.properties, hours);
         }

@@ -7,14 +7,14 @@ mod outside;
 
 use kernel::{ClockCorrection, FlavourId, Quantity, Rebase as _, Resources, Span, Time, planted::Bug};
 use manager_messages::{OutsideUse, is_storage_only};
-use rear_proto::{Code, Flavour, Kind, Refusal, Row, Table, lending::Closed};
+use rear_proto::{Code, Flavour, Kind, Refusal, Row, Table, lending::Closed, limits::MAX_WORDS};
 
 use self::outside::{OutsideHistory, OutsideNeed};
 use super::{allocations::Allocations, offers::Offers};
 use crate::{
     allocation::Status,
     config::Config,
-    lending::{FIRM_PROPERTY, LENDING_KEY, Lending, LendingChange},
+    lending::{FIRM_PROPERTY, KEEP_DATA_PROPERTY, LENDING_KEY, Lending, LendingChange},
     messages::{Context, Effect},
     offer::Offer,
     preemption::sum,
@@ -28,6 +28,8 @@ pub(crate) struct Terms {
     lending: Lending,
     /// Whether data stays after a contract.
     keeps_data: bool,
+    /// How long after a contract data is deleted; `None` if it only becomes overdue.
+    deletes_after: Option<Span>,
     /// Why the machine is closed to guests, as of the last review.
     closed: Option<Closed>,
     /// When the current lending hours end, as of the last review.
@@ -43,7 +45,23 @@ pub(crate) struct Terms {
 
 impl Terms {
     pub(super) fn new(config: &Config) -> Self {
-        Self { lending: config.lending.clone(), keeps_data: config.keep_data > Span::ZERO, ..Self::default() }
+        Self {
+            lending: config.lending.clone(),
+            keeps_data: config.keep_data > Span::ZERO,
+            deletes_after: (!config.becomes_overdue()).then_some(config.keep_data),
+            ..Self::default()
+        }
+    }
+
+    /// States in an offer when its data is deleted, if that ever happens by itself.
+    pub(super) fn announce_retention(&self, offered: &mut Flavour) {
+        let properties = &mut offered.properties.additional;
+        // A supernode adds one more property, the zone.
+        if let Some(period) = self.deletes_after
+            && properties.len() + 1 < MAX_WORDS
+        {
+            properties.insert(KEEP_DATA_PROPERTY.to_owned(), period.to_string());
+        }
     }
 
     pub(crate) const fn lending(&self) -> &Lending {

@@ -37,10 +37,6 @@ impl Custodian {
                 Role::VirtualNode { .. } | Role::Forwarding { .. } | Role::Found { .. } => continue,
             };
 
-            // A node that sells through a supernode can't tell whether a free sale was a loan, so it assumes that it
-            // was.
-            allocation.custody.becomes_overdue =
-                customer == Customer::Foreign && allocation.is_free() && self.config.becomes_overdue();
             allocation.custody.customer = Some(customer);
             allocation.custody.name = name;
             allocation.custody.kept_for = allocation.kept.map_or(Span::ZERO, |kept| kept.left);

@@ -20,6 +20,11 @@ pub(super) fn provider() -> Node {
     Node::new(Config { offers: vec![offer], ..Config::default() })
 }
 
+/// A provider that has set the period of a week itself, and so deletes data after it.
+fn provider_with_period() -> Node {
+    Node::new(Config { overdue: Some(false), ..provider().config })
+}
+
 pub(super) fn loan(partner: u8, storage: u64) -> Share {
     Share { partner: DomainKey([partner; 32]), zone: "laboratory".parse().unwrap(), storage, is_loan: true, cpu: 0 }
 }
@@ -109,8 +114,8 @@ fn no_end_of_a_contract_removes_data() {
 }
 
 #[test]
-fn data_goes_after_a_week() {
-    let mut n = provider();
+fn data_goes_after_the_period_that_its_provider_has_set() {
+    let mut n = provider_with_period();
     leave_data(&mut n, allocation(1), &Customer::Foreign, "1Gi", GIB);
     assert_eq!(clears(&n.handle(Input::Storage { ok: false })), []);
     assert_eq!(clears(&n.handle(Input::EngineDisk { has_room: false })), []);
@@ -128,21 +133,25 @@ fn without_a_time_data_expires_with_its_contract() {
 }
 
 #[test]
-fn wanted_data_becomes_overdue_in_the_own_domain_and_under_a_free_loan() {
+fn wanted_data_becomes_overdue_unless_the_provider_sets_a_period() {
     let borrower = Customer::Partner(loan(8, GIB));
     let partner = Customer::Partner(Share { is_loan: false, ..loan(8, GIB) });
     for (customer, price, overdue, is_told) in [
         (&Customer::Domain, 1000, None, true),
         (&Customer::Domain, 0, Some(false), false),
         (&borrower, 0, None, true),
-        (&borrower, 1000, None, false),
-        (&partner, 0, None, false),
-        (&Customer::Foreign, 0, None, false),
+        (&borrower, 1000, None, true),
+        (&borrower, 1000, Some(false), false),
+        (&partner, 1000, None, true),
+        (&Customer::Foreign, 1000, None, true),
     ] {
         for is_wanted in [false, true] {
             let mut config = Config { overdue, ..provider().config };
             config.offers[0].price.amount.0 = price;
             let mut n = Node::new(config);
+            let announced =
+                n.manager.flavours().next().unwrap().properties.additional.get(crate::KEEP_DATA_PROPERTY).cloned();
+            assert_eq!(announced, (!is_told).then(|| WEEK.to_string()));
             assert_eq!(sell(&mut n, allocation(1), customer, "1Gi"), (WEEK, is_told), "{customer:?}");
             // Neither the end of the loan nor a new setting changes what the owner was told.
             n.config.keep_data = Span::ZERO;
@@ -170,7 +179,7 @@ fn a_restart_continues_a_removal_and_does_not_take_a_lapsed_hold_for_one() {
 
 #[test]
 fn a_restore_repeats_no_deletion_and_restarts_all_times_once() {
-    let mut n = provider();
+    let mut n = provider_with_period();
     leave_data(&mut n, allocation(1), &Customer::Foreign, "1Gi", 1);
     leave_data(&mut n, allocation(2), &Customer::Foreign, "1Gi", 1);
     assert_eq!(expiry(&mut n, DAY.times(6)), None);
@@ -248,7 +257,7 @@ fn data_from_before_an_upgrade_outlasts_its_terms_until_its_owner_is_back() {
         sell(&mut n, allocation(1), &Customer::Foreign, "1Gi");
         upgrade(&mut n);
         assert_eq!(clears(&close(&mut n, allocation(1), EndReason::Expired)), [(1, Keep::All)]);
-        // The results of a job don't count as wanted, and stay all the same.
+        // Earlier versions didn't count the results of a job as wanted.
         cleared(&mut n, allocation(1), 1, false);
         n.restart();
         assert_eq!(expiry(&mut n, WEEK.times(9)), None);
@@ -275,7 +284,7 @@ fn data_from_before_an_upgrade_outlasts_its_terms_until_its_owner_is_back() {
 
 #[test]
 fn data_that_was_kept_before_an_upgrade_becomes_overdue() {
-    let mut n = provider();
+    let mut n = provider_with_period();
     leave_data(&mut n, allocation(1), &Customer::Foreign, "1Gi", 1);
     assert_eq!(expiry(&mut n, DAY.times(6)), None);
     upgrade(&mut n);
@@ -320,7 +329,7 @@ fn without_an_offer_only_the_owner_of_data_gets_a_contract_and_no_storage() {
 
 #[test]
 fn an_empty_contract_does_not_prolong_the_time_of_data() {
-    let mut n = provider();
+    let mut n = provider_with_period();
     let half = WEEK.divided(2);
     leave_data(&mut n, allocation(1), &Customer::Foreign, "1Gi", 1);
     expiry(&mut n, half);

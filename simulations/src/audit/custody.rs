@@ -13,7 +13,6 @@ use orchestrator::Phase;
 use rear_proto::{
     extensions::resource_offer::{DATA, OVERDUE},
     fabric::{FabricRequest, FabricResponse},
-    workload::Status,
 };
 use vfabric::messages::{Instance, Keep, RuntimeCommand, RuntimeEvent};
 
@@ -37,8 +36,6 @@ pub(super) struct Custody {
     told: BTreeMap<(NodeNo, AllocationId), Terms>,
     /// The allocations whose data an administrator has deleted.
     released: BTreeSet<(NodeNo, AllocationId)>,
-    /// The volumes of workloads that have exited with code 0.
-    succeeded: BTreeSet<u64>,
     /// For each database whose customer has seen it run: the node with its volume, and the volume's number.
     written: BTreeMap<String, (NodeNo, u64)>,
     /// Databases that run for their customers: how often the customer has started, and for how many sweeps it has seen that.
@@ -72,12 +69,11 @@ impl Custody {
             {
                 self.peerings.extend(allocation(contract.0).map(|id| ((node, *ticket), id)));
             }
-            Event::Runtime(RuntimeEvent::Status { instance, status })
-                if world.instances(node).any(|running| running == instance) =>
+            Event::Runtime(RuntimeEvent::Status { instance, .. })
+                if world.instances(node).any(|running| running == instance)
+                    && world.volume(node, instance).is_some() =>
             {
-                let Some(volume) = world.volume(node, instance) else { return };
                 self.used.insert((node, instance.clone()), world.now());
-                self.succeeded.extend((*status == Status::Succeeded).then_some(volume));
             }
             _ => {}
         }
@@ -117,9 +113,8 @@ impl Custody {
             return None;
         }
         let is_wanted = match owner.kind {
-            Kind::Server => !owner.has_deleted_intent,
-            Kind::Job => !owner.has_deleted_intent && !self.succeeded.contains(&volume),
-            Kind::Slot if awaits_results(world, owner, volume) => false,
+            Kind::Server | Kind::Job => !owner.has_deleted_intent,
+            Kind::Slot if awaits_results(world, owner, volume) => true,
             Kind::Slot | Kind::OfCluster => return None,
         };
         // A node's own users read its settings.

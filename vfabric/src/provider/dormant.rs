@@ -70,12 +70,12 @@ impl Dormant {
         Some(Self { record, workload: *hosted.workload, is_down: false })
     }
 
-    /// Returns whether the workload has files or an account that its owner hasn't given up. A worker's results don't
-    /// count, because its tasks can run again.
+    /// Returns whether the workload has files or an account that its owner hasn't given up. The owner gives up a
+    /// worker's results by deleting them, so any that are left count.
     fn is_wanted(&self) -> bool {
         let has_files = !self.record.volumes.is_empty() || self.record.lifetimes == Lifetimes::Docker;
         let has_data = self.record.data.is_some() && (has_files || declares_data(&self.workload));
-        has_data && self.record.keep() >= Keep::Wanted && !self.workload.has_worker()
+        has_data && (self.record.keep() >= Keep::Wanted || self.workload.has_worker())
     }
 
     /// Returns the effect that stores the record.

@@ -183,6 +183,9 @@ async fn describe_loan(
         );
         terminal::print_line(&fact("notice", &text))?;
     }
+    if let Some(period) = offers.iter().find_map(|offer| offer.properties.additional.get(rear::KEEP_DATA_PROPERTY)) {
+        terminal::print_line(&fact("data", &format!("is deleted {} after its workload stops", period.cell())))?;
+    }
     terminal::print_line(&fact("from", &format!("{name}, whose operator can read the data of your workloads")))?;
     Ok(terminal::print_line(&fact("next", &first_command(global, &offers, has_own.then_some(&name))))?)
 }

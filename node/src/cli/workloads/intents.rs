@@ -178,6 +178,7 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
             crate::cli::output::gpus::readings(&gpu.readings)
         ))?;
     }
+    intent.data_expiry.iter().try_for_each(|expiry| terminal::print_line(&expiry.text.cell()))?;
     notes_of_kept(&intent).iter().try_for_each(|note| terminal::print_line(note))?;
     print_addresses(&intent)?;
     for port in services.ports.iter().filter(|port| port.open_at.is_some()) {

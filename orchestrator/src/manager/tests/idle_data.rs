@@ -22,10 +22,10 @@ fn delete(harness: &mut Harness, deletes_data: bool) -> Vec<Effect> {
 
 #[test]
 fn success_keeps_the_volume_for_the_next_submission() {
-    for (rules, keep) in [(DataRules::default(), Keep::Data), (DataRules::COMPOSE, Keep::Wanted)] {
+    for rules in [DataRules::default(), DataRules::COMPOSE] {
         let mut harness = running(one_shot(rules));
-        assert_eq!(keeps(&finish(&mut harness, 1, Status::Succeeded)), [keep]);
-        assert_eq!(keeps(&harness.restart()), [keep]);
+        assert_eq!(keeps(&finish(&mut harness, 1, Status::Succeeded)), [Keep::Wanted]);
+        assert_eq!(keeps(&harness.restart()), [Keep::Wanted]);
         release(&mut harness, 1);
         assert_eq!(harness.view().kept.len(), 1);
         assert_eq!(asked(&submit_again(&mut harness, one_shot(rules))), Some((RequestId(2), 5)));
@@ -33,6 +33,31 @@ fn success_keeps_the_volume_for_the_next_submission() {
         // The result of the earlier run goes first.
         assert_eq!(keeps(&place(&mut harness, 2, 5)), [Keep::Wanted]);
         assert!(options(&confirm(&mut harness, 2)).expects_data);
+    }
+}
+
+#[test]
+fn owner_learns_the_period_before_the_start_and_the_date_after_a_stop() {
+    for becomes_overdue in [false, true] {
+        let mut harness = Harness::new();
+        harness.submit_intent(database());
+        place(&mut harness, 1, 5);
+        let data = Some(manager_messages::DataTerms { kept_for: WEEK, is_there: false, becomes_overdue });
+        send(&mut harness, ToOrchestrator::Terms { request: RequestId(1), data, longest_grace: LONG });
+        let note = "its provider deletes the data 7d after the workload stops".to_owned();
+        assert_eq!(harness.view().workloads[0].notes.contains(&note), !becomes_overdue);
+        status(&mut harness, 1, Status::Running);
+        assert_eq!(harness.view().data_expiry, None);
+
+        control(&mut harness, UserCommand::Stop(Vec::new()));
+        release(&mut harness, 1);
+        let date = (!becomes_overdue).then_some(harness.now + WEEK);
+        harness.now = harness.now + WEEK.times(2);
+        harness.restart();
+        assert_eq!(harness.view().data_expiry, date);
+        assert_eq!(harness.manager.data_expiries().next(), date.map(|date| (date, ID)));
+        delete(&mut harness, false);
+        assert_eq!(harness.manager.data_expiries().next(), None);
     }
 }
 

@@ -37,6 +37,21 @@ fn volumes_are_missing_until_their_provider_lists_them() {
 }
 
 #[test]
+fn stored_use_is_outdated_until_the_provider_reports_again_or_confirms_a_stop() {
+    for is_confirmed in [false, true] {
+        let mut harness = at_engine(shop());
+        list(&mut harness, &["data"]);
+        assert!(!volume(&harness).is_use_outdated);
+        if is_confirmed {
+            control(&mut harness, UserCommand::Stop(Vec::new()));
+            release(&mut harness, 1);
+        }
+        harness.restart();
+        assert_eq!(volume(&harness).is_use_outdated, !is_confirmed);
+    }
+}
+
+#[test]
 fn a_refused_empty_order_means_missing_data_unless_the_provider_is_too_old_for_it() {
     for (mut harness, expected) in [(at_engine(shop()), Missing), (running(shop()), Idle)] {
         control(&mut harness, UserCommand::Stop(Vec::new()));

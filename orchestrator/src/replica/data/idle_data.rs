@@ -33,8 +33,7 @@ impl ReplicaSet {
         } else if let Some(results) = replica.uncollected_results()
             && keep != Keep::Data
         {
-            // Results never become overdue.
-            ReplicaData { becomes_overdue: false, ..*results }
+            *results
         } else {
             // Either there is no data, or this is the slot of a stopped job, which holds on to its results for a retry.
             return;

@@ -49,8 +49,7 @@ impl ReplicaSet {
             return if may_have_results && !self.is_deleting() { Keep::Data } else { NOTHING };
         }
 
-        let has_succeeded = replica.has_succeeded();
-        if has_succeeded && Bug::DeleteOnSuccess.is_active() {
+        if replica.has_succeeded() && Bug::DeleteOnSuccess.is_active() {
             return NOTHING;
         }
 
@@ -61,11 +60,7 @@ impl ReplicaSet {
                     || replica.needed_data().is_some()
                     || (stop == Stop::Loss && self.custody.idle().iter().any(|idle| idle.awaits(replica)))
             }
-            TargetState::Live | TargetState::Failed => {
-                // The next run of a schedule takes over the volumes of this run.
-                let is_wanted_after_success = replica.policy.keeps_data_after_success() || self.intent.run.is_some();
-                replica.own_data().is_some() && (is_wanted_after_success || !has_succeeded)
-            }
+            TargetState::Live | TargetState::Failed => replica.own_data().is_some(),
         };
         if may_return { Keep::Wanted } else { Keep::Data }
     }

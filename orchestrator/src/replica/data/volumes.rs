@@ -102,6 +102,9 @@ impl ReplicaSet {
         let mut unmounted = Vec::new();
         for holding in self.holdings() {
             let mut contents = holding.contents.clone();
+            if self.may_be_written(&holding) {
+                contents.volumes.values_mut().for_each(|volume| volume.is_home = false);
+            }
             if let Some(component) = self.user_of(&holding) {
                 contents.declare(component, now);
                 if component.replicas > 0 {
@@ -185,6 +188,23 @@ impl ReplicaSet {
         successor.data.map(|data| data.place)
     }
 
+    /// Returns whether a replica that hasn't ended has a place at these volumes.
+    fn may_be_written(&self, holding: &Holding<'_>) -> bool {
+        holding.replica.is_some_and(|index| self[index].on().is_some() && self[index].exit().is_none())
+    }
+
+    /// Notes that the owner has fetched a volume's files.
+    pub(crate) fn note_home(&mut self, cx: &mut Context<'_>, place: PlaceId, key: &str) -> Result<(), Refusal> {
+        let holding = self.holding(place)?;
+        let (place, mut contents) = (holding.data.place, holding.contents.clone());
+        if let Some(volume) = contents.volumes.get_mut(key) {
+            volume.is_home = !self.may_be_written(&holding);
+        }
+        self.inventory.put(place, contents);
+        cx.mark_changed();
+        Ok(())
+    }
+
     /// Notes the deletion of a volume. Once the last volume is deleted, nothing ties its workload to the provider.
     pub(crate) fn forget_volume(&mut self, cx: &mut Context<'_>, place: PlaceId, key: &str) -> Result<(), Refusal> {
         let holding = self.holding(place)?;
@@ -256,6 +276,9 @@ impl ReplicaSet {
             Some(_) | None => label(&key.replace(":/", "-")),
         };
 
+        // A confirmed stop has stored the final amounts.
+        let may_have_changed = holding.replica.is_some() || self.custody.is_stop_unconfirmed(data.place);
+
         VolumeView {
             intent: self.id,
             application: self.intent.full_name(),
@@ -271,9 +294,11 @@ impl ReplicaSet {
             size: volume.size,
             capacity: volume.capacity,
             used: volume.used,
+            is_use_outdated: may_have_changed && !holding.contents.is_current,
             state,
             until: if is_placed { None } else { data.until },
             becomes_overdue: self.custody.at(data.place).map_or(data.becomes_overdue, |idle| idle.becomes_overdue()),
+            is_home: volume.is_home && !self.may_be_written(holding),
             origin: VolumeOrigin {
                 component: holding.component.to_owned(),
                 replica: holding.number,

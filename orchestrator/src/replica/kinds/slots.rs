@@ -163,7 +163,7 @@ impl ReplicaSet {
 }
 
 impl Placer {
-    /// Looks for another provider for a slot. The present provider keeps any results for its usual time.
+    /// Looks for another provider for a slot. The present provider keeps any results.
     pub(crate) fn move_slot(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, why: String) {
         set[index].forget_results();
         self.move_on(cx, set, index, why);

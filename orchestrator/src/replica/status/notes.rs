@@ -15,6 +15,13 @@ impl Replica {
             && self.own_data().is_some_and(|data| data.kept_for == Span::ZERO)
     }
 
+    /// Returns how long after the replica's stop its provider deletes its data or results, if it does so by itself.
+    fn retention_limit(&self) -> Option<Span> {
+        let data = self.data.as_ref().filter(|data| !data.becomes_overdue && data.kept_for > Span::ZERO)?;
+        let leaves_data = self.workload.keeps_data() || self.has_volumes() || self.data_to_leave().is_some();
+        (leaves_data && self.longest_grace.is_some() && self.on().is_some()).then_some(data.kept_for)
+    }
+
     /// Returns the setting that gives the replica's files the lifetimes of Kubernetes, as its user would write it.
     pub(crate) const fn ephemeral_key(&self) -> &'static str {
         if self.policy.data.resumes { "'x-tombolo: { ephemeral: true }'" } else { "--ephemeral" }
@@ -163,6 +170,11 @@ impl Placer {
                  the volumes kept, ask the provider to set rear.keep-data"
                 .to_owned(),
         );
+        }
+
+        if let Some(period) = replica.retention_limit() {
+            let what = if replica.is_slot() { "results that haven't reached your node" } else { "the data" };
+            notes.push(format!("its provider deletes {what} {period} after the workload stops"));
         }
 
         if let Some(note) = provider_note(replica, component) {

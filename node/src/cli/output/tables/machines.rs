@@ -24,10 +24,11 @@ pub(crate) const MACHINES: Table<Machine> = Table {
         ("FREE GPUS", gpus),
         ("PRICE", |machine| machine.price.cell()),
         ("HOURS", |machine| machine.hours.cell()),
+        ("DELETES DATA", |machine| machine.keep_data.as_ref().map(|period| format!("after {period}")).cell()),
         ("DATA SETS", |machine| machine.data_sets.cell()),
         ("ONLY FOR", |machine| machine.only_for.cell()),
     ],
-    optional: &["MACHINE", "FREE GPUS", "PRICE", "HOURS", "DATA SETS", "ONLY FOR"],
+    optional: &["MACHINE", "FREE GPUS", "PRICE", "HOURS", "DELETES DATA", "DATA SETS", "ONLY FOR"],
     narrowings: &[Cut("HOURS", 12), Cut("DATA SETS", 12), Cut("MACHINE", 12), Cut("FREE GPUS", 10), Cut("LAB", 12)],
     note: resumption,
     ..Table::PLAIN

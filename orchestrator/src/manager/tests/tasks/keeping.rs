@@ -69,6 +69,21 @@ fn job_with_results_at_a_provider_never_counts_as_fetched() {
 }
 
 #[test]
+fn deleting_a_stopped_job_reaches_its_overdue_results() {
+    let mut batch = Batch::with("count: 1", |batch, _| batch.becomes_overdue = true);
+    batch.connect(0);
+    batch.finish(0, 1);
+    batch.report(0, SlotNews::Disconnected);
+    batch.control(UserCommand::StopTasks);
+    batch.pass(100);
+    batch.pass(30 * DAY);
+    assert!(batch.harness.view().tasks.unwrap().has_uncollected_results);
+    assert_eq!(batch.harness.view().data_expiry, None);
+    let out = batch.harness.handle(Input::Delete { ticket: Ticket(3), id: ID, deletes_data: false });
+    assert!(out.iter().any(|effect| matches!(effect, Effect::Rear(ToRear::Acquire { data: Some(_), .. }))), "{out:?}");
+}
+
+#[test]
 fn full_node_refuses_a_workload_rather_than_drop_unfetched_results() {
     let mut batch = failed_job();
     batch.harness.manager.config.intents = 1;
