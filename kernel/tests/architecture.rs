@@ -160,6 +160,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "tombolo",
         &[
+            "durable",
+            "pod-files",
             "kernel",
             "rear-proto",
             "manager-messages",

@@ -66,6 +66,28 @@ async fn edits_arrive_and_changes_of_containers_outlast_any_change_of_the_mounts
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn written_files_come_home_and_later_edits_build_on_them() {
+    let Some(app) = App::new().await else { return };
+    let services = [("db", "'./out:/out', './a.ini:/a.ini'")];
+    let files = ["out/report", "a.ini"];
+    let read = || files.map(|file| fs::read_to_string(app.0.sandbox.path().join(file)).unwrap());
+    app.write(&["a.ini"], "0");
+    app.submit(&services).await;
+    app.until_prints("db", "echo -n 1 >/out/report && echo -n 1 >/a.ini", "").await;
+    app.0.consumer.expect(&["stop", "app"]).await.unwrap();
+    assert_eq!(read(), ["1", "1"]);
+
+    app.write(&files, "2");
+    app.submit(&services).await;
+    app.0.consumer.expect(&["start", "app"]).await.unwrap();
+    app.until_prints("db", "cat /out/report /a.ini", "22").await;
+    app.until_prints("db", "echo -n 3 >/out/report && echo -n 3 >/a.ini", "").await;
+    app.0.consumer.expect(&["delete", "app", "--wait"]).await.unwrap();
+    assert_eq!(read(), ["3", "3"]);
+    app.delete().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn containers_keep_their_files_when_they_or_others_join_or_leave() {
     let Some(app) = App::new().await else { return };
     let [a, b] = ["a", "b"].map(|name| (name, "'./conf:/conf'"));

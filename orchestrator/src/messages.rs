@@ -217,6 +217,8 @@ pub enum ExecutorReport {
     SendingFiles(RequestId),
     /// Note that a volume has been deleted at its provider.
     ForgetVolume { place: PlaceId, key: String },
+    /// Note that the owner has fetched the files of a volume that stands for one of her folders.
+    VolumeFetched { place: PlaceId, key: String },
     /// Note the bytes in all volumes of a place, by their keys.
     VolumeUse { place: PlaceId, used: BTreeMap<String, u64> },
     /// Get access to the volumes in a place, under a number that the caller chooses.

@@ -105,7 +105,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Operate,
             "/v1/intents/{id}",
             intents::delete,
-            "Deletes an intent; providers keep its data for a while, unless `deleteData` is set",
+            "Deletes an intent; providers keep its data for a while, unless `deleteData` is set. Without that, the files of its mounted folders must have been fetched",
         )
         .delete(
             Operate,
@@ -166,6 +166,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .list(Read, "/v1/volumes", volumes::list, "The volumes of all intents, including stopped and deleted ones")
         .list(Read, "/v1/hosted/volumes", volumes::hosted, "The volumes that this node stores as a provider")
         .put(Operate, "/v1/volumes/{id}/size", volumes::resize, "Resizes a volume, which restarts its workload")
+        .post(Operate, "/v1/volumes/{id}/fetched", volumes::fetched, "Marks the files of a mounted folder as fetched")
         .delete(Operate, "/v1/volumes/{id}", volumes::delete, "Deletes a volume that isn't in use, with its data")
         .get(
             Operate,

@@ -45,6 +45,9 @@ pub struct Volume {
     pub used_bytes: Option<u64>,
     /// When the provider may delete the volume, in milliseconds since 1970; `null` while its workload has a contract.
     pub kept_until: Option<Time>,
+    /// The user's folder or file that the volume stands for; left out for other volumes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub local: Option<LocalMount>,
 }
 
 impl Volume {
@@ -62,6 +65,20 @@ impl Volume {
     pub fn used_percent(&self) -> Option<u64> {
         self.used_bytes?.saturating_mul(100).checked_div(self.actual_size()?)
     }
+}
+
+/// A folder or file of the user that containers can write to.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LocalMount {
+    /// Its path, which is relative to the project's folder if it is inside.
+    pub path: String,
+    /// Whether it is a single file.
+    pub is_file: bool,
+    /// Whether its files have been fetched since its workload last ran.
+    pub is_home: bool,
+    /// When its volume was created or last emptied, in milliseconds since 1970.
+    pub created_at: Time,
 }
 
 /// Where a service mounts a volume.

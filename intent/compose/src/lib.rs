@@ -19,7 +19,7 @@
 //! | `keys.rs`, `settings.rs` | unsupported keys; `x-tombolo` |
 //! | `images.rs`, `build.rs` | images |
 //! | `mounts.rs`, `secrets.rs`, `travel.rs`, `volumes.rs` | files and data |
-//! | `application.rs`, `groups.rs`, `workload.rs`, `order.rs`, `kinds.rs`, `aliases.rs` | from services to workloads |
+//! | `application.rs`, `groups.rs`, `workload.rs`, `order.rs`, `kinds.rs`, `aliases.rs`, `networks.rs` | from services to workloads |
 //! | `context.rs`, `machine.rs` | the state of a conversion; the user's machine |
 
 mod aliases;
@@ -43,6 +43,7 @@ mod machine;
 mod merge;
 mod mounts;
 mod names;
+mod networks;
 mod order;
 mod ports;
 mod resources;
@@ -128,6 +129,8 @@ pub struct Sent {
     pub builds: Vec<Build>,
     /// The mounts that the caller must store in the library, by the references that stand for them in the intent.
     pub large_mounts: BTreeMap<String, LargeMount>,
+    /// The absolute paths of the mounts that containers can write to, by their names in `volume_names`.
+    pub writable: BTreeMap<String, PathBuf>,
 }
 
 /// A mounted folder or file that is too large to travel inside its pod.

@@ -22,6 +22,11 @@ pub trait Machine {
     /// Returns the files and links that travel when a folder is mounted, by their paths in it. Errors are whole messages.
     fn mounted(&self, folder: &Path, permitted: &Permitted) -> Result<Vec<(PathBuf, Member)>, String>;
 
+    /// Returns whether files that containers wrote have come home to a mounted path.
+    fn has_come_home(&self, _: &Path) -> bool {
+        false
+    }
+
     /// Returns the content of a file, unchanged.
     fn bytes(&self, file: &Path) -> Result<Vec<u8>, String>;
 

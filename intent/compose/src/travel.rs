@@ -38,6 +38,10 @@ impl Content {
 /// Reads a file, or the files of a folder, and records them as sent.
 pub(crate) fn read(root: &Found, cx: &Context<'_>) -> Result<Travel, String> {
     let Some(files) = list(root, cx)? else { return pack(root, cx).map(Travel::Packed) };
+    // Only a packed mount can take along the list of what has come home.
+    if !files.is_empty() && cx.machine.has_come_home(&root.path) {
+        return pack(root, cx).map(Travel::Packed);
+    }
     let mut contents = Vec::new();
     for ListedFile { inner, path, mode } in files {
         let file = Content::single(bytes(&path, cx)?, mode & 0o777);

@@ -29,6 +29,7 @@ pub(crate) fn resolve(services: &mut [Service<'_>]) {
     }
     let all = services.iter().flat_map(|service| &service.mounts);
     let written: BTreeSet<_> = all.filter(|mount| !mount.read_only).filter_map(store).cloned().collect();
+    check_subpaths(services);
     for Mounted { field, source, .. } in services.iter_mut().flat_map(|service| &mut service.mounts) {
         let Source::Kept { store: store @ Store::Folder(_), start, .. } = source else { continue };
         let Store::Folder(path) = &*store else { continue };
@@ -42,16 +43,7 @@ pub(crate) fn resolve(services: &mut [Service<'_>]) {
             ));
         }
         match (written.contains(store), start) {
-            (true, Start::Files(_) | Start::Packed(_)) => field.cx.note(
-                &shown,
-                "its files are copied to a volume at the provider; your changes are sent each time you submit, but \
-                 changes made by containers aren't copied back",
-            ),
-            (true, _) => field.cx.note(
-                &shown,
-                "this folder has no files, so a volume is mounted instead; any files in that volume stay at the \
-                 provider",
-            ),
+            (true, _) => drop(field.cx.sent.borrow_mut().writable.insert(shown, path.clone())),
             (false, Start::Files(files)) => *source = Source::Folder(path.clone(), std::mem::take(files)),
             (false, Start::Packed(reference)) => *source = Source::Library(std::mem::take(reference)),
             (false, Start::Missing) => field.refuse(format!("{shown} doesn't exist: create it")),
@@ -62,6 +54,24 @@ pub(crate) fn resolve(services: &mut [Service<'_>]) {
     services.iter_mut().for_each(|service| add_mount_points(&mut service.mounts));
 }
 
+/// Refuses a subpath whose files another mount should see too: each subpath is a separate volume.
+fn check_subpaths(services: &[Service<'_>]) {
+    let mounts = || services.iter().flat_map(|service| &service.mounts);
+    for mount in mounts() {
+        let Some(Store::Named(name, Some(inner))) = store(mount) else { continue };
+        let is_around = |other: &Store| {
+            matches!(other, Store::Named(same, outer) if same == name
+                && outer.as_ref().is_none_or(|outer| outer != inner && Path::new(inner).starts_with(outer)))
+        };
+        if mounts().filter_map(store).any(is_around) {
+            mount.field.refuse(format!(
+                "a subpath can't share files with a larger mount of '{name}': remove 'subpath', or make that folder a \
+                 volume of its own, and mount it in both services"
+            ));
+        }
+    }
+}
+
 /// Decides which single files are written data. They don't join services to a pod, since most of them are only ever read.
 fn resolve_files(services: &mut [Service<'_>]) {
     let writable = services.iter().flat_map(|service| &service.mounts).filter(|mount| !mount.read_only);
@@ -69,11 +79,8 @@ fn resolve_files(services: &mut [Service<'_>]) {
     for mount in services.iter_mut().flat_map(|service| &mut service.mounts) {
         let name = identity(mount).filter(|name| written.contains(name));
         let (Source::File(path, _) | Source::PackedFile(path, _)) = &mut mount.source else { continue };
-        match name {
-            Some(name) => mount
-                .field
-                .cx
-                .note(&name, "each replica gets its own writable copy, so your local file is never changed"),
+        match name.zip(path.clone()) {
+            Some((name, file)) => drop(mount.field.cx.sent.borrow_mut().writable.insert(name, file)),
             None => *path = None,
         }
     }

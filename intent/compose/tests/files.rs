@@ -2,6 +2,7 @@
 
 use kernel::Quantity;
 use rear_proto::pod::{SeedSource, VolumeSource};
+use rear_proto::workload::Restart;
 
 use crate::sample::{sample, web};
 
@@ -35,7 +36,7 @@ fn paths_become_files_or_volumes() {
     assert!(matches!(&seed.from, SeedSource::Files(files) if app.value("web", &files[0].content) == "cc"));
     let sent: Vec<_> = app.0.sent.files.iter().map(|(path, size)| (&**path, *size)).collect();
     assert_eq!(sent, [("a.conf", 1), ("conf/c", 2), ("www/a/deep", 4), ("www/b", 1)]);
-    app.has_note("data: this folder has no files, so a volume is mounted instead");
+    assert!(["./conf", "./data"].iter().all(|name| app.0.sent.writable[*name].ends_with(&name[2..])));
     web("volumes: ['./cert.pem:/c', './www:/www:ro']").is_refused(&["cert.pem doesn't exist", "www doesn't exist"]);
 }
 
@@ -248,9 +249,27 @@ fn differences_in_shared_volumes_are_pointed_out() {
   seed: { image: a, volumes: ['data:/a'] }
   my_part: { image: a, volumes: [{ type: volume, source: data, target: /a, volume: { subpath: x } }] }
 volumes: { data: { name: production } }";
-    let app = sample(text).runs();
-    for note in ["restarts whenever it exits", "a subpath gets a separate volume", "identified by its key 'data'"] {
-        app.has_note(note);
-    }
+    sample(text).is_refused(&["a subpath can't share files"]);
+    let app =
+        sample(&text.replace("source: data", "source: part").replace("production }", "production }, part: {}")).runs();
+    app.has_note("identified by its key 'data'");
+    let restarts: Vec<_> = app.pod("web").containers.iter().map(|container| container.restart).collect();
+    assert_eq!(restarts, [Restart::Always, Restart::OnInterruption].map(Some));
     assert_eq!(app.component("web").depends_on["web"], ["my-part"]);
+}
+
+#[test]
+fn a_volume_that_should_exist_is_refused() {
+    let with = |keys: &str| {
+        sample(&format!("services: {{ db: {{ image: a, volumes: ['data:/d'] }} }}\nvolumes: {{ data: {{ {keys} }} }}"))
+    };
+    for keys in
+        ["external: true", "external: { name: old }", "driver: rclone", "driver_opts: { type: nfs, device: ':/a' }"]
+    {
+        with(keys).is_refused(&["would start empty", "tombolo volume import APP/data"]);
+    }
+    with("driver_opts: { type: none, o: bind, device: /srv/data }").is_refused(&["'/srv/data:/d'"]);
+    for keys in ["external: false", "driver: local", "driver_opts: { type: tmpfs, device: tmpfs }"] {
+        with(keys).runs();
+    }
 }

@@ -16,6 +16,7 @@ impl IntentState {
             }
             ExecutorReport::CloseData { access } => self.placer.visits.close(cx, &mut self.set, access),
             ExecutorReport::VolumeUse { place, used } => self.set.note_use(cx, place, used),
+            ExecutorReport::VolumeFetched { place, key } => self.set.note_home(cx, place, &key)?,
             ExecutorReport::ForgetVolume { place, key } => self.set.forget_volume(cx, place, &key)?,
             ExecutorReport::Address { workload, port, opened } => {
                 self.endpoints.address_opened(cx, &mut self.set, &workload, &port, opened)

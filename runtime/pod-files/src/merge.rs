@@ -15,10 +15,14 @@ use kernel::Digest;
 use rear_proto::pod::MAX_BUNDLE;
 use serde::{Deserialize, Serialize};
 
-use self::root::{Found, RECORD, Root, STAGED};
+pub use self::root::RECORD;
+use self::root::{Found, Root, STAGED};
 use self::submitted::Submitted;
+pub use self::submitted::digest_of_link;
 use crate::Owner;
 
+/// The submitted file with a [`Fetched`]. Only its digest is kept, in the record, so that it is applied once.
+pub const FETCHED: &str = ".tombolo-fetched";
 /// The most files that a warning names.
 const MAX_NAMED: usize = 5;
 
@@ -38,6 +42,37 @@ pub struct Seed {
     pub original: Option<PathBuf>,
     /// Stands in for the record of a volume that has none.
     pub earlier: Record,
+}
+
+/// The changes of containers that have come home. The owner's next changes start from these versions.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Fetched {
+    /// The digest of the record that the volume had then.
+    pub follows: Option<Digest>,
+    /// The new digests by paths; `None` for a deleted file.
+    pub changes: BTreeMap<String, Option<Digest>>,
+}
+
+impl Fetched {
+    /// Applies the changes if they follow this record, and returns whether they do. Permissions are those in `modes`.
+    pub fn apply(&self, record: &mut Record, modes: &Record) -> bool {
+        let follows = self.follows == Some(digest_of_record(record));
+        for (path, digest) in self.changes.iter().filter(|_| follows) {
+            record.remove(path);
+            let mode = modes.get(path).map_or(0, |(_, mode)| *mode);
+            record.extend(digest.map(|digest| (path.clone(), (digest, mode))));
+        }
+        follows
+    }
+}
+
+pub fn digest_of_record(record: &Record) -> Digest {
+    Digest::of(&serde_json::to_vec(record).unwrap_or_default())
+}
+
+/// Returns whether a path in a volume belongs to the merge itself.
+pub fn is_reserved(path: &Path) -> bool {
+    [RECORD, STAGED, FETCHED].iter().any(|own| path.starts_with(own))
 }
 
 pub fn record_of(files: &Files) -> Record {
@@ -88,19 +123,27 @@ impl Seed {
             Some(original) => Submitted::of_folder(original)?,
             None => Submitted::of_files(self.files),
         };
+        let fetched = submitted.files.iter().find(|file| file.path == FETCHED).map(|file| file.content.bytes());
+        let fetched = fetched.transpose()?;
         // A folder that was downloaded from a volume contains its record.
-        submitted.files.retain(|file| ![RECORD, STAGED].iter().any(|own| Path::new(&file.path).starts_with(own)));
+        submitted.files.retain(|file| !is_reserved(file.path.as_ref()));
 
         let mut root = Root::open(folder)?;
         root.clear_staged()?;
         // `rm -r *` leaves the record behind.
         let is_empty = fs::read_dir(folder)?.all(|entry| entry.is_ok_and(|entry| entry.file_name() == RECORD));
         let stored = root.record()?;
-        let before = if is_empty { Record::new() } else { stored.clone().unwrap_or(self.earlier) };
+        let mut before = if is_empty { Record::new() } else { stored.clone().unwrap_or(self.earlier) };
         if is_empty {
             root.hand_over(self.owner)?;
         }
         let mut record = submitted.record();
+        let mut is_base_known = stored.is_some();
+        if let Some(bytes) = fetched {
+            let fetched: Fetched = serde_json::from_slice(&bytes).unwrap_or_default();
+            is_base_known |= !is_empty && fetched.apply(&mut before, &record);
+            record.insert(FETCHED.to_owned(), (Digest::of(&bytes), 0));
+        }
         let mut conflicts = Vec::new();
 
         // Removals come first, since a folder may take the place of a file.
@@ -115,7 +158,7 @@ impl Seed {
             let path = &file.path;
             let base = before.get(path).copied();
             // Without a record, even an earlier edit may not have arrived.
-            if stored.is_some() && base.as_ref() == record.get(path) {
+            if is_base_known && base.as_ref() == record.get(path) {
                 continue;
             }
             match root.find(path, u64::MAX)? {
@@ -130,7 +173,7 @@ impl Seed {
                 Found::Nothing | Found::File { .. } | Found::Other => {
                     conflicts.push(path.clone());
                     // The next start names it again, unless it is unknown whether the owner has changed it at all.
-                    if stored.is_some() || base.is_some() {
+                    if is_base_known || base.is_some() {
                         record.remove(path);
                         record.extend(base.map(|base| (path.clone(), base)));
                     }

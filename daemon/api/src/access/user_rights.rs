@@ -54,6 +54,7 @@ const OWN_INTENT: &str = "
 const OWN_VOLUME: &str = "
     GET    /v1/volumes/{id}/stream
     PUT    /v1/volumes/{id}/size
+    POST   /v1/volumes/{id}/fetched
     DELETE /v1/volumes/{id}";
 
 const OWN_BACKUPS: &str = "

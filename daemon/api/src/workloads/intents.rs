@@ -86,6 +86,7 @@ pub(crate) async fn delete(
         state.0.agent.command(Command::DeleteWithData(id)).await?;
         folders::delete_own(&state, &mounted).await;
     } else {
+        super::volumes::require_fetched(&state, id).await?;
         state.0.agent.command(Command::Delete(id)).await?;
     }
     Ok(axum::Json(Submitted { id }))

@@ -27,7 +27,7 @@ const MAX_PARTS: usize = 2048;
 /// A mount whose files have been listed.
 pub(crate) struct LocalMount {
     /// Without links.
-    path: PathBuf,
+    pub(crate) path: PathBuf,
     /// Its path as the user knows it.
     pub(crate) shown: String,
     /// What stands for it in an intent until it has been stored.

@@ -2,17 +2,21 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
 use daemon::{
-    api::schema::{ApiError, Intent, Phase},
+    api::schema::{ApiError, Condition, Intent, Phase, ServiceNames},
     clock::Stopwatch,
 };
 use kernel::{IntentId, Span};
 use rear_proto::Code;
 use serde_json::json;
 
-use super::intents::{notes_of_kept, path, wait_for_change};
+use super::{
+    intents::{is_live, notes_of_kept, path, wait_for_change},
+    lifecycle::wait_until_stopped,
+    volume::fetch,
+};
 use crate::cli::{
     Global,
     client::{Client, complete, response::read},
@@ -35,7 +39,8 @@ pub(crate) struct DeleteArgs {
     /// How long to wait [default: 1m for the daemon to respond, and 11m for workloads to stop]
     #[arg(long, value_name = "SPAN")]
     timeout: Option<Span>,
-    /// Also delete the data in the workloads' volumes; otherwise the providers keep it for a while
+    /// Also delete the data in the workloads' volumes, and don't fetch what containers have written to mounted folders;
+    /// otherwise the providers keep the data for a while
     #[arg(long)]
     delete_data: bool,
 }
@@ -49,6 +54,11 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
         let Intent { id, .. } = client.read(path(name)?).await?;
         ids.extend((!ids.contains(&id)).then_some(id));
     }
+    for id in ids.iter().filter(|_| !args.delete_data) {
+        fetch_mounts(global, &client, *id, args.timeout.unwrap_or(STOP_TIMEOUT)).await.map_err(|error| {
+            anyhow!("nothing was deleted: {error:#}. To discard all of the workload's data instead, pass --delete-data")
+        })?;
+    }
     let watch = Stopwatch::start();
     let timeout = args.timeout.unwrap_or(TIMEOUT).to_std();
     for id in &ids {
@@ -61,6 +71,28 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
         print_deleted(global, &client, id, if args.wait { "deleted" } else { "deleting" }).await?;
     }
     Ok(())
+}
+
+/// Stops a workload with writable mounts, and brings their files home.
+async fn fetch_mounts(global: &Global, client: &Client, id: IntentId, timeout: Span) -> anyhow::Result<()> {
+    let own = path(&id.to_string())?;
+    let intent: Intent = client.read(own.clone()).await?;
+    if intent.phase == Phase::Deleted {
+        return Ok(());
+    }
+    let is_unfetched = fetch::check_unfetched(global, &intent).await?;
+    // A single file only gets a volume once it has changed, which may be at its container's exit.
+    let may_change = fetch::has_mounts(id) && intent.state != Condition::Silent;
+    if is_live(&intent) && (is_unfetched || may_change) {
+        client.post(own.push("services").push("stop"), &ServiceNames { services: Vec::new() }).await?;
+        if is_unfetched {
+            wait_until_stopped(client, id, timeout).await?;
+        } else {
+            // Its provider may be gone, and has reported no change.
+            let _ = wait_until_stopped(client, id, timeout.min(TIMEOUT)).await;
+        }
+    }
+    fetch::bring_home(global, id).await
 }
 
 async fn request_deletion(client: &Client, id: IntentId, deletes_data: bool, timeout: Duration) -> anyhow::Result<()> {

@@ -15,6 +15,7 @@ use super::{
         progress::{Patience, wait_until_running},
         volume_copies,
     },
+    volume::fetch,
 };
 use crate::{
     cli::{
@@ -93,20 +94,26 @@ impl Services {
 pub(crate) async fn stop(global: &Global, args: StopArgs) -> anyhow::Result<()> {
     let client = Client::find(global)?;
     let id = args.services.send(&client, "stop").await?;
-    let timeout = args.timeout.to_std();
+    let intent = wait_until_stopped(&client, id, args.timeout).await?;
+    intent.problem.iter().for_each(|problem| terminal::eprint_line(&format!("note: {}", problem.cell())));
+    intent.data_expiry.iter().for_each(|expiry| terminal::eprint_line(&format!("warning: {}", expiry.text.cell())));
+    fetch::bring_home(global, id).await?;
+    report(global, &intent)
+}
+
+pub(super) async fn wait_until_stopped(client: &Client, id: IntentId, limit: Span) -> anyhow::Result<Intent> {
+    let timeout = limit.to_std();
     let mut intent: Intent = client.read(intents::path(&id.to_string())?).await?;
     let stopped = async {
         while intent.stopping {
-            intent = read(&intents::wait_for_change(&client, id, intent.version.unwrap_or(0), timeout).await?)?;
+            intent = read(&intents::wait_for_change(client, id, intent.version.unwrap_or(0), timeout).await?)?;
         }
         anyhow::Ok(intent)
     };
     let Ok(intent) = tokio::time::timeout(timeout, stopped).await else {
-        bail!("the services are still shutting down after {}: run this command again to keep waiting", args.timeout)
+        bail!("the services are still shutting down after {limit}: run this command again to keep waiting")
     };
-    let intent = intent?;
-    intent.problem.iter().for_each(|problem| terminal::eprint_line(&format!("note: {}", problem.cell())));
-    report(global, &intent)
+    intent
 }
 
 pub(crate) async fn start(global: &Global, args: StartArgs) -> anyhow::Result<()> {

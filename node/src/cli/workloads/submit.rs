@@ -36,7 +36,10 @@ use self::{
     image::{Container, ImageArgs},
     progress::{Patience, Queued, wait_until_running},
 };
-use super::{intents, job, services, volume::backup};
+use super::{
+    intents, job, services,
+    volume::{backup, fetch},
+};
 use crate::cli::{
     Global,
     cells::Cell,
@@ -212,6 +215,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         }
         return intents.iter().zip(&images).try_for_each(|(described, images)| plan::show(global, described, images));
     }
+    intents.iter().try_for_each(|described| fetch::check_paths(&described.sent.writable))?;
     crate::cli::process::background::start_for_person(global).await?;
     let client = Client::find(global)?;
     if args.image.image.is_some() && !args.replace && !args.delete_data && args.user.is_none() {
@@ -237,8 +241,9 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         images.apply(&client, intent, args.replaces(origin)).await?;
         args.logins.attach(&client, intent).await;
     }
-    for (Described { intent, .. }, mounts) in intents.iter_mut().zip(mounts) {
-        for mount in mounts {
+    for (Described { intent, sent, .. }, mounts) in intents.iter_mut().zip(mounts) {
+        for mut mount in mounts {
+            let _list = fetch::add_fetched(&client, &intent.name, &sent.writable, &mut mount).await?;
             if let Some(warning) = mount.store_for(&client, intent).await? {
                 terminal::eprint_line(&warning.cell());
             }
@@ -263,7 +268,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         }
     }
     let mut ids = Vec::new();
-    for Described { intent, origin, .. } in &intents {
+    for Described { intent, origin, sent, .. } in &intents {
         let value = serde_json::to_value(intent)?;
         let response = match (origin, &args.contract) {
             _ if let Some(number) = args.from_backup => {
@@ -291,6 +296,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         };
         let Created { id, notes, .. } = read(&response)?;
         notes.iter().for_each(|note| terminal::eprint_line(&format!("note: {}", note.cell())));
+        fetch::remember(id, sent.writable.clone())?;
         if args.delete_data {
             delete_data(&client, id).await?;
         }
@@ -317,13 +323,16 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     let mut client = PatientClient::find(global)?;
     let mut failed = false;
     let watch = Stopwatch::start();
-    for (id, Described { intent, .. }) in ids.iter().zip(&intents) {
+    for (id, Described { intent, sent, .. }) in ids.iter().zip(&intents) {
         volume_copies::follow(&mut client, *id, args.timeout).await?;
         let patience = args.patience(intent, watch.elapsed());
         if wait_until_running(global, client.now(), *id, patience).await? {
             super::paths::note_dependence(client.now(), *id).await;
         } else {
             failed = true;
+        }
+        if !sent.writable.is_empty() {
+            fetch::bring_home(global, *id).await?;
         }
     }
     if failed { Err(AlreadyReported.into()) } else { Ok(()) }
@@ -383,12 +392,18 @@ async fn delete_data(client: &Client, id: IntentId) -> anyhow::Result<()> {
 /// Prints notes about a submitted intent, and about others of its name: live ones, and the data of earlier ones, which it doesn't get.
 async fn print_notes(
     client: &Client,
-    Described { intent, origin, .. }: &Described,
+    Described { intent, origin, sent, .. }: &Described,
     ids: &[IntentId],
     waits: bool,
 ) -> anyhow::Result<()> {
     let all = intents::named(client, &intent.name).await?;
     let name = intent.name.cell();
+    if !sent.writable.is_empty() {
+        let paths = Vec::from_iter(sent.writable.keys().map(|path| path.trim_end_matches("/.").cell())).join(", ");
+        terminal::eprint_line(&format!(
+            "note: what containers write to {paths} comes home when you run `tombolo wait {name}`, `stop` or `delete`"
+        ));
+    }
     if !matches!(origin, Origin::Application { .. }) && all.iter().filter(|intent| intents::is_live(intent)).count() > 1
     {
         terminal::eprint_line(&format!(

@@ -2,6 +2,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod export;
+pub(crate) mod fetch;
 mod import;
 pub(crate) mod meter;
 mod output;
@@ -69,6 +70,10 @@ enum VolumeCommand {
     /// First stop the services that use the volumes. When you start those services again, they get empty volumes.
     #[command(alias = "rm")]
     Delete(DeleteArgs),
+    /// Fetch what containers have written to mounted folders and files
+    ///
+    /// `stop`, `wait` and `delete` do this too. Running services are paused for a moment, so that the copy is consistent.
+    Fetch(fetch::FetchArgs),
     /// Save a volume as a tar archive
     ///
     /// Running services are paused for a moment, so that the copy is consistent. If an export to a file is interrupted,
@@ -120,6 +125,7 @@ pub(crate) async fn volume(global: &Global, args: VolumeArgs) -> anyhow::Result<
         VolumeCommand::List { application: None, list: args } => list(global, &args).await,
         VolumeCommand::Resize { volume, size } => resize(global, &volume, size).await,
         VolumeCommand::Delete(args) => delete(global, &args).await,
+        VolumeCommand::Fetch(args) => remote::interruptible(fetch::fetch(global, args)).await,
         VolumeCommand::Export(args) => remote::interruptible(export::export(global, args)).await,
         VolumeCommand::Import(args) => remote::interruptible(import::import(global, args)).await,
         VolumeCommand::Backup(args) => backup::back_up(global, &args).await,

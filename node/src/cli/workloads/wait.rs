@@ -10,7 +10,7 @@ use daemon::{
 use kernel::Span;
 use tokio::time::timeout;
 
-use super::intents;
+use super::{intents, volume::fetch};
 use crate::cli::{
     Global,
     cells::Cell,
@@ -57,6 +57,9 @@ pub(crate) async fn wait(global: &Global, args: WaitArgs) -> anyhow::Result<()> 
         let intent: Intent = read(&response)?;
         after = intent.version.unwrap_or(0);
         let has_ended = !intents::is_live(&intent);
+        if has_ended {
+            fetch::bring_home(global, id).await?;
+        }
         if has_ended && global.json() {
             terminal::print_line(&response.to_string())?;
         }

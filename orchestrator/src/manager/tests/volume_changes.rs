@@ -187,6 +187,31 @@ fn the_capacity_in_a_cluster_outlasts_a_shrink_but_not_a_growth() {
 }
 
 #[test]
+fn a_mount_is_home_from_a_fetch_after_its_stop_until_its_next_start() {
+    assert_eq!(volume(&at_engine(shop())).unfetched_path(), None);
+    let mut harness = at_engine(application(&[(&["db"], &["out=./out"])]));
+    let fetch = |harness: &mut Harness| {
+        let VolumeView { place, key, .. } = volume(harness);
+        control(harness, crate::messages::ExecutorReport::VolumeFetched { place, key });
+    };
+    let stop = |harness: &mut Harness, request| {
+        control(harness, UserCommand::Stop(Vec::new()));
+        release(harness, request);
+    };
+    fetch(&mut harness);
+    stop(&mut harness, 1);
+    assert_eq!(volume(&harness).unfetched_path(), Some("./out"));
+    fetch(&mut harness);
+    harness.restart();
+    assert_eq!(volume(&harness).unfetched_path(), None);
+
+    let (RequestId(request), _) = asked(&control(&mut harness, UserCommand::Start(Vec::new()))).expect("an order");
+    sell(&mut harness, request, 5);
+    stop(&mut harness, request);
+    assert_eq!(volume(&harness).unfetched_path(), Some("./out"));
+}
+
+#[test]
 fn the_use_at_a_stop_is_stored() {
     let mut harness = at_engine(shop());
     control(&mut harness, UserCommand::Stop(Vec::new()));

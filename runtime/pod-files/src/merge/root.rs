@@ -21,7 +21,8 @@ use super::Record;
 use super::submitted::{Content, digest_of_link};
 use crate::Owner;
 
-pub(super) const RECORD: &str = ".tombolo-files";
+/// The file with the [`Record`] of a volume.
+pub const RECORD: &str = ".tombolo-files";
 /// The folder with the staged files, which are named by their numbers.
 pub(super) const STAGED: &str = ".tombolo-staged";
 /// Room for the paths of the largest folder, each with a digest.

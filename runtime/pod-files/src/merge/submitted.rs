@@ -35,6 +35,16 @@ pub(super) enum Content {
     Link(PathBuf),
 }
 
+impl Content {
+    pub(super) fn bytes(&self) -> io::Result<Vec<u8>> {
+        match self {
+            Self::Bytes(bytes) => Ok(bytes.clone()),
+            Self::File(path) => fs::read(path),
+            Self::Link(_) => Ok(Vec::new()),
+        }
+    }
+}
+
 impl Submitted {
     pub(super) fn of_files(files: Files) -> Self {
         let mut submitted = Self::default();
@@ -90,6 +100,6 @@ impl Submitted {
 }
 
 /// Returns what stands for a link in a record.
-pub(super) fn digest_of_link(target: &Path) -> Digest {
+pub fn digest_of_link(target: &Path) -> Digest {
     Digest::of(&[b"\0link\0", target.as_os_str().as_bytes()].concat())
 }

@@ -26,6 +26,7 @@ use crate::{
             mount::LocalMount,
         },
         paths,
+        workloads::volume::fetch,
     },
     terminal::{self, DIM},
 };
@@ -242,6 +243,10 @@ impl Machine for Local<'_> {
             (file.name, member)
         };
         Ok(mount.listing.files.into_iter().filter(|file| !file.is_folder).map(member).collect())
+    }
+
+    fn has_come_home(&self, path: &Path) -> bool {
+        fetch::has_come_home(path)
     }
 
     fn bytes(&self, file: &Path) -> Result<Vec<u8>, String> {

@@ -91,7 +91,7 @@ pub(crate) async fn part(
 }
 
 /// Copies the files at `inner` into a store in `folder`.
-async fn download(
+pub(super) async fn download(
     global: &Global,
     patience: Patience,
     volume: &Volume,
