@@ -275,7 +275,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Refuses links that work here, but wouldn't at the provider.
-    fn check_links(&self) -> anyhow::Result<()> {
+    fn check_links(&mut self) -> anyhow::Result<()> {
         let is_sent = |link: &&File| self.files.get(&link.name).is_some_and(|file| file.path == link.path);
         let broken = self.links.iter().filter(is_sent).filter(|link| self.resolve(link, MAX_HOPS).is_none());
         let broken: Vec<_> = broken.map(|link| &link.path).collect();
@@ -283,7 +283,16 @@ impl<'a> Walk<'a> {
         let target = link.canonicalize()?;
         let target = target.display();
         let remedy = match self.following {
-            Following::None => "pass --follow-links to send copies of the targets, or ".to_owned(),
+            Following::None => {
+                // A line such as `data/` only matches a link that is followed.
+                let mut lines = String::new();
+                for (folder, name) in broken.iter().filter_map(|link| link.parent().zip(link.file_name())) {
+                    if !self.rules.travels_with(folder, &folder.join(name))? {
+                        lines += &format!("add !/{} to {} and ", name.display(), folder.join(RULES).display());
+                    }
+                }
+                format!("{lines}pass --follow-links to send copies of the targets, or ")
+            }
             Following::Permitted(_) if !link.starts_with(link.canonicalize()?) => {
                 format!("add '--allow {target}' to send a copy, or ")
             }

@@ -159,3 +159,12 @@ fn container_gets_copies_of_permitted_targets() {
     assert!(project.mounted("www", &["private"]).contains("link www/key"));
     assert_eq!(project.mounted("www", &["private", "../key"]), "a b@ key logo private");
 }
+
+#[test]
+fn advice_for_a_link_names_the_line_that_following_it_needs() {
+    let project = Project::new("data/a exp/data>../data");
+    project.ignore("data/");
+    assert!(project.sent("exp").contains("add !/data to exp/.tomboloignore and pass --follow-links"));
+    fs::write(project.root.join("exp").join(RULES), "!/data").unwrap();
+    assert_eq!(project.sent_by("exp", |undecided| Walk::new(Purpose::Input, true, undecided)), "data/a");
+}
