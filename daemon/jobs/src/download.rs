@@ -66,6 +66,7 @@ fn add_members(joined: &mut tar::Builder<impl Write>, place: &Path, result: impl
     let copied = archive::read(result, |member| -> anyhow::Result<()> {
         let (kind, size, mode) = match member.kind {
             Kind::File => (tar::EntryType::Regular, member.size, member.mode.unwrap_or(0o644)),
+            Kind::Folder if member.path.starts_with(worker::archive::DELETED) => return Ok(()),
             Kind::Folder => (tar::EntryType::Directory, 0, 0o755),
             Kind::Symlink(_) | Kind::HardLink(_) | Kind::Special | Kind::Outside => return Ok(()),
         };

@@ -242,8 +242,9 @@ pub struct RetryBody {
     pub shares_logins: bool,
 }
 
-/// A tar archive of a task's results, which contains `stdout`, `stderr` and the folder `files`. It comes from a
-/// provider, so validate each path before extracting it.
+/// A tar archive of a task's results, which contains `stdout`, `stderr` and the folder `files`. In a job with one
+/// task, `deleted` has an empty folder for each input path that the task has deleted from its outputs. The archive comes
+/// from a provider, so validate each path before extracting it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ResultArchive {
     /// The archive's digest.

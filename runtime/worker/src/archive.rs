@@ -1,6 +1,6 @@
 //! Archives of files in the format tar: the input of a job, the result of a task, and a checkpoint.
 //!
-//! They have files, folders and links, with their permissions and their times in whole seconds, but without owners.
+//! They have files, folders and links, with their permissions and their times, but without owners.
 
 use std::{
     error::Error,
@@ -25,6 +25,9 @@ use crate::messages::Packed;
 pub const STREAMS: [&str; 2] = ["stdout", "stderr"];
 /// The folder of a result with the files of the working folder.
 pub const FILES: &str = "files";
+/// The folder of a single task's result with an empty folder for each input path that it has deleted. That of a file or a link has
+/// the digest of what it replaces.
+pub const DELETED: &str = "deleted";
 /// The most files of an input, and the most scratch files of a checkpoint.
 pub const MAX_FILES: usize = 100_000;
 /// A provider measures the disk at intervals, so a task can write this much before it is stopped. Sparse files can be far larger.
@@ -158,6 +161,9 @@ pub(crate) fn pack_with<P: AsRef<Path>, N: AsRef<Path>, W: Write>(
     let mut append = |path: &Path, name: &Path, replaces| {
         let mut file = LocalFile::open(path)?;
         let Some(header) = header_of(&file.metadata, fidelity) else { return Ok(()) };
+        if header.mtime()? > 0 {
+            file.nanoseconds = file.metadata.mtime_nsec().try_into().unwrap_or(0);
+        }
         file.header = header;
         file.replaces = replaces;
         if layout == Layout::Aligned && file.metadata.is_file() && file.metadata.len() >= LARGE_FILE {

@@ -156,7 +156,7 @@ pub(crate) fn recover(shared: &Shared) -> io::Result<()> {
     let Unfinished { attempt, run, started, value, out, storage, fingerprints, origins, streams, .. } = record;
     let Some(fingerprints) = fingerprints else { return Ok(()) };
     let work = Folder::reopen(shared.path("work"), &out, fingerprints, origins);
-    let written = work.collect(true);
+    let written = work.collect(true, true);
     shared.state.lock().saved.streams = streams;
     // Without it, the shell starts from the customer's checkpoint, and says so.
     let checkpoint = checkpoints::last(shared, &Cut::default(), Some(&work)).unwrap_or_default();

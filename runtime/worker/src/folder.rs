@@ -24,7 +24,7 @@ use crate::{
     archive::{self, Extent},
     clock,
     originals::Originals,
-    sudo,
+    sqlite, sudo,
     values::ARCHIVE_ENDING,
 };
 
@@ -64,6 +64,8 @@ pub(crate) struct Written {
     pub(crate) files: BTreeMap<PathBuf, bool>,
     /// The digests of the input files and links that these replace.
     pub(crate) replaced: BTreeMap<PathBuf, Digest>,
+    /// The digests of the input files and links that are gone, and `None` for such folders.
+    pub(crate) deleted: BTreeMap<PathBuf, Option<Digest>>,
     /// New caches, which only come back if they are named.
     pub(crate) caches: Vec<PathBuf>,
 }
@@ -211,7 +213,9 @@ impl Folder {
     }
 
     pub(crate) fn origins(&self) -> Origins {
-        let unseen = self.originals.lock().unseen.iter().map(OsString::from).collect();
+        let is_gone_since_setup = |name: &&PathBuf| self.initial.is_some() && self.is_wanted(name) && !self.had(name);
+        let gone = self.unpacked.keys().filter(is_gone_since_setup);
+        let unseen = self.originals.lock().unseen.iter().chain(gone).map(OsString::from).collect();
         Origins { archives: self.archives.clone(), unseen }
     }
 
@@ -356,6 +360,12 @@ impl Folder {
                 Wanted::Pattern(_) => {}
             }
         }
+        let is_database = |name: &&PathBuf| {
+            !name.parent().is_some_and(|folder| self.is_wanted(folder)) && sqlite::is_database(&self.path.join(name))
+        };
+        for journal in Vec::from_iter(listing.keys().filter(is_database).flat_map(|name| sqlite::journals(name))) {
+            add(&self.path, &journal, &|_| true, &mut listing);
+        }
         listing
     }
 
@@ -368,6 +378,26 @@ impl Folder {
         self.wanted.iter().any(|wanted| matches!(wanted, Wanted::Path(path) if name.starts_with(path)))
     }
 
+    fn is_wanted(&self, name: &Path) -> bool {
+        self.wanted.iter().any(|wanted| match wanted {
+            Wanted::All => true,
+            Wanted::Pattern(pattern) => pattern.is_match(name),
+            Wanted::Path(path) => name.starts_with(path),
+        })
+    }
+
+    /// Returns the wanted parts of the input that the task has deleted.
+    fn deleted(&self) -> BTreeMap<PathBuf, Option<Digest>> {
+        let is_gone = |name: &Path| {
+            let error = self.path.join(name).symlink_metadata().err();
+            matches!(error.map(|error| error.kind()), Some(io::ErrorKind::NotFound | io::ErrorKind::NotADirectory))
+        };
+        let gone = self.unpacked.iter().filter(|(name, _)| self.is_wanted(name) && self.had(name) && is_gone(name));
+        let sent =
+            |name, stamp: &Stamp| if stamp.modified.is_some() { self.original(name)?.1.map(Some) } else { Some(None) };
+        gone.filter_map(|(name, stamp)| Some((name.clone(), sent(name, stamp)?))).collect()
+    }
+
     fn is_output_of_setup(&self, name: &PathBuf, stamp: Stamp) -> bool {
         // A reset may have restored the file.
         let is_input = |unpacked: &Stamp| *unpacked == Stamp { changed: unpacked.changed, ..stamp };
@@ -375,8 +405,8 @@ impl Folder {
     }
 
     /// Returns what an ended task has [written](Self::written), after taking over the files that it wrote as another user, and
-    /// making them readable.
-    pub(crate) fn collect(&self, is_reset: bool) -> Written {
+    /// making them readable. What it has deleted only matters if it `is_alone` in its job.
+    pub(crate) fn collect(&self, is_reset: bool, is_alone: bool) -> Written {
         let mut written = self.written(is_reset);
         let disposable = written.files.iter().filter(|(_, may_move)| **may_move).map(|(name, _)| self.path.join(name));
         if sudo::take_trees(disposable) {
@@ -388,6 +418,9 @@ impl Folder {
         }
         let replaced = written.files.keys().filter_map(|name| Some((name.clone(), self.original(name)?.1?)));
         written.replaced = replaced.collect();
+        if is_alone {
+            written.deleted = self.deleted();
+        }
         written
     }
 
@@ -395,7 +428,17 @@ impl Folder {
     /// setup has put there.
     pub(crate) fn written(&self, is_reset: bool) -> Written {
         let mut written = Written::default();
-        for (name, stamp) in self.list() {
+        let listing = self.list();
+        let journals = listing.iter().filter_map(|(name, stamp)| Some((sqlite::split(name)?, name, stamp)));
+        // A database and its journals only fit together as they were at one moment, so they come back together.
+        for ((database, suffix), name, stamp) in journals.filter(|(_, name, _)| sqlite::owns(&self.path.join(name))) {
+            let has_data = stamp.size > 0 && suffix != "-shm";
+            let has_changed = |name: &Path| self.before.get(name) != listing.get(name);
+            if has_data && listing.contains_key(database) && (has_changed(name) || has_changed(database)) {
+                written.files.extend([(database.to_owned(), false), (name.clone(), false)]);
+            }
+        }
+        for (name, stamp) in listing {
             let before = self.before.get(&name);
             let is_named = self.is_named(&name);
             let is_changed = before != Some(&stamp);

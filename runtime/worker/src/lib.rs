@@ -63,7 +63,7 @@ pub mod session;
 mod shell;
 mod signals;
 mod snapshot;
-mod sqlite;
+pub mod sqlite;
 mod state;
 mod streams;
 mod sudo;

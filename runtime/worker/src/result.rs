@@ -12,7 +12,7 @@ use rear_proto::workload::Cause;
 use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::{
-    archive::{FILES, Fidelity, STREAMS, max_size},
+    archive::{DELETED, FILES, Fidelity, STREAMS, max_size},
     folder::{Written, is_unreadable},
     messages::Outcome,
     parcel::{Item, Parcel},
@@ -71,6 +71,13 @@ pub(crate) fn pack(mut outcome: Outcome, written: &Written, volume: &Path, stora
              use an image that runs as root"
         ));
     }
+    items.extend(written.deleted.iter().map(|(name, replaces)| Item {
+        path: volume.to_owned(),
+        name: Path::new(DELETED).join(name),
+        size: 0,
+        may_move: false,
+        replaces: *replaces,
+    }));
     outcome.archive = parcel.pack(&items, Fidelity::Exact).or_else(|error| {
         parcel.remove();
         *failure = failure.or(Some(cause_of(&error)));

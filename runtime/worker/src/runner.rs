@@ -137,7 +137,8 @@ impl Runner<'_> {
         ended.notes.extend(ended.is_shortage.then(|| diagnosis::SHORTAGE.to_owned()));
         let end = TaskEnd { attempt, failure: ended.failure, duration: Span::from_std(clock::now() - began) };
         let folder = self.folder.as_ref().filter(|_| is_prepared);
-        let written = folder.map(|folder| folder.collect(self.baseline.is_some())).unwrap_or_default();
+        let written =
+            folder.map(|folder| folder.collect(self.baseline.is_some(), self.brief.count == 1)).unwrap_or_default();
         let is_wanted = shared.state.lock().attempt().is_some();
         let outcome = is_wanted.then(|| {
             let details = self.details(&ended);

@@ -79,12 +79,12 @@ fn write_first_line(settings: &Settings, mut line: Vec<u8>) {
 pub(crate) fn run(settings: &Settings, memory_limit: Option<u64>) -> io::Result<()> {
     let record = Unfinished::read(&settings.folder)?.ok_or_else(|| io::Error::other("no task was running"))?;
     Unfinished::forget(settings);
-    let Unfinished { attempt, run, started, value, out, storage, fingerprints, origins, .. } = record;
+    let Unfinished { attempt, run, started, value, count, out, storage, fingerprints, origins, .. } = record;
     let (mut journal, _) = Journal::open(settings.folder.join("results"))?;
     note(&settings.folder.join("output"), &diagnosis::out_of_memory(memory_limit))?;
     let folder =
         fingerprints.map(|fingerprints| Folder::reopen(settings.folder.join("work"), &out, fingerprints, origins));
-    let written = folder.map(|folder| folder.collect(true)).unwrap_or_default();
+    let written = folder.map(|folder| folder.collect(true, count == 1)).unwrap_or_default();
     let end = TaskEnd { attempt, failure: Some(Cause::OutOfMemory), duration: clock::time().since(started) };
     let details = Details { peak_memory: memory_limit, ..Details::default() };
     let outcome = Outcome { run, end, started, value, archive: None, details };

@@ -17,33 +17,37 @@ use rustix::{
     io::Errno,
 };
 
-use crate::{Entry, Kind, inside, reader::classify};
+use crate::{Entry, Kind, details::exact_time, inside, reader::classify};
 
 /// The most levels of folders. Removing a folder takes a file descriptor for each.
 pub const MAX_DEPTH: usize = 256;
 /// The most bytes that are copied at once.
 const BUFFER: u64 = 256 << 10;
 
-/// Permissions, and a time in seconds since 1970. `None` leaves them to the system.
+/// Permissions, and a time in seconds since 1970 and nanoseconds. `None` leaves them to the system.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Attributes {
     pub mode: Option<u32>,
-    pub modified: Option<i64>,
+    pub modified: Option<(i64, u32)>,
 }
 
 impl Attributes {
     pub fn of(entry: &Entry<'_>) -> Self {
-        Self::new(&entry.kind, entry.mode, entry.modified)
+        Self::new(&entry.kind, entry.mode, entry.modified, entry.details.modified)
     }
 
     /// The time zero means that an archive has none for its folders and links.
-    fn new(kind: &Kind, mode: Option<u32>, modified: Option<i64>) -> Self {
-        Self { mode: mode.map(|mode| mode & 0o777), modified: modified.filter(|time| *time > 0 || *kind == Kind::File) }
+    fn new(kind: &Kind, mode: Option<u32>, seconds: Option<i64>, exact: Option<(i64, u32)>) -> Self {
+        let seconds = seconds.filter(|time| *time > 0 || *kind == Kind::File);
+        Self { mode: mode.map(|mode| mode & 0o777), modified: seconds.map(|seconds| exact.unwrap_or((seconds, 0))) }
     }
 
     fn times(self) -> Option<Timestamps> {
         let last_access = Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT };
-        self.modified.map(|tv_sec| Timestamps { last_access, last_modification: Timespec { tv_sec, tv_nsec: 0 } })
+        self.modified.map(|(tv_sec, fraction)| Timestamps {
+            last_access,
+            last_modification: Timespec { tv_sec, tv_nsec: fraction.into() },
+        })
     }
 
     /// Gives them to an open file or folder. The bits in `kept` are added to the permissions.
@@ -113,7 +117,8 @@ impl Destination {
             let entry = entry?;
             let (path, kind) = classify(&entry)?;
             let header = entry.header();
-            let attributes = Attributes::new(&kind, header.mode().ok(), header.mtime().ok().map(u64::cast_signed));
+            let seconds = header.mtime().ok().map(u64::cast_signed);
+            let attributes = Attributes::new(&kind, header.mode().ok(), seconds, exact_time(header));
             source.seek(SeekFrom::Start(entry.raw_file_position()))?;
             let mut content = (&source).take(entry.size());
             self.create(&path, &kind, attributes, &mut content)?;
@@ -313,6 +318,7 @@ mod tests {
         for name in names {
             let mut file = crate::LocalFile::open(&source.path().join(name)).unwrap();
             file.replaces = replaces;
+            file.nanoseconds = 7;
             file.write(name.as_ref(), &mut bytes).unwrap();
         }
         crate::write_end(&mut bytes).unwrap();
@@ -332,6 +338,7 @@ mod tests {
         let [folder, file, link] = names.map(|name| root.path().join(name).symlink_metadata().unwrap());
         assert_eq!([folder.mode() & 0o777, file.mode() & 0o777], [0o550, 0o460]);
         assert_eq!([folder.mtime(), file.mtime(), link.mtime()], [1000; 3]);
+        assert_eq!([folder.mtime_nsec(), file.mtime_nsec(), link.mtime_nsec()], [7; 3]);
         assert_eq!(fs::read_to_string(root.path().join("a/link")).unwrap(), "new");
     }
 

@@ -3,12 +3,15 @@
 use std::io::{self, BufRead, Read};
 
 use kernel::Digest;
-use tar::EntryType;
+use tar::{EntryType, Header};
 
 /// The type that `tar --listed-incremental` gives to folders. Their content is a list of their files.
 pub(crate) const LISTED_FOLDER: u8 = b'D';
 /// The key of the PAX record for [`Details::replaces`].
 pub(crate) const REPLACES: &str = "TOMBOLO.replaces";
+/// Starts the unused end of a GNU header if the nine digits of its time's fraction follow. A PAX record would double the size of a
+/// small file.
+pub(crate) const FRACTION: &str = "nanosec=";
 
 #[derive(Debug, Default)]
 pub struct Details {
@@ -47,6 +50,7 @@ impl Details {
             user: header.uid().unwrap_or_default(),
             group: header.gid().unwrap_or_default(),
             special_bits: header.mode().unwrap_or_default() & 0o7000,
+            modified: exact_time(header),
             special: match header.entry_type() {
                 EntryType::Regular | EntryType::Directory | EntryType::Symlink | EntryType::Link => None,
                 EntryType::Char | EntryType::Block | EntryType::Fifo => Some(Special::DeviceOrPipe),
@@ -93,6 +97,11 @@ pub(crate) fn lacks_files(list: impl BufRead) -> io::Result<bool> {
         previous = byte;
     }
     Ok(false)
+}
+
+pub(crate) fn exact_time(header: &Header) -> Option<(i64, u32)> {
+    let digits = header.as_gnu()?.pad.strip_prefix(FRACTION.as_bytes())?;
+    Some((header.mtime().ok()?.cast_signed(), str::from_utf8(digits).ok()?.parse().ok()?))
 }
 
 fn time(text: &str) -> Option<(i64, u32)> {

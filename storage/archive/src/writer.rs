@@ -12,7 +12,7 @@ use std::{
 use kernel::Digest;
 use tar::{Builder, Header};
 
-use crate::details::REPLACES;
+use crate::details::{FRACTION, REPLACES};
 
 /// Contents are padded to a multiple of this many bytes.
 pub(crate) const BLOCK: u64 = 512;
@@ -22,6 +22,8 @@ pub struct LocalFile {
     pub metadata: Metadata,
     /// Starts with the file's type, size, owner, mode and time.
     pub header: Header,
+    /// The fraction of the header's time, which only this crate reads.
+    pub nanoseconds: u32,
     /// Becomes [`Details::replaces`](crate::Details::replaces).
     pub replaces: Option<Digest>,
     contents: Contents,
@@ -49,7 +51,7 @@ impl LocalFile {
         };
         let mut header = Header::new_gnu();
         header.set_metadata(&metadata);
-        Ok(Self { metadata, header, replaces: None, contents })
+        Ok(Self { metadata, header, nanoseconds: 0, replaces: None, contents })
     }
 
     /// Writes the entry. A file that grows meanwhile keeps its first size, and one that shrinks is an error.
@@ -68,6 +70,9 @@ impl LocalFile {
         // Archives have no type for sockets.
         if self.metadata.file_type().is_socket() {
             return Ok(());
+        }
+        if let Some(header) = self.header.as_gnu_mut().filter(|_| self.nanoseconds > 0) {
+            write!(&mut header.pad[..], "{FRACTION}{:09}", self.nanoseconds)?;
         }
         let mut headers = Builder::new(Vec::new());
         if let Some(digest) = self.replaces {

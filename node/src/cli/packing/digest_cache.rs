@@ -73,7 +73,8 @@ impl Entry {
                 // The time of a single file isn't in its blob.
                 Some(stamp) if matches!(part, Part::Single(_)) => headers.extend(stamp.size.to_le_bytes()),
                 Some(stamp) => {
-                    headers.extend([stamp.size.to_le_bytes(), stamp.modified.0.to_le_bytes()].as_flattened())
+                    headers.extend(stamp.size.to_le_bytes());
+                    headers.extend([stamp.modified.0, stamp.modified.1].map(i64::to_le_bytes).as_flattened());
                 }
                 None if file.is_folder => {}
                 None => headers.extend(fs::read_link(&file.path).ok()?.as_os_str().as_bytes()),

@@ -23,8 +23,9 @@ use std::{
 use anyhow::Context as _;
 use archive::{Attributes, Destination, Entry, Kind, Unreadable};
 use kernel::{Digest, IntentId, Time};
+use worker::sqlite;
 
-pub(super) use self::trust::{Place, Scope};
+pub(super) use self::trust::{Place, Scope, is_trusted};
 use self::{
     staging::{Staging, move_file},
     trust::with_suffix,
@@ -47,6 +48,8 @@ pub(super) struct Delivery {
     staging: Staging,
     /// The batch, by the existing folders that it goes to.
     trees: BTreeMap<PathBuf, Tree>,
+    /// What the batch deletes, by folder and name.
+    deleted: BTreeMap<(PathBuf, PathBuf), Option<Digest>>,
     failures: Vec<anyhow::Error>,
     pub(super) report: Report,
 }
@@ -68,6 +71,8 @@ struct Merge<'a> {
     folder: &'a Path,
     files: Destination,
     is_provisional: bool,
+    /// The journals that have gone with their databases.
+    journals: BTreeSet<PathBuf>,
 }
 
 /// How the user's folders differ from those of the workload.
@@ -76,11 +81,13 @@ pub(super) struct Report {
     /// The files whose earlier versions were moved, and where those of each folder went.
     replaced: Vec<PathBuf>,
     earlier: BTreeMap<PathBuf, PathBuf>,
+    /// The files that were moved there because the workload has deleted them.
+    deleted: BTreeSet<PathBuf>,
     /// The files that went beside others with their name.
     pub(super) beside: Vec<PathBuf>,
     set_aside: BTreeSet<PathBuf>,
-    /// The commands that get the commits out of repositories that were set aside.
-    commands: BTreeSet<String>,
+    /// The steps that get the commits out of each repository that was set aside.
+    steps: BTreeSet<Vec<String>>,
     /// Whether the file system has refused permissions or times.
     lacks_attributes: bool,
 }
@@ -88,9 +95,9 @@ pub(super) struct Report {
 impl Delivery {
     /// Prepares for a workload that `began` at a time.
     pub(super) fn new(name: String, id: IntentId, began: Time) -> Self {
-        let (staging, trees, failures, report) = Default::default();
+        let (staging, trees, deleted, failures, report) = Default::default();
         let rules = Rules { id, began, is_source: false };
-        Self { rules, suffix: format!(".{name}"), name, staging, trees, failures, report }
+        Self { rules, suffix: format!(".{name}"), name, staging, trees, deleted, failures, report }
     }
 
     /// Takes a file, a folder or a symbolic link. It stays out of the user's folders until [`Self::finish`], which also reports if it
@@ -102,6 +109,31 @@ impl Delivery {
         match self.unpack(place, entry) {
             Err(error) if is_unreadable(&error) => return Err(error.into()),
             unpacked => self.failures.extend(unpacked.with_context(|| cannot_write(&place.path())).err()),
+        }
+        Ok(())
+    }
+
+    /// Takes a file or a link that the workload has deleted, with the digest that it was `sent` with, or a folder without one.
+    pub(super) fn stage_deleted(&mut self, place: &Place, sent: Option<Digest>) {
+        if place.name.file_name().is_some() && place.harmless(&Kind::File, self.rules.id).top.is_none() {
+            self.deleted.insert((place.folder.clone(), place.inner.join(&place.name)), sent);
+        }
+    }
+
+    /// Moves a file to the earlier versions if it is still the one that was `sent`, or removes a folder if it is empty.
+    fn delete(&mut self, folder: &Path, name: &Path, sent: Option<Digest>) -> io::Result<()> {
+        let path = folder.join(name);
+        let is_link = |above: &Path| above.file_name().is_some() && folder.join(above).is_symlink();
+        // A journal stays or moves together with its database, if that is replaced.
+        let database = self.trees.get(folder).zip(sqlite::split(name)).map(|(tree, (name, _))| tree.path.join(name));
+        if name.ancestors().skip(1).any(is_link) || database.is_some_and(|new| sqlite::is_database(&new)) {
+            return Ok(());
+        }
+        if sent.is_none() {
+            let _ = fs::remove_dir(path);
+        } else if versions::digest_of(&path, u64::MAX) == sent {
+            self.move_earlier(folder, name)?;
+            self.report.deleted.insert(path);
         }
         Ok(())
     }
@@ -161,6 +193,7 @@ impl Delivery {
     /// Forgets the batch, and removes the temporary folders.
     pub(super) fn abandon(&mut self) {
         self.trees.clear();
+        self.deleted.clear();
         self.failures.clear();
         self.staging.clear();
     }
@@ -170,6 +203,10 @@ impl Delivery {
     /// # Errors
     /// If some entries can't be written. All the others are.
     pub(super) fn finish(&mut self, is_provisional: bool) -> anyhow::Result<()> {
+        for ((folder, name), sent) in std::mem::take(&mut self.deleted).into_iter().rev() {
+            let deleted = self.delete(&folder, &name, sent);
+            self.failures.extend(deleted.with_context(|| format!("cannot move {}", folder.join(name).display())).err());
+        }
         for (folder, mut tree) in std::mem::take(&mut self.trees) {
             let merged = self.merge_tree(&folder, &mut tree, is_provisional);
             self.failures.extend(merged.with_context(|| cannot_write(&Path::new(".").join(&folder))).err());
@@ -186,15 +223,23 @@ impl Delivery {
 
     fn merge_tree(&mut self, folder: &Path, tree: &mut Tree, is_provisional: bool) -> io::Result<()> {
         for repository in &tree.repositories {
-            let command = trust::make_fetchable(&mut tree.files, repository, folder, &self.name);
+            let staged = tree.path.join(repository);
+            // Git refreshes its index even when it only reads.
+            if fs::read_dir(&staged).is_ok_and(|all| all.flatten().all(|entry| entry.file_name() == "index")) {
+                fs::remove_dir_all(staged)?;
+                tree.entries.retain(|name, _| !name.starts_with(repository));
+                self.report.set_aside.remove(&folder.join(repository));
+                continue;
+            }
+            let steps = trust::make_fetchable(&mut tree.files, &staged, repository, folder, &self.name);
             // If that fails, this is no repository, but its files still come home.
-            self.report.commands.extend(command.ok().flatten());
+            self.report.steps.extend(steps.ok().filter(|steps| !steps.is_empty()));
         }
         for (name, _) in tree.entries.iter().filter(|(_, (_, attributes))| is_provisional && attributes.is_none()) {
             self.report.lacks_attributes |= versions::mark_provisional(&tree.path.join(name), self.rules.id).is_err();
         }
-        let mut merge =
-            Merge { tree, folder, files: Destination::exact(&Path::new(".").join(folder))?, is_provisional };
+        let files = Destination::exact(&Path::new(".").join(folder))?;
+        let mut merge = Merge { tree, folder, files, is_provisional, journals: BTreeSet::new() };
         self.merge_contents(&mut merge, Path::new(""), Path::new(""))?;
         merge.files.finish()?;
         self.report.lacks_attributes |= merge.files.lacks_attributes() || merge.tree.files.lacks_attributes();
@@ -205,6 +250,9 @@ impl Delivery {
     fn merge_contents(&mut self, merge: &mut Merge<'_>, name: &Path, to: &Path) -> io::Result<()> {
         let contents = fs::read_dir(merge.tree.path.join(name))?.map(|entry| entry.map(|entry| entry.file_name()));
         for child in contents.collect::<io::Result<BTreeSet<_>>>()? {
+            if merge.journals.contains(&name.join(&child)) {
+                continue;
+            }
             let to = to.join(&child);
             let put = self.put(merge, &name.join(child), &to);
             self.failures.extend(put.with_context(|| cannot_write(&merge.folder.join(to))).err());
@@ -218,11 +266,17 @@ impl Delivery {
         let from = tree.path.join(name);
         let is_folder = from.symlink_metadata()?.is_dir();
         let (replaces, attributes) = tree.entries.get(name).copied().unwrap_or_default();
+        let is_database = sqlite::is_database(&from);
+        let journals = |name: &Path| sqlite::journals(name).into_iter().filter(move |_| is_database);
+        let present = |name: &Path| {
+            Vec::from_iter(journals(name).filter(|journal| merge.folder.join(journal).symlink_metadata().is_ok()))
+        };
         let mut to = wanted.to_owned();
         let mut conflicts = 0;
         let verdict = loop {
             let path = merge.folder.join(&to);
-            let verdict = match self.rules.judge(&from, &path, replaces, merge.is_provisional)? {
+            let verdict = self.rules.judge(&from, &path, replaces, merge.is_provisional)?;
+            let verdict = match self.rules.with_journals(verdict, merge.folder, &present(&to)) {
                 _ if conflicts > 0 && tree.entries.contains_key(&beside(name, &self.suffix, conflicts)) => {
                     Verdict::Stay
                 }
@@ -236,6 +290,14 @@ impl Delivery {
             to = beside(wanted, &self.suffix, conflicts);
         };
         let path = merge.folder.join(&to);
+        // SQLite would apply the journals of the old database to the new one.
+        for journal in present(&to).iter().filter(|_| verdict != Verdict::Same) {
+            if versions::is_provisional(&merge.folder.join(journal), self.rules.id) {
+                fs::remove_file(&merge.folder.join(journal))?;
+            } else {
+                self.keep_earlier(merge.folder, journal)?;
+            }
+        }
         match verdict {
             Verdict::Same => {}
             Verdict::Merge => {
@@ -256,6 +318,10 @@ impl Delivery {
             }
         }
         self.report.beside.extend((conflicts > 0).then_some(path));
+        for (journal, to) in journals(name).zip(journals(&to)).filter(|(name, _)| tree.entries.contains_key(name)) {
+            merge.journals.insert(journal.clone());
+            self.put(merge, &journal, &to)?;
+        }
         Ok(())
     }
 
@@ -279,13 +345,15 @@ impl Delivery {
     }
 
     fn keep_earlier(&mut self, folder: &Path, name: &Path) -> io::Result<()> {
+        self.move_earlier(folder, name).map(|()| self.report.replaced.push(folder.join(name)))
+    }
+
+    fn move_earlier(&mut self, folder: &Path, name: &Path) -> io::Result<()> {
         let earlier = match self.report.earlier.entry(folder.to_owned()) {
             btree_map::Entry::Occupied(known) => known.into_mut(),
             btree_map::Entry::Vacant(new) => new.insert(versions::new_earlier(folder)?),
         };
-        versions::move_to(earlier, folder, name)?;
-        self.report.replaced.push(folder.join(name));
-        Ok(())
+        versions::move_to(earlier, folder, name)
     }
 }
 
@@ -294,6 +362,7 @@ impl Report {
         let earlier = list("to", self.earlier.values(), NAMED).unwrap_or_default();
         let notes = [
             list("moved your earlier version of", &self.replaced, 3).map(|moved| format!("{moved} {earlier}")),
+            list("moved the deleted files", &self.deleted, 3).map(|moved| format!("{moved} {earlier}")),
             list(
                 "existing files with the same names were kept; the new files were saved beside them:",
                 &self.beside,
@@ -302,9 +371,8 @@ impl Report {
             list("renamed files that your tools would trust, and links that lead outside:", &self.set_aside, NAMED),
             self.lacks_attributes.then(|| "could not set the permissions or timestamps of some files".to_owned()),
         ];
-        let commands =
-            self.commands.iter().take(NAMED).map(|command| format!("to get the commits, run `{command}`").cell());
-        notes.into_iter().flatten().chain(commands).collect()
+        let steps = self.steps.iter().take(NAMED).flatten().map(|step| step.cell());
+        notes.into_iter().flatten().chain(steps).collect()
     }
 }
 

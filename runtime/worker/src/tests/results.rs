@@ -150,3 +150,12 @@ fn named_paths_are_literal_and_include_the_files_of_the_setup() {
     let (_worker, _, bytes) = run("touch 'x/[1]' x/1 v0.1/b", Brief { setup, ..brief(&["./x/[1]", "v0.1/", "v0.2/"]) });
     assert_eq!(files_in(&bytes), files(&[("files/x/[1]", ""), ("files/v0.1/b", ""), ("files/v0.2/a", "")]));
 }
+
+#[test]
+fn named_database_comes_back_with_its_journal() {
+    for out in ["a.db", "*.db"] {
+        let script = r"printf 'SQLite format 3\0%496s' >a.db; echo 1 | tee a.db-wal b.db b.db-wal";
+        let found = files_in(&run(script, brief(&[out])).2);
+        assert!(found.contains_key("files/a.db-wal") && !found.contains_key("files/b.db-wal"), "{found:?}");
+    }
+}

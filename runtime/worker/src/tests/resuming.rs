@@ -71,6 +71,24 @@ fn resumed_task_finds_its_folder_as_it_left_it() {
 }
 
 #[test]
+fn result_names_what_the_task_deleted_before_its_checkpoint_but_not_what_the_setup_did() {
+    let input = || with_files(&[("zip", ""), ("queue/1", "sent"), ("queue/2", "")]);
+    let brief = || Brief { count: 1, setup: Some("rm zip".to_owned()), ..brief(&["."]) };
+    let (_, checkpoint) = interrupt(input(), "rm queue/1", brief());
+    let worker = Worker::start_in(input(), "seq 300000".to_owned());
+    let (mut customer, _) = worker.connect(brief());
+    fs::write(worker.shared.restored(1), checkpoint).unwrap();
+    customer.plan(&[1], Share::default());
+    let mut deleted = Vec::new();
+    ::archive::read(&*worker.fetch(customer.result().0.run, 0), |entry| {
+        deleted.extend(entry.path.starts_with(archive::DELETED).then_some((entry.path, entry.details.replaces)));
+        Ok::<_, ::archive::Unreadable>(())
+    })
+    .unwrap();
+    assert_eq!(deleted, [("deleted/queue/1".into(), Some(kernel::Digest::of(b"sent")))]);
+}
+
+#[test]
 fn input_that_a_retry_has_changed_wins() {
     for out in [".", "none.txt"] {
         let input = |text| with_files(&[("settings", text), ("log", ""), ("queue/1", "same"), ("queue/2", text)]);

@@ -112,7 +112,7 @@ fn is_hidden(name: &OsStr) -> bool {
 }
 
 /// Returns whether other tools, or Tombolo itself, give a name a meaning.
-fn is_trusted(name: &OsStr) -> bool {
+pub(crate) fn is_trusted(name: &OsStr) -> bool {
     is_hidden(name) && {
         let name = name.to_string_lossy().to_lowercase();
         TRUSTED.split(' ').chain([EARLIER]).any(|trusted| trusted == name)
@@ -131,16 +131,17 @@ pub(super) fn with_suffix(name: &OsStr, suffix: &str) -> OsString {
 }
 
 /// Completes the changed files of a `.git` to a repository that borrows all other objects from the user's. `files` go to the user's
-/// `folder`. Returns the command that fetches its branches as those of a remote; `None` if no branch has changed.
+/// `folder`, and have it at the path `staged` until then. Returns the steps that get its commits; none if no branch has changed.
 pub(super) fn make_fetchable(
     files: &mut Destination,
+    staged: &Path,
     repository: &Path,
     folder: &Path,
     remote: &str,
-) -> io::Result<Option<String>> {
+) -> io::Result<Vec<String>> {
     let mut has = |name| files.is_folder(&repository.join(name)).map(|found| found.is_some());
     if !has("refs")? && !has("packed-refs")? {
-        return Ok(None);
+        return Ok(Vec::new());
     }
     let shallow = if has("shallow")? { " --update-shallow" } else { "" };
     let has_head = has("HEAD")?;
@@ -160,5 +161,27 @@ pub(super) fn make_fetchable(
         format!("{git} init && ")
     };
     let name = repository.file_name().unwrap_or_default().display();
-    Ok(Some(format!("{start}{git} fetch{shallow} ./{name} '+refs/heads/*:refs/remotes/{remote}/*'")))
+    let fetch = format!("{start}{git} fetch{shallow} ./{name} '+refs/heads/*:refs/remotes/{remote}/*'");
+    let mut steps = vec![format!("to get the commits, run `{fetch}`")];
+
+    // The working files are already here, so `git merge` would refuse to overwrite them.
+    let branch = branch_of(&if has_head { staged.join("HEAD") } else { project.join(".git/HEAD") });
+    let has_moved =
+        |branch: &String| staged.join("refs/heads").join(branch).exists() || staged.join("packed-refs").exists();
+    if let Some(branch) = branch.filter(has_moved) {
+        let switch = if has_head { format!("{git} symbolic-ref HEAD refs/heads/{branch} && ") } else { String::new() };
+        steps.push(format!(
+            "then, to fast-forward {branch} without changing any file, run `{git} fetch -u . \
+            {remote}/{branch}:refs/heads/{branch} && {switch}{git} reset`"
+        ));
+    }
+    Ok(steps)
+}
+
+/// Returns the branch in a `HEAD`, if a command can name it without quotes.
+fn branch_of(head: &Path) -> Option<String> {
+    head.symlink_metadata().ok().filter(|file| file.is_file() && file.len() <= MAX_NAME as u64)?;
+    let text = fs::read_to_string(head).ok()?;
+    let branch = text.strip_prefix("ref: refs/heads/")?.trim_end();
+    branch.chars().all(|letter| letter.is_alphanumeric() || "-_./".contains(letter)).then(|| branch.to_owned())
 }

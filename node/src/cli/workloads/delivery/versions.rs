@@ -1,6 +1,6 @@
 //! Decides what happens to a file of the user when another version arrives, and keeps earlier versions.
 //!
-//! Archives have times in whole seconds. The fraction marks the files of a run that didn't succeed, so that a later run can replace
+//! A special fraction of a second in their times marks the files of a run that didn't succeed, so that a later run can replace
 //! them without touching anything that the user has added or edited. A file system with coarse times loses the mark.
 
 use std::{
@@ -18,7 +18,7 @@ use kernel::{Digest, IntentId, Time};
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT, utimensat};
 
 /// The folder for earlier versions. It is hidden, so that `results/*` doesn't match it.
-pub(super) const EARLIER: &str = ".earlier";
+pub(crate) const EARLIER: &str = ".earlier";
 
 pub(crate) struct Rules {
     pub(crate) id: IntentId,
@@ -91,6 +91,17 @@ impl Rules {
             Verdict::Move
         })
     }
+
+    /// Corrects the verdict on a database of the user for its `journals` in `folder`, which hold some of its data.
+    pub(super) fn with_journals(&self, verdict: Verdict, folder: &Path, journals: &[PathBuf]) -> Verdict {
+        let own = journals.iter().map(|name| folder.join(name)).filter(|path| !is_provisional(path, self.id));
+        let are_edited = own.flat_map(fs::symlink_metadata).map(|file| has_changed_since(&file, self.began));
+        match (verdict, are_edited.max()) {
+            (Verdict::Overwrite | Verdict::Move, Some(true)) => Verdict::Stay,
+            (Verdict::Overwrite, Some(false)) => Verdict::Move,
+            _ => verdict,
+        }
+    }
 }
 
 /// Returns whether a file is empty or ends with a line break. Otherwise, more bytes may change its meaning, as with 0.8 and 0.85.
@@ -101,7 +112,7 @@ fn ends_line(path: &Path, file: &Metadata) -> bool {
 }
 
 /// Returns the digest of a file's first bytes, or of a link's target.
-fn digest_of(path: &Path, bytes: u64) -> Option<Digest> {
+pub(super) fn digest_of(path: &Path, bytes: u64) -> Option<Digest> {
     match fs::read_link(path) {
         Ok(target) => Some(Digest::of(target.as_os_str().as_bytes())),
         Err(_) if path.is_file() => Digest::of_content(File::open(path).ok()?.take(bytes)).ok(),
@@ -119,7 +130,7 @@ pub(crate) fn move_to_earlier(folder: &Path, names: &[PathBuf]) -> io::Result<Op
 }
 
 /// Creates a numbered folder for earlier versions, which no other command uses.
-pub(super) fn new_earlier(folder: &Path) -> io::Result<PathBuf> {
+pub(crate) fn new_earlier(folder: &Path) -> io::Result<PathBuf> {
     let all = folder.join(EARLIER);
     if all.is_symlink() {
         return Err(io::Error::other(format!("{} is a symbolic link: rename it", all.display())));

@@ -6,7 +6,7 @@ use std::{
 };
 
 use orchestrator::intent::{Out, OutKind};
-use worker::Pattern;
+use worker::{Pattern, sqlite};
 
 use crate::cli::workloads::delivery::{Place, Scope};
 
@@ -113,6 +113,23 @@ impl Destinations {
     /// Returns the place of a file of the working folder; `None` if nobody has asked for it.
     pub(super) fn of_file(&self, task: u32, has_failed: bool, path: &Path, is_dir: bool) -> Option<Place> {
         let path = &archive::inside(path)?;
+        self.of_wanted(task, has_failed, path, is_dir).or_else(|| {
+            // A journal is part of its database.
+            let (database, suffix) = sqlite::split(path).filter(|_| !is_dir)?;
+            let mut place = self.of_wanted(task, has_failed, database, false)?;
+            place.name.as_mut_os_string().push(suffix);
+            Some(place)
+        })
+    }
+
+    /// Returns the place of something that the task has deleted; `None` unless results go to the paths that they had.
+    pub(super) fn of_deleted(&self, path: &Path, is_dir: bool) -> Option<Place> {
+        let path = &archive::inside(path).filter(|_| !self.has_many)?;
+        let mut in_place = self.outs.iter().filter(|(out, _)| out.shared.is_none() || self.is_shell && out.path == ".");
+        in_place.find_map(|(out, glob)| self.of_part(out, glob.as_ref(), None, path, is_dir))
+    }
+
+    fn of_wanted(&self, task: u32, has_failed: bool, path: &Path, is_dir: bool) -> Option<Place> {
         let mut all = self.outs.iter().filter_map(|(out, glob)| {
             let place = self.of_part(out, glob.as_ref(), self.own(out, task, has_failed), path, is_dir)?;
             Some((place, out.path != "." && glob.is_none()))

@@ -323,6 +323,7 @@ impl<'a> Follower<'a> {
             if is_over && !ended {
                 self.withhold_interrupted();
             }
+            self.unpacker.writer.iter_mut().for_each(|writer| writer.has_ended = ended);
             self.release(is_over).await?;
             if is_over {
                 self.correct_output().await?;

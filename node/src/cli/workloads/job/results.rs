@@ -11,7 +11,7 @@ use std::{fs, io, path::Path};
 
 use anyhow::Context as _;
 use daemon::api::schema::TaskResult;
-use kernel::{IntentId, Time};
+use kernel::{Digest, IntentId, Time};
 
 use super::{
     claim,
@@ -33,6 +33,8 @@ pub(super) struct Writer {
     count: u32,
     /// Whether it has claimed the job's folders.
     has_claimed: bool,
+    /// Whether the job has ended, so that no other attempt follows a failed one.
+    pub(super) has_ended: bool,
     pub(super) delivery: Delivery,
     pub(super) table: Table,
     pub(super) remarks: Remarks,
@@ -43,7 +45,7 @@ impl Writer {
         let (table, remarks) = Default::default();
         let mut delivery = Delivery::new(job.clone(), id, began);
         delivery.rules.is_source = destinations.is_shell;
-        Self { destinations, job, id, count, has_claimed: false, delivery, table, remarks }
+        Self { destinations, job, id, count, has_claimed: false, has_ended: false, delivery, table, remarks }
     }
 
     /// Makes sure that the folders for the next result hold no results of another job.
@@ -65,6 +67,14 @@ impl Writer {
         }
         self.has_claimed = true;
         Ok(())
+    }
+
+    /// Takes an input file that a task has deleted, or a folder if it was `sent` without a digest.
+    pub(super) fn stage_deleted(&mut self, result: &TaskResult, path: &Path, sent: Option<Digest>) {
+        let is_last = result.failure.is_none() || self.has_ended && (self.destinations.is_shell || !result.interrupted);
+        if let Some(place) = self.destinations.of_deleted(path, sent.is_none()).filter(|_| is_last) {
+            self.delivery.stage_deleted(&place, sent);
+        }
     }
 
     /// Forgets a result that could not be read to its end.

@@ -12,7 +12,7 @@ use std::{
 use archive::{Details, Entry, Kind};
 use daemon::api::schema::TaskResult;
 use kernel::Digest;
-use worker::archive::{FILES, Hashing, STREAMS};
+use worker::archive::{DELETED, FILES, Hashing, STREAMS};
 
 use super::{output::Printer, results::Writer};
 
@@ -136,6 +136,8 @@ impl Unpacker {
                     writer.delivery.stage(&to, output)?;
                 }
                 io::copy(bytes, &mut io::sink())?;
+            } else if let Ok(path) = path.strip_prefix(DELETED) {
+                writer.into_iter().for_each(|writer| writer.stage_deleted(result, path, entry.details.replaces));
             } else if let (Some(writer), Ok(path)) = (writer, path.strip_prefix(FILES)) {
                 stage(writer, task, has_failed, path, entry)?;
             } else if uses.files && entry.kind != Kind::Folder {

@@ -82,7 +82,10 @@ fn fill(folder: &Path, depth: usize, random: &mut StdRng) {
             }
             _ => {
                 fs::write(&path, vec![random.random::<u8>(); random.random_range(0..1500)]).unwrap();
-                let time = Duration::from_secs(random.random_range(1..RECENT).cast_unsigned());
+                let time = Duration::new(
+                    random.random_range(1..RECENT).cast_unsigned(),
+                    random.random_range(0..1_000_000_000),
+                );
                 File::open(&path).unwrap().set_modified(UNIX_EPOCH + time).unwrap();
                 &[0o644, 0o600, 0o755, 0o444, 0o664, 0o710]
             }
@@ -104,7 +107,8 @@ fn describe(folder: &Path) -> BTreeMap<PathBuf, String> {
     let describe = |path: &Path| {
         let file = path.symlink_metadata().unwrap();
         let content = file.is_file().then(|| Digest::of(&fs::read(path).unwrap()));
-        format!("{:o} {} {:?} {content:?}", file.mode(), file.mtime().min(RECENT), path.read_link().ok())
+        let time = (file.mtime(), file.mtime_nsec()).min((RECENT, 0));
+        format!("{:o} {time:?} {:?} {content:?}", file.mode(), path.read_link().ok())
     };
     entries.map(|entry| (entry.path().strip_prefix(folder).unwrap().to_owned(), describe(entry.path()))).collect()
 }

@@ -209,7 +209,10 @@ fn check(seed: u64) -> bool {
     let start = contents(&local);
     let seen = sh(&local, &script);
     let mut written = contents(&local);
-    written.retain(|name, now| start.get(name) != Some(now) && (out.path == "." || name.starts_with(&out.path)));
+    let is_wanted = |name: &Path| out.path == "." || name.starts_with(&out.path);
+    let is_gone = |name: &&PathBuf| is_wanted(name) && local.join(name).symlink_metadata().is_err();
+    let deleted = Vec::from_iter(start.keys().filter(is_gone));
+    written.retain(|name, now| start.get(name) != Some(now) && is_wanted(name));
     let results = run_slot(at("slot"), &at("input"), &script, &out.path, count, &Vec::from_iter(1..=count));
 
     // The user keeps working meanwhile.
@@ -249,6 +252,15 @@ fn check(seed: u64) -> bool {
             _ => now == old,
         });
         assert!(is_kept || is_replaced, "the user's {name:?} is gone from {names:?}: {case}");
+    }
+    for name in deleted {
+        let is_copy = follow_links && name.ancestors().any(|above| before.get(above).is_some_and(Result::is_err));
+        if is_in_place && before.get(name) == start.get(name) && !is_copy && !name.starts_with(".env") {
+            assert_eq!(after.get(name), None, "{name:?} has stayed, although a local run deletes it: {case}");
+        }
+    }
+    for (name, old) in before.iter().filter(|(name, _)| !is_wanted(name) && is_in_place) {
+        assert_eq!(after.get(name), Some(old), "{name:?} is no output, but has changed: {case}");
     }
     for (name, new) in written.iter().filter(|(_, new)| new.is_ok()) {
         assert!(after.values().any(|now| now == new), "{name:?} hasn't come home to {names:?}: {case}");

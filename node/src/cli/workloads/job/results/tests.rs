@@ -55,7 +55,8 @@ impl Fetch {
     }
 }
 
-/// Packs files (`NAME=TEXT`), links (`NAME>TARGET`) and folders. `ENTRY<TEXT` replaces an input file with that text.
+/// Packs files (`NAME=TEXT`), links (`NAME>TARGET`) and folders. `ENTRY<TEXT` replaces an input file with that text,
+/// and `-NAME` is deleted.
 fn archive(entries: &[&str]) -> Vec<u8> {
     let mut builder = tar::Builder::new(Vec::new());
     for entry in entries {
@@ -66,7 +67,7 @@ fn archive(entries: &[&str]) -> Vec<u8> {
         }
         let (name, text) = entry.split_once(['=', '>']).unwrap_or((entry, ""));
         let mut header = Header::new_gnu();
-        let name = format!("files/{name}");
+        let name = name.strip_prefix('-').map_or_else(|| format!("files/{name}"), |name| format!("deleted/{name}"));
         header.set_mode(0o4777);
         header.set_size(if entry.contains('=') { text.len() as u64 } else { 0 });
         if entry.contains('>') {
@@ -311,6 +312,72 @@ fn name_that_cannot_be_written_does_not_hold_back_the_others() {
 }
 
 #[test]
+fn deleted_file_moves_aside_if_it_is_still_the_sent_version() {
+    let directory = folder_with(&[".env=e", "edited=new", "link>real", "old/a=1", "old/b>a", "real/a=1"]);
+    let result = ["-.env<e", "-edited<sent", "-link/a<1", "-old", "-old/a<1", "-old/b<a", "new=2"];
+    for notes in [1, 0] {
+        let writer = Fetch::new(directory.path(), ".", 1, 1).write(false, &result);
+        assert_eq!(writer.notes(false).len(), notes);
+        assert_eq!(
+            contents(directory.path()),
+            [".earlier/1/old/a=1", ".earlier/1/old/b>a", ".env=e", "edited=new", "link>real", "new=2", "real/a=1"]
+        );
+        assert!(!directory.path().join("old").exists());
+    }
+}
+
+#[test]
+fn deletion_needs_the_last_attempt_of_a_single_task_with_results_in_place() {
+    for (outs, count, has_failed, has_ended, is_deleted) in [
+        ("out", 1, false, false, true),
+        ("out/a", 1, true, true, true),
+        ("out", 1, true, false, false),
+        ("out", 2, false, true, false),
+        ("out:out", 1, false, true, false),
+        ("other", 1, false, true, false),
+    ] {
+        let directory = folder_with(&["out/a=1"]);
+        let mut fetch = Fetch::new(directory.path(), outs, 1, count);
+        fetch.writer().has_ended = has_ended;
+        fetch.write(has_failed, &["-out/a<1"]);
+        assert_eq!(!directory.path().join("out/a").exists(), is_deleted, "{outs} {count} {has_failed} {has_ended}");
+    }
+}
+
+#[test]
+fn database_only_ever_lies_beside_its_own_journals() {
+    let [old, new] = ["old", "new"].map(|text| format!("SQLite format 3\0{text:496}"));
+    let found = |folder: &Path| contents(folder).join(" ").replace(&old, "old").replace(&new, "new");
+    let (home, database) = (format!("a.db={old}"), format!("a.db={new}<{old}"));
+    for outs in [".", "a.db", "*.db"] {
+        let directory = folder_with(&[&home, "a.db-wal=1"]);
+        Fetch::later(directory.path(), outs).write(false, &[&database, "-a.db-wal<1"]);
+        assert_eq!(found(directory.path()), ".earlier/1/a.db=old .earlier/1/a.db-wal=1 a.db=new");
+
+        let directory = folder_with(&[&home]);
+        Fetch::later(directory.path(), outs).write(true, &[&database, "a.db-journal=2"]);
+        assert_eq!(found(directory.path()), "a.db=new a.db-journal=2");
+        Fetch::later(directory.path(), outs).write(false, &[&database]);
+        assert_eq!(found(directory.path()), "a.db=new");
+
+        // The user has written to it meanwhile.
+        let directory = folder_with(&[&home, "a.db-wal=1"]);
+        for _ in 0..2 {
+            Fetch::new(directory.path(), outs, 1, 1).write(false, &[&database, "a.db-wal=2"]);
+            assert_eq!(found(directory.path()), "a.db=old a.db-wal=1 a.db.job=new a.db.job-wal=2");
+        }
+    }
+}
+
+#[test]
+fn repository_that_was_only_read_is_not_set_aside() {
+    let directory = folder_with(&[".git/index=1"]);
+    let writer = Fetch::later(directory.path(), ".").write(false, &[".git/index=2<1", "a=3"]);
+    assert_eq!(contents(directory.path()), [".git/index=1", "a=3"]);
+    assert_eq!(writer.notes(false), [""; 0]);
+}
+
+#[test]
 fn printed_command_gets_the_commits_without_running_anything_of_the_provider() {
     for was_sent in [true, false] {
         let directory = tempfile::tempdir().unwrap();
@@ -334,8 +401,9 @@ fn printed_command_gets_the_commits_without_running_anything_of_the_provider() {
         fetch.deliver(&TaskResult::default(), &result).unwrap();
         let notes = fetch.writer().notes(false);
         run(notes[1].split('`').nth(1).unwrap());
+        run(notes[2].split('`').nth(1).unwrap());
         let log = run(
-            "cd 'my project'; git -C .git.untrusted-* status >&2 || true; rm -r .git.untrusted-*; git log --format=%s job/main",
+            "cd 'my project'; git -C .git.untrusted-* status >&2 || true; rm -r .git.untrusted-*; git log --format=%s",
         );
         assert_eq!(log, b"two\none\n");
         assert!(!directory.path().join("ran").exists());
