@@ -27,11 +27,11 @@ pub fn is_alias(name: &str) -> bool {
 impl Intent {
     /// Checks that each alias leads to one workload.
     pub(super) fn check_aliases(&self) -> Checked {
-        if self.schedules.iter().flat_map(|schedule| &schedule.workloads).any(|component| !component.aliases.is_empty())
-        {
-            return wrong("schedules", "scheduled workloads cannot have aliases: remove them");
+        let mut scheduled = self.schedules.iter().flat_map(|schedule| &schedule.workloads);
+        if scheduled.any(|component| !component.aliases.is_empty() || component.segments.is_some()) {
+            return wrong("schedules", "scheduled workloads cannot have aliases or segments: remove them");
         }
-        let count = self.workloads.iter().map(|component| component.aliases.len()).sum();
+        let count = self.workloads.iter().map(|component| component.all_aliases().len()).sum();
         if count == 0 {
             return Ok(());
         }
@@ -41,7 +41,8 @@ impl Intent {
             taken.insert(component.workload.name.clone());
             taken.extend((1..=component.replicas).map(|number| component.replica_name(number)));
         }
-        for (at, Component { workload, aliases, .. }) in self.workloads.iter().enumerate() {
+        for (at, component @ Component { workload, .. }) in self.workloads.iter().enumerate() {
+            let aliases = component.all_aliases();
             let path = format!("spec.workloads[{at}].aliases");
             most(&path, "aliases", aliases.len(), MAX_ALIASES)?;
             for alias in aliases {
@@ -58,7 +59,7 @@ impl Intent {
                         format!("invalid name '{shown}': use lower-case letters, digits, -, _ and dots"),
                     );
                 }
-                if !taken.insert(alias.clone()) {
+                if component.aliases.contains(alias) && !taken.insert(alias.clone()) {
                     return wrong(path, format!("the name '{alias}' is already in use"));
                 }
             }

@@ -48,6 +48,7 @@ impl Intent {
         self.check_services()?;
         self.check_protocols()?;
         self.check_aliases()?;
+        self.check_segments()?;
         self.check_order()?;
         self.check_schedules()?;
         self.check_uses()?;

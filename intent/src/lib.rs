@@ -9,7 +9,7 @@
 //! | `defaults.rs`, `check.rs` | all default values; limits and validation |
 //! | `parse.rs`, `yaml.rs`, `table.rs` | intent files; reading YAML within limits; reading CSV and TSV |
 //! | `forms.rs`, `selector.rs` | the message that a provider gets; the offers that suit a replica |
-//! | `ports.rs`, `services.rs`, `aliases.rs`, `networks.rs`, `uses.rs` | how workloads reach each other, and services of other nodes |
+//! | `ports.rs`, `services.rs`, `aliases.rs`, `segments.rs`, `networks.rs`, `uses.rs` | how workloads reach each other, and services of other nodes |
 //! | `full_name.rs` | tells apart the intents of different users |
 //! | `service_names.rs` | finds the workload and the container of a compose file's service |
 //! | `tasks.rs`, `out.rs` | jobs with tasks; the files that they return |
@@ -43,6 +43,7 @@ mod policy;
 mod ports;
 mod resubmission;
 mod schedule;
+mod segments;
 pub mod selector;
 mod service_names;
 mod services;
@@ -84,6 +85,7 @@ pub use policy::Policy;
 pub use ports::{Port, PortSource, Protocol};
 pub use resubmission::{NO_HOSTS, PERMITTED_HOSTS};
 pub use schedule::{Overlap, Run, Schedule};
+pub use segments::DEFAULT_SEGMENT;
 pub use service_names::{ServicePlace, current_name, label};
 pub use services::{Service, ServicePort};
 pub use tasks::{INDEX_VARIABLE, MAX_RETRIES, MAX_SLOTS, Priority, Tasks, Worker};
@@ -197,6 +199,9 @@ pub struct Component {
     /// Further names under which the workloads of the intent reach all its ports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aliases: Vec<String>,
+    /// The segments whose workloads it reaches, each with its further names there; only [`DEFAULT_SEGMENT`] if `None`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub segments: Option<BTreeMap<String, Vec<String>>>,
     /// The containers that may use more CPU than they reserve, by name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub burstable: Vec<String>,
@@ -440,6 +445,7 @@ impl Component {
             shared: BTreeMap::new(),
             after: BTreeMap::new(),
             aliases: Vec::new(),
+            segments: None,
             depends_on: BTreeMap::new(),
             port_sources: BTreeMap::new(),
             burstable: Vec::new(),

@@ -14,6 +14,9 @@ impl Intent {
     /// Returns the selector for a replica of the named workload.
     pub fn selector(&self, name: &str, replica: &Deployment) -> Selector {
         let mut selector = selector(replica, &self.place, &self.abilities());
+        if replica.has_containers() && self.needs_isolation() {
+            selector.filters.push(Ability::NoIsolation.excluded());
+        }
         // Explanations tell this filter from that of `where` by its list.
         if let architectures @ [_, ..] = self.architectures(name) {
             selector.filters.push(Filter::Word(Field::Architecture, WordTest::In(architectures.to_vec())));

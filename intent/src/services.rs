@@ -77,7 +77,7 @@ impl Intent {
     /// Returns whether workloads have names to reach each other. A single replica has nobody to reach, and only the runs of
     /// schedules reach it, or its own containers by its aliases. A workload without replicas counts, since it may get some.
     pub fn has_names(&self) -> bool {
-        let has_aliases = self.workloads.iter().any(|component| !component.aliases.is_empty());
+        let has_aliases = self.workloads.iter().any(|component| !component.all_aliases().is_empty());
         let has_users = self.requests().max(self.workloads.len()) > 1 || !self.schedules.is_empty() || has_aliases;
         !self.services.is_empty() || !self.uses.is_empty() || (has_users && !self.services().is_empty())
     }

@@ -182,6 +182,27 @@ def test_depends_on_waits_for_a_service_to_complete(mira):
     assert eventually(lambda: mira.sh("client", "cat /seen")) == '"prepared"'
 
 
+def test_only_services_that_share_a_network_reach_each_other(mira):
+    mira.submit("""
+        services:
+          client: {image: @tools, networks: [front]}
+          api: {image: @tools, networks: {front: {aliases: [shop]}, back: {}}}
+          db: {image: @tools, networks: {back: {aliases: [sql]}}}
+          alone: {image: @tools, network_mode: none}
+        networks: {front: {}, back: {internal: true}}
+    """)
+    for service in ["api", "db"]:
+        mira.sh(service, "httpd -p 8000 -h /srv")
+    fetch = "timeout 5 wget -qO- http://{}:8000/ || true".format
+    assert eventually(lambda: page(mira, "shop:8000")) == "welcome"
+    assert eventually(lambda: mira.sh("api", fetch("sql"))) == "welcome"
+    assert eventually(lambda: mira.sh("db", fetch("api"))) == "welcome"
+    assert not mira.sh("db", fetch("shop"))
+    for address in ["db", "sql", *mira.addresses_of("db", seen_by="api")]:
+        for stranger in ["client", "alone"]:
+            assert not mira.sh(stranger, fetch(address)), (stranger, address)
+
+
 def test_another_customer_reaches_no_service(mira, borrow, lender):
     mira.submit("services: {web: {image: @nginx}, client: {image: @tools}}")
     eventually(lambda: page(mira, "web"))

@@ -65,7 +65,11 @@ impl Seller {
             if let Some(found) = found {
                 let isolates_pods = *is_isolated.borrow();
                 let VolumeLimits { lacks_storage, refuses_root, .. } = *volume_limits.borrow_and_update();
-                let lacks = [lacks_storage.then_some(Ability::NoVolumes), refuses_root.then_some(Ability::NoRoot)];
+                let lacks = [
+                    lacks_storage.then_some(Ability::NoVolumes),
+                    refuses_root.then_some(Ability::NoRoot),
+                    (isolates_pods != Some(true)).then_some(Ability::NoIsolation),
+                ];
                 let template = &mut template.clone();
                 add_runtimes(template, &Vec::from_iter(lacks.into_iter().flatten()));
                 let rules = Rules { template, limits: *limits, is_isolated: isolates_pods == Some(true) };

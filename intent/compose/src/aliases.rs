@@ -6,7 +6,7 @@ use intent::{Component, Image, MAX_ALIASES, is_alias};
 
 use crate::{field::Field, groups::Group, service::Service};
 
-/// Opens all ports of the workloads to each other, under all names that Compose gives them.
+/// Opens all ports of the workloads to each other, under the names that Compose gives them in all their networks.
 pub(crate) fn apply(groups: &[Group<'_>], services: &[Service<'_>], workloads: &mut [Component]) {
     // A single container has nobody to reach, so any provider will do. Its host name leads to itself.
     if let ([service], [Component { workload, replicas: 0 | 1, .. }]) = (services, &mut *workloads) {
@@ -47,8 +47,7 @@ pub(crate) fn apply(groups: &[Group<'_>], services: &[Service<'_>], workloads: &
 
 fn further<'a>(service: &Service<'a>, services: &[Service<'a>]) -> Vec<(&'a str, Field<'a>)> {
     let own = ["container_name", "hostname"].into_iter().filter_map(|key| service.field.get(key));
-    let aliases = service.field.map("networks").into_iter().flat_map(|(_, network)| network.list("aliases"));
-    let mut names: Vec<_> = own.chain(aliases).filter_map(|field| Some((field.text()?, field))).collect();
+    let mut names: Vec<_> = own.filter_map(|field| Some((field.text()?, field))).collect();
     for link in services.iter().flat_map(|other| other.field.list("links")) {
         let alias = link.text().and_then(|text| text.strip_prefix(service.name)?.strip_prefix(':'));
         names.extend(alias.map(|alias| (alias, link)));

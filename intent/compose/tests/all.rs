@@ -5,6 +5,7 @@ mod builds;
 mod files;
 mod gpus;
 mod merging;
+mod networks;
 mod sample;
 mod services;
 mod variables;

@@ -1,5 +1,7 @@
 //! The names by which an intent's workloads reach each other, and the replicas that currently serve these names.
 
+use std::collections::BTreeSet;
+
 use super::{
     all_ports::{add_kept_names, open_all_ports},
     backends::serving,
@@ -20,12 +22,36 @@ pub(crate) fn services(set: &ReplicaSet, reader: Option<&Replica>) -> Services {
         // The services of other nodes that the intent uses have names, too.
         services.extend(set.replicas.iter().filter(|replica| replica.is_service()).map(Replica::service_view));
         open_all_ports(set, &mut services);
+        if let Some(reader) = reader {
+            apply_segments(set, reader, &mut services);
+        }
         add_kept_names(set, reader, &mut services);
     }
 
     let namespace = intent.namespace().to_owned();
     let replicas = remote_replicas(set);
     Services { intent: set.id(), namespace, services, replicas, networks: Vec::new(), network_names: Vec::new() }
+}
+
+/// Removes the names of the workloads that `reader` must not reach, and adds the aliases of its segments. Providers and this
+/// node only connect a replica to the names in its list.
+fn apply_segments(set: &ReplicaSet, reader: &Replica, services: &mut Vec<ServiceView>) {
+    let intent = set.intent();
+    let Some(own) = intent.component(reader.component()) else { return };
+    let mut hidden: BTreeSet<_> = intent.strangers(reader.component()).flat_map(Component::host_names).collect();
+    // A pod takes its address from its own name.
+    hidden.remove(&own.replica_name(reader.number()));
+    services.retain(|service| !hidden.contains(&service.name));
+
+    for other in &intent.workloads {
+        for alias in other.aliases_for(own) {
+            let find = |name: &str| services.iter().find(|service| service.name == name);
+            if let (Some(service), None) = (find(&other.workload.name), find(alias)) {
+                let all_ports = service.all_ports.clone();
+                services.push(ServiceView { all_ports, ..ServiceView::new(alias.clone(), Vec::new()) });
+            }
+        }
+    }
 }
 
 fn service_view(set: &ReplicaSet, service: &Service) -> ServiceView {

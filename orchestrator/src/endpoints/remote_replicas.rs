@@ -26,6 +26,7 @@ pub(crate) fn remote_replicas(set: &ReplicaSet) -> Vec<RemoteReplica> {
             provider: place.node,
             workload: replica.workload().name.clone(),
             component: replica.component().to_owned(),
+            strangers: set.intent().strangers(replica.component()).map(|other| other.workload.name.clone()).collect(),
             ports: served_ports(set.intent(), replica.component()),
             is_running: run.status == Status::Running,
         });

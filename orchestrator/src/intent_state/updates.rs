@@ -8,7 +8,11 @@ use crate::{
     batch::state::Batch,
     context::Context,
     intent::Intent,
-    rollout::{plan::Rollout, proposal::Proposal, revision::Revision},
+    rollout::{
+        plan::{Rollout, unproven_isolation},
+        proposal::Proposal,
+        revision::Revision,
+    },
 };
 
 impl IntentState {
@@ -69,11 +73,19 @@ impl IntentState {
         self.set.probed(cx, request, refusal.is_none());
         let Some(mut proposal) = self.proposal.take_if(|proposal| proposal.awaits(request)) else { return };
         if let Some(refusal) = refusal {
-            let why = format!(
-                "the provider that stores the workload's data can't grant the requested resources ({}), so the \
-                 workload keeps running as before. Request fewer resources, or ask the provider for more capacity",
-                refusal.text()
-            );
+            let cause = refusal.text();
+            let why = if unproven_isolation(&self.set, &proposal.revision.intent).next().is_some() {
+                format!(
+                    "the cluster that stores the workload's data hasn't confirmed that it can run it within its networks \
+                     ({cause}), so the workload keeps running as before. Ask the cluster's operator to run `tombolo \
+                     doctor`, or move the workload to another provider"
+                )
+            } else {
+                format!(
+                    "the provider that stores the workload's data can't grant the requested resources ({cause}), so the \
+                     workload keeps running as before. Request fewer resources, or ask the provider for more capacity"
+                )
+            };
             return proposal.refuse(cx, Some(request), refusal.code(), &why);
         }
         proposal.confirm(request);

@@ -243,7 +243,7 @@ impl Manager {
     }
 
     /// Returns the services of the intent to which a request belongs. Returns `None` for a pod of a virtual node, since
-    /// the pod's cluster provides its services.
+    /// the pod's cluster provides its services, and for a removed replica, which keeps the services that it saw last.
     pub fn services(&self, request: RequestId) -> Option<Services> {
         let (state, index) = self.owner_of(request)?;
         if state.intent().within.is_some() {
@@ -252,7 +252,12 @@ impl Manager {
 
         // A run of a schedule uses the services of its application.
         let application = state.intent().run.as_ref().and_then(|run| self.intents.get(&run.of)).unwrap_or(state);
-        let replica = state.set.replicas.get(index);
+        // An old copy reaches what its replacement reaches.
+        let old_copy = state.set.old_copies.iter().find(|copy| copy.request == request);
+        let replica = state.set.replicas.get(old_copy.map_or(index, |copy| copy.by));
+        if old_copy.is_some() && replica.is_none() {
+            return None;
+        }
         let networks = match replica {
             Some(replica) => state.intent().networks_of(replica.component()).to_vec(),
             None => Vec::new(),

@@ -115,6 +115,11 @@ impl Rollout {
             }
         }
 
+        // Replicas with volumes stay in their cluster, so it must confirm that it can isolate them.
+        for before in unproven_isolation(set, intent).filter(|before| !partings.contains_key(before)) {
+            growing.extend(successors.get(&before).copied().zip(set[before].on()));
+        }
+
         // Check the idle volumes, which include those of stopped services.
         versions.new = &unstopped;
         let mut deleted_idle = Vec::new();
@@ -275,6 +280,16 @@ impl Rollout {
             && !has_newer_image(set, self.intent(), old)
             && self.may_stay(set, successor)
             && !self.needs_new_network(set, old)
+            && !self.loses_neighbour(set, old)
+    }
+
+    /// Returns whether the new intent separates a replica from a workload that it can reach now. Only a restart ends its open
+    /// connections, and its direct routes.
+    fn loses_neighbour(&self, set: &ReplicaSet, old: &Replica) -> bool {
+        let before = set.intent();
+        let Some(own) = before.component(old.component()).filter(|_| old.exit().is_none()) else { return false };
+        let mut strangers = self.intent().strangers(old.component());
+        strangers.any(|stranger| before.component(&stranger.workload.name).is_some_and(|other| own.may_reach(other)))
     }
 
     /// Returns whether an old replica has to start again to get the host names or the abilities that the new
@@ -331,6 +346,13 @@ impl Rollout {
         let (_, parting) = self.partings.iter().find(|(old, _)| self.successors.get(old) == Some(&index))?;
         Some(*parting)
     }
+}
+
+/// Returns the replicas with volumes in a cluster, if `next` is the first version that needs isolation.
+pub(crate) fn unproven_isolation<'a>(set: &'a ReplicaSet, next: &Intent) -> impl Iterator<Item = usize> + use<'a> {
+    let is_new = next.needs_isolation() && !set.intent().needs_isolation();
+    let is_in_cluster = |index: &usize| set[*index].own_data().is_some_and(|data| data.cluster.is_some());
+    (0..set.replicas.len()).filter(move |_| is_new).filter(is_in_cluster)
 }
 
 fn is_running(replica: &Replica) -> bool {

@@ -55,9 +55,9 @@ pub(super) fn keeps_containers(set: &ReplicaSet, index: usize, next: &Intent) ->
         && !set.intent().place.moves(&next.place, !replica.workload().resources.gpu.is_zero())
 }
 
-/// Returns a workload for comparison, without the settings that only concern how others reach it.
+/// Returns a workload for comparison, without the settings that only concern its connections.
 fn without_network(component: &Component) -> intent::Workload {
-    let mut workload = intent::Workload { all_ports: false, ..component.workload.comparable() };
+    let mut workload = intent::Workload { all_ports: false, reach: Vec::new(), ..component.workload.comparable() };
     if let Image::Pod(pod) = &mut workload.image {
         pod.hostname = None;
     }

@@ -96,7 +96,12 @@ pub(crate) fn special_abilities(selector: &Selector) -> Vec<String> {
     for word in selector.filters.iter().filter_map(runtime) {
         let is_special = match Ability::from_word(word) {
             Some(
-                Ability::Containers | Ability::Components | Ability::NoVolumes | Ability::NoRoot | Ability::NoServers,
+                Ability::Containers
+                | Ability::Components
+                | Ability::NoVolumes
+                | Ability::NoRoot
+                | Ability::NoServers
+                | Ability::NoIsolation,
             ) => false,
             // For a job with workers, the job's own survey names these details.
             Some(Ability::LibraryFiles) => !has_workers,
@@ -137,6 +142,7 @@ fn describe(word: &str) -> String {
         Some(Ability::NoVolumes) => "keep persistent volumes",
         Some(Ability::NoRoot) => "copy initial files into the volumes of compose services",
         Some(Ability::NoServers) => "run containers other than jobs and shells",
+        Some(Ability::NoIsolation) => "keep services within their networks",
         Some(Ability::Udp) => "forward UDP ports",
         Some(Ability::LibraryImages) => "pull images from your library",
         Some(Ability::LibraryFiles) => "fetch files from your library",
@@ -181,6 +187,10 @@ fn remedy(word: &str, offer: &Flavour) -> &'static str {
         (Some(Ability::NoRoot), _) => {
             "the cluster refuses containers that run as root: ask its operator to permit the Pod Security level \
              `baseline`"
+        }
+        (Some(Ability::NoIsolation), _) => {
+            "the cluster isn't known to enforce NetworkPolicies: ask its operator to run `tombolo doctor`, or use another \
+             provider"
         }
         (Some(Ability::Udp), true) => "ask the cluster's operator to run Tombolo inside the cluster",
         (_, true) => "it is a Kubernetes cluster: use a provider with Docker or Podman",

@@ -33,10 +33,12 @@ pub enum Ability {
     NoRoot,
     /// Its containers can only be the workers of jobs.
     NoServers,
+    /// It is a cluster that isn't known to enforce NetworkPolicies.
+    NoIsolation,
 }
 
 impl Ability {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 13] = [
         Self::Containers,
         Self::Components,
         Self::LibraryImages,
@@ -49,6 +51,7 @@ impl Ability {
         Self::NoVolumes,
         Self::NoRoot,
         Self::NoServers,
+        Self::NoIsolation,
     ];
 
     /// What a machine with Apptainer can do, and what it lacks.
@@ -72,6 +75,7 @@ impl Ability {
             Self::NoVolumes => "no-volumes",
             Self::NoRoot => "no-root",
             Self::NoServers => "no-servers",
+            Self::NoIsolation => "no-isolation",
         }
     }
 

@@ -14,6 +14,8 @@ pub struct RemoteReplica {
     pub workload: String,
     /// The name of its workload in the intent.
     pub component: String,
+    /// The names of the workloads that it must not reach, and that must not reach it.
+    pub strangers: BTreeSet<String>,
     pub ports: ServedPorts,
     pub is_running: bool,
 }

@@ -6,7 +6,7 @@
 //! them when it orders.
 
 use kernel::{AllocationId, Key, RequestId, Span};
-use manager_messages::{DataPlace, ToOrchestrator};
+use manager_messages::{Ability, DataPlace, ToOrchestrator};
 use rear_proto::{Code, Mode, Refusal, Selector, Trace, local::Placement, price::Rate};
 
 use super::{
@@ -51,6 +51,14 @@ impl Buyer {
         let place = self.requests.users_of(&allocation.id).iter().find_map(|user| self.requests.get(user)?.place);
 
         if let Role::Local { flavour, .. } = allocation.role {
+            let isolation = Ability::NoIsolation.excluded();
+            if selector.filters.contains(&isolation)
+                && let Some(own) = capacity.flavour(&flavour)
+                && !(Selector { filters: vec![isolation] }).failed(&own, None).is_empty()
+            {
+                let text = "it isn't known to enforce NetworkPolicies";
+                return self.requests.fail(cx, id, Refusal::new(Code::Unavailable, text));
+            }
             let hold = self.orders.new_local_id(origin);
             if let Err(refusal) = capacity.take(cx, hold, flavour, more, Consumer::Local { origin }, Trace::None) {
                 let reclaimable = capacity.flavour(&flavour).as_ref().and_then(Probe::reclaimable);

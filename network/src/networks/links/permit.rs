@@ -3,7 +3,7 @@
 //! Both providers get a permit of their own, in their contracts' authenticated channels. So a permit needs no signature, and
 //! the customer revokes it by sending the next one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{ContractId, Key};
 use manager_messages::{RemoteReplica, ServedPorts};
@@ -23,7 +23,7 @@ pub struct Permit {
     pub peers: Vec<Peer>,
 }
 
-/// Another replica of the same intent.
+/// Another replica of the same intent, which the workload may reach.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
     pub end: End,
@@ -38,13 +38,14 @@ pub struct Peer {
 pub struct Grant {
     contract: ContractId,
     ports: ServedPorts,
+    strangers: BTreeSet<String>,
     peers: BTreeMap<ContractId, RemoteReplica>,
 }
 
 impl Grant {
     /// Creates the grant for the workload under a contract.
     pub fn new(contract: ContractId) -> Self {
-        Self { contract, ports: ServedPorts::default(), peers: BTreeMap::new() }
+        Self { contract, ports: ServedPorts::default(), strangers: BTreeSet::new(), peers: BTreeMap::new() }
     }
 
     /// Returns the contracts of the peers in the last permit. The end of any of them calls for a new permit.
@@ -67,10 +68,12 @@ impl Grant {
         for replica in replicas {
             if replica.contract == self.contract {
                 self.ports = replica.ports.clone();
+                self.strangers.clone_from(&replica.strangers);
             } else {
                 self.peers.insert(replica.contract, replica.clone());
             }
         }
+        self.peers.retain(|_, replica| !self.strangers.contains(&replica.component));
 
         let mut peers = Vec::new();
         self.peers.retain(|_, replica| {
@@ -101,6 +104,7 @@ mod tests {
             provider: NodeId([number; 32]),
             workload: format!("rank-{number}"),
             component: "rank".to_owned(),
+            strangers: BTreeSet::new(),
             ports: ServedPorts { has_all_tcp_ports: false, listed: [ServedPort::Tcp(80)].into() },
             is_running: true,
         }
@@ -114,6 +118,17 @@ mod tests {
         assert!(grant.renew(&[replica(1), replica(2)], is_live).unwrap().peers[0].is_serving);
         assert!(!grant.renew(&[replica(1)], is_live).unwrap().peers[0].is_serving);
         assert_eq!(grant.renew(&[replica(1)], |_| None), None);
+    }
+
+    #[test]
+    fn a_replica_that_becomes_a_stranger_is_no_peer_any_more() {
+        let is_live = |_: &RemoteReplica| Some(([7; 32], Key([8; 16])));
+        let web = RemoteReplica { component: "web".to_owned(), ..replica(3) };
+        let mut grant = Grant::new(replica(1).contract);
+        assert_eq!(grant.renew(&[replica(1), replica(2), web.clone()], is_live).unwrap().peers.len(), 2);
+        let own = RemoteReplica { strangers: ["web".to_owned()].into(), ..replica(1) };
+        let peers = grant.renew(&[own, replica(2), web], is_live).unwrap().peers;
+        assert_eq!(Vec::from_iter(peers.iter().map(|peer| peer.end)), [End::new([7; 32], "rank-2")]);
     }
 
     #[test]

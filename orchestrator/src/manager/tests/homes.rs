@@ -160,3 +160,20 @@ fn in_a_cluster_a_service_does_not_start_before_one_that_it_depends_on() {
     let proxy = [1, 2, 3].map(&mut lose)[2].unwrap();
     assert_eq!(deploys(&place_in_cluster(&mut harness, proxy, 5)), 0);
 }
+
+#[test]
+fn cluster_with_volumes_must_confirm_that_it_isolates_before_an_update_relies_on_it() {
+    let mut harness = running_in_cluster(two_services());
+    let mut divided = two_services();
+    divided.workloads[0].segments = Some([("back".to_owned(), Vec::new())].into());
+    let out = harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent: divided });
+    let probe = out.iter().find_map(|effect| match effect {
+        Effect::Rear(ToRear::Probe { request, selector, .. }) => Some((*request, selector.to_string())),
+        _ => None,
+    });
+    let (request, selector) = probe.unwrap();
+    assert!(selector.contains("no-isolation"), "{selector}");
+    let out = send(&mut harness, ToOrchestrator::Failed { request, refusal: no_capacity() });
+    assert!(format!("{out:?}").contains("within its networks"), "{out:?}");
+    assert!(!harness.manager.intents[&ID].intent().needs_isolation());
+}

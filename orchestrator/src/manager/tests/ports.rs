@@ -270,3 +270,70 @@ fn replica_stops_waiting_for_a_port_that_is_no_longer_chosen() {
     let out = harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent });
     assert!(requests_in(&out).contains(&format!("expose {} http", request.0)));
 }
+
+/// Returns an application in which `web` and `db` each share a segment with `api` only, which is also `shop` for `web`.
+fn tiers() -> Intent {
+    let mut intent = containers(&[("web", 1), ("api", 1), ("db", 2), ("alone", 2)]);
+    let front = ("front".to_owned(), Vec::new());
+    let back = ("back".to_owned(), Vec::new());
+    let both = vec![("front".to_owned(), vec!["shop".to_owned()]), back.clone()];
+    for (component, segments) in intent.workloads.iter_mut().zip([vec![front], both, vec![back], vec![]]) {
+        component.workload.all_ports = true;
+        component.segments = Some(segments.into_iter().collect());
+    }
+    intent.workloads[2].aliases = vec!["sql".to_owned()];
+    intent
+}
+
+#[test]
+fn replicas_get_only_the_names_of_their_segments() {
+    let mut harness = Harness::new();
+    let requests = harness.submit_intent(tiers());
+    for (number, &request) in (1..).zip(&requests) {
+        harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
+        harness.handle(ready(request, number));
+    }
+    let names = |replica: usize| {
+        let services = harness.manager.services(requests[replica]).unwrap().services;
+        Vec::from_iter(services.into_iter().map(|service| service.name)).join(" ")
+    };
+    assert_eq!(names(0), "web api shop");
+    assert_eq!(names(1), "web api db sql db-1 db-2 shop");
+    assert_eq!(names(2), "api db sql db-1 db-2");
+    assert_eq!(names(5), "alone-2");
+    let replicas = harness.manager.remote_replicas(&ID);
+    assert_eq!(Vec::from_iter(&replicas[0].strangers), ["alone", "db"]);
+}
+
+#[test]
+fn replicas_that_an_update_separates_start_again_where_they_can_be_isolated() {
+    let mut open = tiers();
+    open.workloads.iter_mut().for_each(|component| component.segments = None);
+    open.workloads.pop();
+    let mut divided = tiers();
+    divided.workloads.pop();
+    let mut harness = Harness::new();
+    let out = harness.handle(Input::Submit { ticket: Ticket(1), id: ID, intent: open, contract: None });
+    assert!(selectors(&out).iter().all(|selector| !selector.contains("no-isolation")));
+    let out = harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent: divided.clone() });
+    let needs: Vec<_> = selectors(&out).iter().map(|selector| selector.contains("no-isolation")).collect();
+    assert_eq!(needs, [true; 3], "only `api` keeps all its neighbours");
+    assert_eq!(new_places(&mut harness, divided), 0);
+}
+
+#[test]
+fn old_copy_keeps_to_its_segments_when_an_update_reorders_the_workloads() {
+    let mut harness = Harness::new();
+    let requests = harness.submit_intent(tiers());
+    for (number, &request) in (1..).zip(&requests) {
+        harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
+        harness.handle(ready(request, number));
+    }
+    harness.handle(Input::Manager(ToOrchestrator::Status { request: requests[0], status: Status::Running }));
+    let mut next = tiers();
+    next.workloads[0].workload.args = vec!["--new".into()];
+    next.workloads.swap(0, 1);
+    assert_eq!(new_places(&mut harness, next), 1);
+    let services = harness.manager.services(requests[0]).unwrap().services;
+    assert_eq!(Vec::from_iter(services.iter().map(|service| &service.name)), ["api", "web", "shop"]);
+}

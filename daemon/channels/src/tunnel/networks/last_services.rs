@@ -22,7 +22,9 @@ impl LastServices {
             let Some(request) = fabric.consumer().request_at(on, &workload) else {
                 return fabric.may_run_at(on, &workload).then(|| all.get(&(on, workload)).cloned())?;
             };
-            let services = managers.orchestrator.services(request)?;
+            let Some(services) = managers.orchestrator.services(request) else {
+                return all.get(&(on, workload)).cloned();
+            };
             if services.is_empty() {
                 all.remove(&(on, workload));
             } else if all.insert((on, workload), services.clone()).is_none() {

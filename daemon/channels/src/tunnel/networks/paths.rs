@@ -41,7 +41,8 @@ impl Tunnels {
         let Ok(networks) = self.networks() else { return paths };
         for from in replicas.iter().filter(|replica| replica.is_running) {
             let report = networks.state.reports.0.lock().get(&from.contract).cloned();
-            for to in replicas.iter().filter(|to| to.is_serving() && to.contract != from.contract) {
+            let neighbours = replicas.iter().filter(|to| !from.strangers.contains(&to.component));
+            for to in neighbours.filter(|to| to.is_serving() && to.contract != from.contract) {
                 // A provider without a permit reports nothing, but does connect the replicas on one machine itself.
                 if report.is_none() && from.provider == to.provider {
                     continue;
