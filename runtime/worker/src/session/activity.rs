@@ -6,7 +6,7 @@ use std::{
     io::{self, Write as _},
 };
 
-use rustix::process::{Pid, getpid};
+use rustix::process::Pid;
 use socket2::Socket;
 
 use crate::kernel_files;
@@ -60,15 +60,12 @@ impl Process {
 pub(super) struct Helpers {
     /// The process groups of the setup's servers.
     groups: BTreeSet<i32>,
-    /// The name of this program, which also attaches terminals and forwards ports.
-    own_name: String,
 }
 
 impl Helpers {
     /// Must be called before the shell starts.
     pub(super) fn find() -> Self {
-        let groups = processes().iter().filter(|process| process.parent == 1).map(|process| process.group).collect();
-        Self { groups, own_name: kernel_files::read("/proc/self/comm").unwrap_or_default().trim_end().to_owned() }
+        Self { groups: processes().iter().filter(|process| process.parent == 1).map(|process| process.group).collect() }
     }
 
     /// Returns the other processes.
@@ -80,7 +77,7 @@ impl Helpers {
             servers.insert(all.swap_remove(server).id.as_raw_pid());
         }
         let scripts: Vec<_> = all.iter().filter(|process| process.is_ssh()).map(|process| process.parent).collect();
-        all.retain(|one| !one.is_ssh() && one.name != self.own_name && !scripts.contains(&one.id.as_raw_pid()));
+        all.retain(|one| !one.is_ssh() && !scripts.contains(&one.id.as_raw_pid()));
         all
     }
 }
@@ -129,12 +126,14 @@ pub(crate) fn count_call(connection: &Socket) {
     }
 }
 
-/// Returns the running processes, except the worker and the session itself.
+/// Returns the running processes, except the worker and the parts of this program that hold and attach terminals or forward ports.
 pub(super) fn processes() -> Vec<Process> {
     let mut found = Vec::new();
     for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
         let process = fs::read_to_string(entry.path().join("stat")).ok().and_then(|line| parse(&line));
-        found.extend(process.filter(|process| !process.id.is_init() && process.id != getpid()));
+        let words = kernel_files::read(entry.path().join("cmdline")).unwrap_or_default();
+        let is_own = words.split('\0').any(|word| word == "enter-task");
+        found.extend(process.filter(|process| !process.id.is_init() && !is_own));
     }
     found
 }
@@ -179,11 +178,10 @@ mod tests {
             (20, "sh", 0, 20),
             (21, "sshd", 20, 20),
             (22, "rsync", 21, 22),
-            (30, "tombolo", 0, 30),
             (40, "python", 1, 40),
         ]
         .map(|(id, name, parent, group)| parse(&format!("{id} ({name}) S {parent} {group} 9 0 -1 0 0 0 0 0 0 0 0 0")));
-        let helpers = Helpers { groups: [8].into(), own_name: "tombolo".to_owned() };
+        let helpers = Helpers { groups: [8].into() };
         let programs = helpers.exclude_from(all.into_iter().flatten().collect());
         assert_eq!(BTreeSet::from_iter(programs.iter().map(|program| &*program.name)), ["python", "rsync"].into());
     }
