@@ -224,7 +224,7 @@ impl Custody {
     /// Returns the earliest time at which a provider deletes data that no replica is using, but that is still wanted.
     pub(crate) fn expiry(&self, replicas: &Replicas) -> Option<Time> {
         let unplaced = replicas.iter().filter(|replica| replica.on().is_none());
-        let awaited = unplaced.filter_map(|replica| replica.own_data().or_else(|| replica.uncollected_results()));
+        let awaited = unplaced.filter_map(|replica| replica.own_data().or_else(|| replica.left_results()));
         let wanted = self.idle.iter().filter(|idle| idle.keep == Keep::Wanted).map(|idle| &idle.data);
         let timed = awaited.chain(wanted).filter(|data| !data.becomes_overdue && !data.is_gone);
         timed.filter_map(ReplicaData::promised_until).min()

@@ -276,14 +276,14 @@ fn jobs_with_an_account() -> (Harness, Intent) {
 
 #[test]
 fn an_account_outlasts_its_jobs() {
-    for (first, kept) in [(Status::Succeeded, Keep::Data), (Status::Failed { reason: "exit 3".into() }, Keep::Wanted)] {
+    for first in [Status::Succeeded, Status::Failed { reason: "exit 3".into() }] {
         let (mut harness, _) = jobs_with_an_account();
         finish(&mut harness, 1, first);
         let keep = finish(&mut harness, 2, Status::Succeeded).into_iter().find_map(|effect| match effect {
             Effect::Vfabric(ToVfabric::Undeploy { request: RequestId(3), keep, .. }) => Some(keep),
             _ => None,
         });
-        assert_eq!(keep, Some(kept));
+        assert_eq!(keep, Some(Keep::Wanted));
     }
 }
 

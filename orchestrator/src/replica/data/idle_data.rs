@@ -34,6 +34,12 @@ impl ReplicaSet {
             && keep != Keep::Data
         {
             *results
+        } else if let Some(results) = replica.left_results()
+            && self.is_deleting()
+            && results.becomes_overdue
+        {
+            // A silent provider keeps the results until it learns of the deletion.
+            *results
         } else {
             // Either there is no data, or this is the slot of a stopped job, which holds on to its results for a retry.
             return;

@@ -68,9 +68,12 @@ impl Replica {
 
     /// Returns the data of a slot that has lost its contract, but not the contact with its provider.
     pub(in crate::replica) fn uncollected_results(&self) -> Option<&ReplicaData> {
-        let data = self.needed_data()?;
-        let can_collect = self.slot.as_ref().is_some_and(Slot::can_collect);
-        if self.on().is_none() && can_collect { Some(data) } else { None }
+        self.left_results().filter(|_| self.slot.as_ref().is_some_and(Slot::can_collect))
+    }
+
+    /// Returns the data of a slot that has no contract, whether or not its provider responds.
+    pub(in crate::replica) fn left_results(&self) -> Option<&ReplicaData> {
+        self.needed_data().filter(|_| self.is_slot() && self.on().is_none())
     }
 
     pub(crate) const fn forget_results(&mut self) {

@@ -76,6 +76,9 @@ fn deleting_a_stopped_job_reaches_its_overdue_results() {
     batch.report(0, SlotNews::Disconnected);
     batch.control(UserCommand::StopTasks);
     batch.pass(100);
+    let request = batch.slots[0];
+    batch.handle(Input::Manager(ToOrchestrator::Undeployed { request, is_confirmed: false }));
+    batch.handle(Input::Manager(ToOrchestrator::Released { request }));
     batch.pass(30 * DAY);
     assert!(batch.harness.view().tasks.unwrap().has_uncollected_results);
     assert_eq!(batch.harness.view().data_expiry, None);
