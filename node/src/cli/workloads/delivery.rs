@@ -293,7 +293,7 @@ impl Delivery {
         // SQLite would apply the journals of the old database to the new one.
         for journal in present(&to).iter().filter(|_| verdict != Verdict::Same) {
             if versions::is_provisional(&merge.folder.join(journal), self.rules.id) {
-                fs::remove_file(&merge.folder.join(journal))?;
+                fs::remove_file(merge.folder.join(journal))?;
             } else {
                 self.keep_earlier(merge.folder, journal)?;
             }

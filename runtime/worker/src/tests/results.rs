@@ -138,7 +138,7 @@ fn salvaged_result_names_the_versions_of_shared_and_scattered_input() {
     running.prepare(Some(&own.path().join("input/1.tar"))).unwrap();
     ["a", "b", "new"].iter().for_each(|name| fs::write(work.join(name), "changed").unwrap());
     let reopened = folder::Folder::reopen(work, &out, running.fingerprints(true), running.origins());
-    for written in [running.collect(true), reopened.collect(true)] {
+    for written in [running.collect(true, true), reopened.collect(true, true)] {
         assert_eq!(Vec::from_iter(written.files.keys()), ["a", "b", "new"].map(Path::new));
         assert_eq!(Vec::from_iter(written.replaced.into_values()), [Digest::of(b"shared"), Digest::of(b"own")]);
     }
