@@ -158,6 +158,8 @@ pub enum OperatorCommand {
         ttl: Span,
         /// Whether the borrower's unused invitations stay valid, with the new limit. Otherwise the new one replaces them.
         keeps_invitations: bool,
+        /// Whether a borrower that has the zone through a pool keeps it after its membership has ended.
+        is_separate: bool,
     },
     /// End a loan, even if the borrower uses the zone. The result lists the borrower's contracts in the zone.
     EndLoan {

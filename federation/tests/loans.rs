@@ -18,7 +18,10 @@ pub(crate) fn lend(net: &mut Net, to: Option<&str>, cpu: Option<u64>) -> Result<
     let OperatorCommand::CreateZone(zone) = zone(1) else { unreachable!() };
     let to = to.map(str::to_owned);
     let limit = Vec::from_iter(cpu.map(|cpu| (Resource::Cpu, quota(cpu, 0).limit.cpu)));
-    net.lend(BETA, OperatorCommand::Lend { zone, to, limit, ttl: DAY, keeps_invitations: cpu.is_some() })
+    net.lend(
+        BETA,
+        OperatorCommand::Lend { zone, to, limit, ttl: DAY, keeps_invitations: cpu.is_some(), is_separate: false },
+    )
 }
 
 pub(crate) fn join(net: &mut Net, n: u8, token: &PartnerToken) -> Result<(), Refusal> {
@@ -154,6 +157,7 @@ fn the_loan_of_a_second_machine_does_not_replace_the_invitation_to_the_first() {
         limit: Vec::new(),
         ttl: DAY,
         keeps_invitations: false,
+        is_separate: false,
     };
     assert_eq!(net.refused(BETA, second.clone()).code(), Code::Closed);
     join(&mut net, ALPHA, &token).unwrap();

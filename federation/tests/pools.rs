@@ -4,9 +4,11 @@ use federation::{
     Config, Input, MAX_POOL_MEMBERS,
     commands::{FederationAction, OperatorCommand},
 };
-use kernel::{AllocationId, ContractId, FederationId, Span};
+use kernel::{AllocationId, ContractId, FederationId, Quantity, Resource, Span};
 use manager_messages::ToFederation;
-use rear_proto::{Code, Refusal, flavour::Domain, governance::Change, membership::Role, partner::PartnerToken};
+use rear_proto::{
+    Code, Refusal, flavour::Domain, governance::Change, membership::Role, operator::Quota, partner::PartnerToken,
+};
 
 use crate::{
     common::{ALPHA, BETA, DAY, Net, id, is_partner, key, net},
@@ -246,6 +248,41 @@ fn a_loan_by_name_outlasts_the_membership_even_if_its_lender_has_missed_the_remo
         campus.online(DELTA);
         campus.net.advance(MOMENT);
         assert!(campus.borrows(ALPHA, DELTA), "{is_before_removal}");
+    }
+}
+
+/// Returns the command that gives alpha a limit of its own in zone 1.
+fn limit_alpha(is_separate: bool) -> OperatorCommand {
+    let OperatorCommand::CreateZone(zone) = zone(1) else { unreachable!() };
+    let limit = vec![(Resource::Cpu, Quantity::units(16))];
+    OperatorCommand::Lend { zone, to: Some("alpha".to_owned()), limit, ttl: DAY, keeps_invitations: true, is_separate }
+}
+
+#[test]
+fn a_limit_for_one_member_ends_with_its_membership_unless_the_loan_is_separate() {
+    let limited =
+        Quota { limit: kernel::Resources { cpu: Quantity::units(16), ..Quota::whole().limit }, ..Quota::whole() };
+    for (commands, is_separate) in [
+        (vec![limit_alpha(false), limit_alpha(false)], false),
+        (vec![share(1, "alpha", Some(limited))], false),
+        (vec![limit_alpha(false), limit_alpha(true), limit_alpha(false)], true),
+    ] {
+        let mut campus = Campus::with(&[ALPHA, BETA, DELTA]);
+        campus.lend(DELTA);
+        for command in commands {
+            campus.net.operate(DELTA, command).unwrap();
+        }
+        // This sets the limit of all other members again.
+        campus.lend(DELTA);
+        let link =
+            |campus: &Campus| campus.net.nodes[&DELTA].manager.interconnect().link(&key("alpha")).unwrap().clone();
+        assert_eq!(link(&campus).quota(&zone_id(1)).limit.cpu, Quantity::units(16));
+        assert_eq!(link(&campus).has_separate_share(), is_separate);
+        assert!(campus.borrows(ALPHA, DELTA));
+
+        campus.remove("alpha");
+        assert_eq!(link(&campus).shared().any(|zone| *zone == zone_id(1)), is_separate);
+        assert_eq!(campus.borrows(ALPHA, DELTA), is_separate);
     }
 }
 

@@ -63,7 +63,14 @@ fn every_supernode_knows_who_borrows_a_machine() {
     let to = Some("alpha".to_owned());
     net.lend(
         BETA,
-        OperatorCommand::Lend { zone, to: to.clone(), limit: Vec::new(), ttl: DAY, keeps_invitations: false },
+        OperatorCommand::Lend {
+            zone,
+            to: to.clone(),
+            limit: Vec::new(),
+            ttl: DAY,
+            keeps_invitations: false,
+            is_separate: false,
+        },
     )
     .unwrap();
     assert_eq!(phases(&mut net), [Some(LoanPhase::Active); 2]);

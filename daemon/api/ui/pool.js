@@ -27,7 +27,7 @@ const Leave = ({ pool, node }) => html`
     command=${() => `tombolo pool leave --pool ${word(pool.name)}`}
     run=${async () => void (await propose(pool, node.domain.key))} />`;
 
-function Remove({ pool, lab: { name, state } }) {
+function Remove({ pool, lab: { name, state, hasSeparateLoan } }) {
   const command = () => `tombolo pool remove ${word(name)} --pool ${word(pool.name)}`;
   if (state === "invited")
     return html`
@@ -38,7 +38,7 @@ function Remove({ pool, lab: { name, state } }) {
   const vote = () => call("POST", `/v1/proposals/${open.proposal}/vote`, { decision: true, remark: "" });
   return html`
     <${Act} label="Vote to remove" title=${`Vote to remove ${name}?`} verb="Vote" needs="admin" isDanger command=${command}
-      text="Once more than half of the other labs agree, its workloads stop on the pool's machines, and the pool's workloads stop on its machines."
+      text=${`Once more than half of the other labs agree, its workloads stop on the pool's machines, and the pool's workloads stop on its machines.${hasSeparateLoan ? ` Your separate loan to ${name} continues.` : ""}`}
       run=${async () => void (await (open ? vote() : propose(pool, name)))} />`;
 }
 

@@ -33,6 +33,9 @@ pub struct LoanBody {
     /// immediately, and the next domain that joins under the borrower's name takes over the limits and data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replace: bool,
+    /// Whether a member of a pool keeps this machine after it has left the pool. Otherwise, it only gets a limit of its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub separate: bool,
 }
 
 impl LoanBody {

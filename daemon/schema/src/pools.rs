@@ -56,6 +56,8 @@ pub struct PoolLab {
     pub state: LabState,
     /// Whether it lends machines to this domain or, if it is this domain, to the pool.
     pub lends: bool,
+    /// Whether this domain also lends to it outside the pool, which continues after it has left.
+    pub has_separate_loan: bool,
 }
 
 /// A domain that is no longer in a pool.

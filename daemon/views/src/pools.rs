@@ -77,6 +77,7 @@ fn labs(managers: &Managers, now: Time, pool: &PoolView) -> Vec<PoolLab> {
         is_founder: pool.is_founder,
         state: if pool.is_member { LabState::Online } else { LabState::Joining },
         lends: !pool.zones.is_empty(),
+        has_separate_loan: false,
     }];
 
     let partners: Vec<_> = federation.partners(now).collect();
@@ -90,6 +91,7 @@ fn labs(managers: &Managers, now: Time, pool: &PoolView) -> Vec<PoolLab> {
             is_founder: pool.founder.as_ref() == Some(name),
             state: state.unwrap_or(if is_online { LabState::Online } else { LabState::Offline }),
             lends: link.is_some_and(|link| link.offered().next().is_some()),
+            has_separate_loan: link.is_some_and(|link| link.has_separate_share()),
         }
     };
     labs.extend(pool.members.iter().map(|(name, _)| other(name, None)));

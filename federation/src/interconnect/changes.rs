@@ -279,7 +279,7 @@ impl Interconnect {
 
         match link.federation_zones().get(zone) {
             // Only the share by name ends. The partner keeps the zone as a member of a federation.
-            Some(Origin::Operator) => {
+            Some(Origin::Operator | Origin::OwnQuota) => {
                 link.set_origin(zone, Origin::Federation);
                 return Ok(());
             }

@@ -30,6 +30,8 @@ pub(super) enum Origin {
     Federation,
     /// The operator has also shared the zone with this partner by name. That share outlasts the membership.
     Operator,
+    /// The partner has the zone only as a member of a pool, but with a quota of its own.
+    OwnQuota,
 }
 
 impl Interconnect {
@@ -68,7 +70,7 @@ impl Interconnect {
 
         let lost: Vec<ZoneId> = no_longer_marked
             .into_iter()
-            .filter(|(_, origin)| *origin == Origin::Federation)
+            .filter(|(_, origin)| *origin != Origin::Operator)
             .map(|(zone, _)| zone)
             .collect();
         link.update_statement(|ours| {
@@ -89,6 +91,22 @@ impl PartnerLink {
     /// Returns whether the partner has a zone only as a member of a federation, and not by name.
     pub(crate) fn has_only_as_member(&self, zone: &ZoneId) -> bool {
         self.federation_zones().get(zone) == Some(&Origin::Federation)
+    }
+
+    /// Returns whether the partner has a quota of its own in a zone that it only has as a member of a pool.
+    pub(crate) fn has_own_quota_as_member(&self, zone: &ZoneId) -> bool {
+        self.federation_zones().get(zone) == Some(&Origin::OwnQuota)
+    }
+
+    /// Makes a share by name end with the partner's membership.
+    pub(crate) fn tie_to_membership(&mut self, zone: &ZoneId) {
+        self.set_origin(zone, Origin::OwnQuota);
+    }
+
+    /// Returns whether the partner has any zone that it would keep without its memberships.
+    pub fn has_separate_share(&self) -> bool {
+        let marked = self.federation_zones();
+        self.shared().any(|zone| marked.get(zone).is_none_or(|origin| *origin == Origin::Operator))
     }
 
     /// Changes the origin of a zone that the partner has as a member; ignores other zones.
@@ -119,7 +137,7 @@ impl PartnerLink {
         let mut wants = self.register_once(
             &mut registered,
             |zone| match marked.get(zone) {
-                Some(Origin::Federation) => is_fellow_member,
+                Some(Origin::Federation | Origin::OwnQuota) => is_fellow_member,
                 // A loan by name outlasts the membership, even if the lender hasn't heard that the membership has
                 // ended.
                 Some(Origin::Operator) => is_fellow_member || has_left,
@@ -131,7 +149,8 @@ impl PartnerLink {
 
         // Give up the pool's zones at once after leaving, because the partner may never withdraw them.
         if has_left {
-            for zone in registered.extract_if(.., |zone| marked.get(zone) == Some(&Origin::Federation)) {
+            let came_with_pool = |zone: &ZoneId| marked.get(zone).is_some_and(|origin| *origin != Origin::Operator);
+            for zone in registered.extract_if(.., came_with_pool) {
                 if let Some(request) = wants.remove(&zone) {
                     self.given_back.insert(zone, request);
                 }

@@ -159,7 +159,10 @@ impl Manager {
             OperatorCommand::ListBlockers(name) => self.zones.list_blockers(view!(self), name, ours),
             OperatorCommand::Share { zone, partner, quota } => {
                 let partner = self.zones.managed_partner(view!(self), &partner)?;
-                self.zones.share_zones(view!(self), &[(zone, quota)], &partner, &context.offers)?;
+                match quota {
+                    Some(quota) => self.zones.share_with_quota(view!(self), &zone, quota, &partner, &context.offers)?,
+                    None => self.zones.share_zones(view!(self), &[(zone, None)], &partner, &context.offers)?,
+                }
                 self.zones.send_zone_change(cx, &mut self.env, view!(self), partner)
             }
             OperatorCommand::ShareAll { partner, limit } => {
@@ -187,9 +190,9 @@ impl Manager {
             OperatorCommand::DeregisterZone { zone, partner } => {
                 self.zones.deregister_zone(cx, &mut self.env, view!(self), zone, partner, ours)
             }
-            OperatorCommand::Lend { zone, to, limit, ttl, keeps_invitations } => {
+            OperatorCommand::Lend { zone, to, limit, ttl, keeps_invitations, is_separate } => {
                 let id = self.zones.provide_loan_zone(cx, &mut self.env, view!(self), &zone)?;
-                let order = LoanOrder { to, limit_changes: limit, ttl, keeps_invitations };
+                let order = LoanOrder { to, limit_changes: limit, ttl, keeps_invitations, is_separate };
                 let token = self.lend(cx, &id, order, &context.offers)?;
                 Ok(done_with_invitation(token))
             }

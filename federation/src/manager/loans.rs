@@ -56,6 +56,7 @@ pub(super) struct LoanOrder {
     pub(super) limit_changes: Vec<(Resource, Quantity)>,
     pub(super) ttl: Span,
     pub(super) keeps_invitations: bool,
+    pub(super) is_separate: bool,
 }
 
 impl Manager {
@@ -168,7 +169,7 @@ impl Manager {
         &mut self,
         cx: &mut Context<'_>,
         zone: &ZoneId,
-        LoanOrder { to, limit_changes, ttl, keeps_invitations }: LoanOrder,
+        LoanOrder { to, limit_changes, ttl, keeps_invitations, is_separate }: LoanOrder,
         offers: &[Arc<Flavour>],
     ) -> Result<Option<PartnerToken>, Refusal> {
         let existing = self.find_loan(zone, to.as_deref())?;
@@ -197,6 +198,9 @@ impl Manager {
         let terms = LoanTerms { zone: zone.clone(), limit, is_named: to.is_some() || was_named || is_partner };
         // A partner gets the zone at once. It only needs an invitation if it hasn't joined the loan yet.
         if let Some(partner) = partner {
+            if is_separate {
+                self.zones.share_zones(view!(self), &[(zone.clone(), None)], &partner, offers)?;
+            }
             self.zones.share_loan(cx, &mut self.env, view!(self), partner, &terms, offers)?;
             if self.find_loan(zone, Some(&name))?.is_some_and(|loan| loan.has_joined) {
                 self.invitations.withdraw(cx, &mut self.env, &name, &Grant::Nothing);

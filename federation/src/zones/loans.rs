@@ -91,6 +91,7 @@ impl Zones {
     }
 
     /// Shares the zone of a loan with a partner. If the partner has a guarantee in the zone, it keeps that guarantee.
+    /// A partner that has the zone through a pool only gets a limit of its own.
     pub(crate) fn share_loan(
         &mut self,
         cx: &mut Context<'_>,
@@ -102,8 +103,27 @@ impl Zones {
     ) -> Result<(), Refusal> {
         let old_quota = self.interconnect.link(&partner).map_or_else(Quota::whole, |link| link.quota(zone));
         let quota = Quota { limit: *limit, ..old_quota };
-        self.share_zones(view, &[(zone.clone(), Some(quota))], &partner, offers)?;
+        self.share_with_quota(view, zone, quota, &partner, offers)?;
         self.link_changed(cx, env, view, partner);
+        Ok(())
+    }
+
+    /// Shares a zone with a partner up to a quota. If the partner has the zone through a pool, the share still ends with
+    /// its membership.
+    pub(crate) fn share_with_quota(
+        &mut self,
+        view: DomainView<'_>,
+        zone: &ZoneId,
+        quota: Quota,
+        partner: &DomainKey,
+        offers: &[Arc<Flavour>],
+    ) -> Result<(), Refusal> {
+        let is_through_pool = self.pool_behind(view.federations, partner, zone).is_some()
+            || self.interconnect.link(partner).is_some_and(|link| link.has_own_quota_as_member(zone));
+        self.share_zones(view, &[(zone.clone(), Some(quota))], partner, offers)?;
+        if is_through_pool {
+            self.interconnect.link_mut(partner)?.tie_to_membership(zone);
+        }
         Ok(())
     }
 

@@ -28,8 +28,14 @@ impl World {
         let [from, to] = [lender, borrower].map(|domain| self.plan.domains[domain as usize].name.clone());
         if !managers.federation.loans(&zone).iter().any(|loan| loan.borrower == to && loan.has_joined) {
             let zone = zone_of(zone, [machine].into());
-            let lend =
-                OperatorCommand::Lend { zone, to: Some(to), limit: Vec::new(), ttl: INVITED, keeps_invitations: false };
+            let lend = OperatorCommand::Lend {
+                zone,
+                to: Some(to),
+                limit: Vec::new(),
+                ttl: INVITED,
+                keeps_invitations: false,
+                is_separate: false,
+            };
             self.command(node, Command::Operate(lend), None);
             self.command(accepter, Command::Operate(OperatorCommand::Borrow(from)), None);
         } else if rng.below(3) == 0 {

@@ -67,7 +67,14 @@ pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Len
     let keeps_invitations = (body.limit.is_some() || body.change.is_some()) && !body.replace;
     let command = match &pool {
         Some(pool) => OperatorCommand::LendToPool { zone, pool: pool.id, limit },
-        None => OperatorCommand::Lend { zone, to: body.to.clone(), limit, ttl: body.ttl(), keeps_invitations },
+        None => OperatorCommand::Lend {
+            zone,
+            to: body.to.clone(),
+            limit,
+            ttl: body.ttl(),
+            keeps_invitations,
+            is_separate: body.separate,
+        },
     };
     let is_first_loan = node == me
         && !state.0.agent.read(move |managers, now| daemon_views::lending::status(managers, now, me).lent).await?;

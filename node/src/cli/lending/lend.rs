@@ -46,6 +46,9 @@ pub(crate) struct LendArgs {
     /// With --pool, invite a lab that has started afresh under its old name instead; this transfers no data
     #[arg(long, requires = "to", conflicts_with = "stop")]
     replace: bool,
+    /// Lend to a member of your pool separately, so that it keeps this machine after it has left the pool
+    #[arg(long, requires = "to", conflicts_with_all = ["stop", "pool"])]
+    separate: bool,
     #[command(flatten)]
     amounts: LimitArgs,
     /// Replace the borrower's whole limit, such as cpu=4,memory=8Gi,pods=10, or none; resources that you leave out become
@@ -355,6 +358,7 @@ impl LendArgs {
             ttl: Some(self.ttl),
             pool: self.pool.clone(),
             replace: self.replace,
+            separate: self.separate,
         })
     }
 

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal as _};
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
-use daemon::api::schema::{LabState, NodeRole, Pool, ProposeBody, Status, VoteBody};
+use daemon::api::schema::{LabState, NodeRole, Pool, PoolLab, ProposeBody, Status, VoteBody};
 use kernel::Span;
 use serde_json::Value;
 
@@ -199,6 +199,7 @@ async fn leave(global: &Global, name: Option<&str>, is_confirmed: bool) -> anyho
         pool.is_member,
         "your lab hasn't been admitted to pool {name} yet: leave once `tombolo pool` lists it as online"
     );
+    note_separate_loans(&pool.labs);
     if !is_confirmed {
         let founder =
             if pool.is_founder { " Without its founder, the pool can only admit labs by a vote." } else { "" };
@@ -224,6 +225,16 @@ async fn leave(global: &Global, name: Option<&str>, is_confirmed: bool) -> anyho
     Ok(())
 }
 
+/// Names the loans that continue when these labs no longer share the pool with this one.
+fn note_separate_loans<'a>(labs: impl IntoIterator<Item = &'a PoolLab>) {
+    for lab in labs.into_iter().filter(|lab| lab.has_separate_loan) {
+        let name = lab.name.cell();
+        terminal::eprint_line(&format!(
+            "note: your separate loan to {name} continues outside the pool: end it with `tombolo lend --stop --to {name}`"
+        ));
+    }
+}
+
 async fn remove(
     global: &Global,
     name: Option<&str>,
@@ -241,6 +252,7 @@ async fn remove(
     if found.state == LabState::Invited {
         return pool::uninvite(global, &pool.id.to_string(), lab).await;
     }
+    note_separate_loans([found]);
     if !is_confirmed {
         let consequence = format!(
             "Once more than half of the other labs agree, the workloads of {lab} stop on the machines of pool {name}, \
