@@ -79,6 +79,7 @@ impl IntentState {
             self.set.reasons.clear();
             self.set.log_histories.clear();
         }
+        self.set.log_histories.save(cx);
 
         if !self.is_over()
             && let Some(batch) = &mut self.batch

@@ -30,6 +30,7 @@ use crate::{
     replica::{
         kinds::capacity::CapacityState,
         list::{MAX_LOG_BYTES, SHORT_LOG, replica_of},
+        log_history::log_of,
         state::Assignment,
     },
     view::IntentView,
@@ -82,6 +83,11 @@ impl Manager {
     /// # Errors
     /// If the row can't be read.
     pub fn restore(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
+        if table == Table::Ended
+            && let Some((id, name)) = log_of(key)
+        {
+            return self.intents.get_mut(&id).map_or(Ok(()), |state| state.set.log_histories.restore(name, value));
+        }
         if table == Table::Ended {
             let (id, replica) = replica_of(key)?;
             // Intents are restored before the exits of their replicas, so an exit without an intent can be ignored.

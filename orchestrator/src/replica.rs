@@ -39,7 +39,7 @@ pub(crate) mod inventory;
 pub(crate) mod kinds;
 pub(crate) mod lifecycle;
 pub(crate) mod list;
-mod log_history;
+pub(crate) mod log_history;
 mod losses;
 mod old_copies;
 pub(crate) mod placer;

@@ -199,6 +199,6 @@ pub(super) fn memory_of(lines: &[LogLine]) -> usize {
 }
 
 /// Returns the number of lines and the length of the first line, which together show whether a log was shortened.
-fn log_size(lines: &[LogLine]) -> (usize, usize) {
+pub(super) fn log_size(lines: &[LogLine]) -> (usize, usize) {
     (lines.len(), lines.first().map_or(0, |line| line.text.len()))
 }

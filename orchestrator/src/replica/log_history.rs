@@ -2,29 +2,54 @@
 //!
 //! A provider has the log of one *run* of a replica, numbered from 0, and hands over its end when it confirms the stop
 //! of that run. This node keeps these lines, so that a replica has one log across stops and restarts, wherever it
-//! starts again. They are only in memory.
+//! starts again. Each replica's lines have a row beside those of the exits.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::RequestId;
-use rear_proto::{limits::MAX_LINES, workload::LogLine};
+use kernel::{IntentId, RequestId};
+use rear_proto::{
+    Record, RecordError, Row, Table,
+    limits::MAX_LINES,
+    record::{self, stored},
+    workload::LogLine,
+};
+use serde::{Deserialize, Serialize};
 
 use super::{
-    list::{SHORT_LOG_BYTES, memory_of},
+    list::{SHORT_LOG_BYTES, log_size, memory_of},
     set::ReplicaSet,
     state::{Replica, State},
 };
 use crate::{
+    context::Context,
     intent::Intent,
+    messages::Effect,
     view::{Continuation, LaterLines, Log, LogPlace, WholeLog},
 };
 
 /// The most bytes of text that are kept of a replica's earlier runs: as much as a provider hands over.
 const HISTORY_BYTES: usize = 256 << 10;
+/// What stands between the intent's id and the replica's name in the key of a row.
+const KEY_INFIX: &[u8] = b"log/";
 
 /// The earlier runs of an intent's replicas, by the replicas' names.
 #[derive(Debug, Default)]
-pub(crate) struct LogHistories(BTreeMap<String, LogHistory>);
+pub(crate) struct LogHistories {
+    by_name: BTreeMap<String, LogHistory>,
+    /// The replicas whose rows are outdated.
+    unsaved: BTreeSet<String>,
+}
+
+/// The row of a replica's earlier runs.
+#[derive(Debug, Serialize, Deserialize)]
+struct LogRecord {
+    component: String,
+    number: u16,
+    lines: Vec<stored::LogLine>,
+    next: u64,
+}
+
+impl Record for LogRecord {}
 
 #[derive(Debug, Default)]
 struct LogHistory {
@@ -68,42 +93,84 @@ impl LogHistory {
 impl LogHistories {
     /// Adds the lines of the run under a request, if that run is being stopped.
     pub(crate) fn add_last_lines(&mut self, request: RequestId, lines: &[LogLine]) {
-        let Some(history) = self.0.values_mut().find(|history| history.is_stopping(request)) else { return };
+        let stopping = self.by_name.iter_mut().find(|(_, history)| history.is_stopping(request));
+        let Some((name, history)) = stopping else { return };
         if let LatestRun::Stopping(_, run) = std::mem::take(&mut history.latest_run) {
             history.append(&run, lines);
+            self.unsaved.insert(name.clone());
         }
     }
 
     /// Forgets the logs of the replicas that an update changes or removes, as Docker does when it replaces a container.
     pub(crate) fn follow_update(&mut self, old: &Intent, new: &Intent) {
-        self.0.retain(|_, history| match (old.component(&history.component), new.component(&history.component)) {
-            (Some(old), Some(new)) => old.workload == new.workload && history.number <= new.replicas,
-            _ => false,
+        let changed = self.by_name.extract_if(.., |_, history| {
+            match (old.component(&history.component), new.component(&history.component)) {
+                (Some(old), Some(new)) => old.workload != new.workload || history.number > new.replicas,
+                _ => true,
+            }
         });
+        self.unsaved.extend(changed.map(|(name, _)| name));
     }
 
     pub(crate) fn clear(&mut self) {
-        self.0.clear();
+        self.unsaved.extend(std::mem::take(&mut self.by_name).into_keys());
+    }
+
+    /// Writes the rows of the logs that have changed, and deletes those of forgotten ones.
+    pub(crate) fn save(&mut self, cx: &mut Context<'_>) {
+        for name in std::mem::take(&mut self.unsaved) {
+            let key = [cx.intent.as_bytes(), KEY_INFIX, name.as_bytes()].concat();
+            cx.emit(Effect::Keep(match self.by_name.get(&name) {
+                Some(LogHistory { component, number, lines, next, .. }) => {
+                    let lines = lines.iter().cloned().map(Into::into).collect();
+                    let record = LogRecord { component: component.clone(), number: *number, lines, next: *next };
+                    Row::put(Table::Ended, key, &record)
+                }
+                None => Row::drop(Table::Ended, key),
+            }));
+        }
+    }
+
+    /// Restores a replica's earlier runs from their row. A run that is still going on continues them.
+    ///
+    /// # Errors
+    /// If the record can't be read.
+    pub(crate) fn restore(&mut self, name: &str, bytes: &[u8]) -> Result<(), RecordError> {
+        let LogRecord { component, number, lines, next } = record::decode(Table::Ended, bytes)?;
+        let lines = lines.into_iter().map(Into::into).collect();
+        let history = LogHistory { component, number, lines, next, latest_run: LatestRun::Stopped };
+        self.by_name.insert(name.to_owned(), history);
+        Ok(())
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.0.values().map(|history| memory_of(&history.lines)).sum()
+        self.by_name.values().map(|history| memory_of(&history.lines)).sum()
     }
 
     /// Keeps only the last `lines` of each log, to make space for other intents.
     pub(crate) fn shorten(&mut self, lines: usize) {
-        for history in self.0.values_mut() {
+        for (name, history) in &mut self.by_name {
+            let size_before = log_size(&history.lines);
             LogLine::keep_last(&mut history.lines, lines, SHORT_LOG_BYTES);
+            if log_size(&history.lines) != size_before {
+                self.unsaved.insert(name.clone());
+            }
         }
     }
 
     fn of(&mut self, replica: &Replica) -> &mut LogHistory {
-        self.0.entry(replica.workload.name.clone()).or_insert_with(|| LogHistory {
+        self.by_name.entry(replica.workload.name.clone()).or_insert_with(|| LogHistory {
             component: replica.component.clone(),
             number: replica.number,
             ..LogHistory::default()
         })
     }
+}
+
+/// Returns the intent and the replica's name in the key of a log's row; `None` for any other key.
+pub(crate) fn log_of(key: &[u8]) -> Option<(IntentId, &str)> {
+    let (id, rest) = key.split_first_chunk()?;
+    Some((IntentId(*id), str::from_utf8(rest.strip_prefix(KEY_INFIX)?).ok()?))
 }
 
 impl ReplicaSet {
@@ -133,19 +200,21 @@ impl ReplicaSet {
         let history = self.log_histories.of(replica);
         history.append(&run, &exit.lines);
         history.latest_run = LatestRun::Stopped;
+        self.log_histories.unsaved.insert(replica.workload.name.clone());
     }
 
     /// Notes which runs continue the kept logs. Forgets a log if such a run has left its place without handing over
     /// its lines, because nothing would show that they are missing.
     pub(crate) fn follow_runs(&mut self) {
         for replica in self.replicas.iter() {
-            let Some(history) = self.log_histories.0.get_mut(&replica.workload.name) else { continue };
+            let Some(history) = self.log_histories.by_name.get_mut(&replica.workload.name) else { continue };
             match (&history.latest_run, &replica.state) {
                 (LatestRun::Stopped, State::Deployed { request, .. }) => {
                     history.latest_run = LatestRun::Started(*request);
                 }
                 (LatestRun::Started(request), _) if replica.request() != Some(*request) && replica.exit.is_none() => {
-                    self.log_histories.0.remove(&replica.workload.name);
+                    self.log_histories.by_name.remove(&replica.workload.name);
+                    self.log_histories.unsaved.insert(replica.workload.name.clone());
                 }
                 _ => {}
             }
@@ -160,7 +229,7 @@ impl ReplicaSet {
             None => self.first_with_history(workload)?,
         };
         let replica = self.replicas.iter().find(|replica| replica.workload.name == name);
-        let history = self.log_histories.0.get(name);
+        let history = self.log_histories.by_name.get(name);
         let mut log = WholeLog { replica: name.to_owned(), has_earlier_run: history.is_some(), ..WholeLog::default() };
         if let Some(history) = history {
             log.component.clone_from(&history.component);
@@ -190,7 +259,7 @@ impl ReplicaSet {
 
     /// Returns the name of the first replica with an earlier run, among all or those that match the name `workload`.
     fn first_with_history(&self, workload: Option<&str>) -> Option<&str> {
-        let matching = self.log_histories.0.iter().filter(|(name, history)| {
+        let matching = self.log_histories.by_name.iter().filter(|(name, history)| {
             let numbered = format!("{}-{}", history.component, history.number);
             workload.is_none_or(|wanted| wanted == *name || wanted == history.component || wanted == numbered)
         });
@@ -204,7 +273,7 @@ impl ReplicaSet {
 
     /// Returns how the lines of a replica's present run continue its log.
     fn continuation(&self, replica: &Replica) -> Continuation {
-        let first = self.log_histories.0.get(&replica.workload.name).map_or(0, |history| history.next);
+        let first = self.log_histories.by_name.get(&replica.workload.name).map_or(0, |history| history.next);
         let component = self.full_intent().component(&replica.component);
         let mut service = None;
         if component.is_some_and(|component| component.service_names().len() > 1)

@@ -138,7 +138,12 @@ fn a_log_goes_on_over_a_restart_and_a_stop_until_the_deletion() {
     assert_eq!(kept_numbers(&harness), [0, 1, 2]);
     assert_eq!(harness.manager.whole_log(&ID, None, 0).unwrap().later, LaterLines::None);
 
+    harness.restart();
+    assert_eq!(kept_numbers(&harness), [0, 1, 2], "the log outlives a restart of the node");
+
     harness.handle(Input::Delete { ticket: Ticket(2), id: ID, deletes_data: false });
+    assert_eq!(harness.manager.whole_log(&ID, None, 0), None);
+    harness.restart();
     assert_eq!(harness.manager.whole_log(&ID, None, 0), None);
 }
 
