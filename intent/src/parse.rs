@@ -385,10 +385,12 @@ fn read_restart(at: &ValueReader<'_>) -> Result<Restart, ParseError> {
     match plain.as_str() {
         "always" => Ok(Restart::Always),
         "onfailure" => Ok(Restart::OnFailure),
+        "oninterruption" => Ok(Restart::OnInterruption),
         "never" => Ok(Restart::Never),
-        _ => {
-            Err(at.fail(format!("unknown restart policy '{}': use always, on-failure or never", reader::excerpt(text))))
-        }
+        _ => Err(at.fail(format!(
+            "unknown restart policy '{}': use always, on-failure, on-interruption or never",
+            reader::excerpt(text)
+        ))),
     }
 }
 

@@ -14,10 +14,10 @@
 //! Preemption is routine, so a container's own files are also worth [waiting for](Policy::stays_with_files) then.
 
 use kernel::Span;
-use rear_proto::workload::Restart;
+use rear_proto::{pod::Container, workload::Restart};
 
 use super::{
-    CAPACITY_AWAY, Component, Condition, DEFAULT_WAIT, DataRules, Intent, JOB_AWAY, JOB_WAIT, Kind, SERVER_AWAY,
+    CAPACITY_AWAY, Component, Condition, DEFAULT_WAIT, DataRules, Image, Intent, JOB_AWAY, JOB_WAIT, Kind, SERVER_AWAY,
 };
 
 /// How many leases a replica with data waits before it tries another path to its provider, since that restarts it.
@@ -31,6 +31,8 @@ pub struct Policy {
     restart: Restart,
     /// Whether it has a limit on its time or its retries, or another workload waits for its success.
     is_bounded: bool,
+    /// Whether it waits for a compose service in its own pod that must not run again after a failure.
+    has_single_step: bool,
 }
 
 /// One row of the table above.
@@ -62,7 +64,7 @@ impl Policy {
 
     /// Returns whether it is a compose service whose restart rule and limits fit both a server and a job.
     pub fn is_guess(self) -> bool {
-        self.data.resumes && self.restart == Restart::OnFailure && !self.is_bounded
+        self.data.resumes && matches!(self.restart, Restart::OnFailure | Restart::OnInterruption) && !self.is_bounded
     }
 
     /// Returns whether it finishes its work, and then frees its capacity.
@@ -99,17 +101,17 @@ impl Policy {
     /// Returns whether a new version is tried again after it has failed. One that has taken over volumes `in_place` must also be
     /// free of limits, since each try would reset them.
     pub fn retries_update(self, in_place: bool) -> bool {
-        self.restart != Restart::Never && !(in_place && self.is_bounded)
+        self.restart.after_failure() && !self.has_single_step && !(in_place && self.is_bounded)
+    }
+
+    /// Returns whether an old version that still runs goes on when the new one fails.
+    pub fn outlasts_failed_update(self) -> bool {
+        self.retries_update(false) || self.kind == Kind::Server && self.restart != Restart::Never
     }
 
     /// Returns whether its failure stops the other pods of its workload.
     pub fn fails_together(self) -> bool {
-        self.restart != Restart::Always
-    }
-
-    /// Returns whether its owner still wants its data after it has succeeded.
-    pub fn keeps_data_after_success(self) -> bool {
-        self.kind == Kind::Server || self.data.resumes || self.data.keeps_files()
+        matches!(self.restart, Restart::OnFailure | Restart::Never) && !self.data.resumes
     }
 }
 
@@ -132,7 +134,10 @@ impl Intent {
             None => Kind::Job,
         };
         let is_bounded = must_succeed || workload.retries.is_some() || workload.wall.is_some();
-        Policy { kind, data: workload.data, restart: workload.restart, is_bounded }
+        let is_single_step = |init: &Container| !init.sidecar && init.restart.is_some_and(|own| !own.after_failure());
+        let has_single_step =
+            matches!(&workload.image, Image::Pod(pod) if pod.init_containers.iter().any(is_single_step));
+        Policy { kind, data: workload.data, restart: workload.restart, is_bounded, has_single_step }
     }
 
     /// Returns how long it waits for capacity before its first start.
@@ -147,7 +152,7 @@ impl Intent {
 #[cfg(test)]
 mod tests {
     use super::{
-        super::{Image, Port, Workload},
+        super::{Port, Workload},
         *,
     };
 

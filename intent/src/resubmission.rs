@@ -25,6 +25,25 @@ impl Intent {
             .collect()
     }
 
+    /// Returns the intent as version 0.5 read its file, which restarted after failures by default, had one policy for each
+    /// pod, and left out the keys for stopping.
+    #[must_use]
+    pub fn with_former_restarts(mut self) -> Self {
+        let is_single = self.workloads.len() == 1;
+        for Component { workload, .. } in &mut self.workloads {
+            let is_of_image = is_single && workload.name == self.name && !workload.data.is_default();
+            if workload.restart == Restart::OnInterruption && (workload.data.resumes || is_of_image) {
+                workload.restart = Restart::OnFailure;
+            }
+            if let (Image::Pod(pod), true) = (&mut workload.image, workload.data.resumes) {
+                for container in pod.init_containers.iter_mut().chain(&mut pod.containers) {
+                    (container.restart, container.stop_signal, container.pre_stop) = (None, None, None);
+                }
+            }
+        }
+        self
+    }
+
     /// Removes the requests for privileges from each container that `stored` has without them and otherwise unchanged.
     pub fn keep_stored_privileges(&mut self, stored: &Self) {
         let scheduled = self.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads);

@@ -57,7 +57,7 @@ async fn an_image_runs_without_a_file_and_its_options_can_become_one() {
     assert_eq!(again.lines().last(), printed.lines().last(), "under the same address");
 
     let crashing = node.command(&line(&["--name", "crash"], &["/bin/sh", "-c", "exit 3"])).await.unwrap();
-    refused(&crashing, 1, &["crash keeps failing", "code 3"]);
+    refused(&crashing, 1, &["crash failed", "code 3"]);
     assert!(crashing.stderr.contains("tombolo logs crash"), "{crashing:?}");
     node.expect(&["delete", "test", "crash", "--wait"]).await.unwrap();
     pair.audited().await;

@@ -25,7 +25,10 @@ pub use self::{
     request::{PodCommand, PodRequest},
     usage::{ContainerUsage, MAX_USAGE, PodUsage, UsedGpu},
 };
-use crate::refusal::{Code, Refusal};
+use crate::{
+    refusal::{Code, Refusal},
+    workload::Restart,
+};
 
 /// The most bytes of a pod's JSON.
 pub const MAX_POD: usize = 64 << 10;
@@ -130,6 +133,12 @@ pub struct Container {
     /// Runs before the container is asked to stop, within its time to stop.
     #[serde(skip_serializing_if = "is_default")]
     pub pre_stop: Option<PreStop>,
+    /// The signal that asks it to stop; by default that of the image.
+    #[serde(skip_serializing_if = "is_default")]
+    pub stop_signal: Option<String>,
+    /// The restart policy of a compose service, which replaces that of the workload. A sidecar with one keeps its pod running.
+    #[serde(skip_serializing_if = "is_default")]
+    pub restart: Option<Restart>,
     /// User id; by default the user of the image.
     #[serde(skip_serializing_if = "is_default")]
     pub user: Option<u32>,

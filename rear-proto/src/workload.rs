@@ -162,6 +162,15 @@ pub enum Restart {
     OnFailure,
     /// Doesn't restart it.
     Never,
+    /// Starts it again only if its provider has stopped or lost it, not if its program has exited.
+    OnInterruption,
+}
+
+impl Restart {
+    /// Returns whether a program that fails by itself starts again.
+    pub const fn after_failure(self) -> bool {
+        matches!(self, Self::Always | Self::OnFailure)
+    }
 }
 
 /// The status of a replica, as its provider reports it.

@@ -4,8 +4,8 @@ use intent::{Component, Image, Intent, InvalidIntent, MAX_WORKLOADS};
 use kernel::Digest;
 
 use crate::{
-    Project, aliases, field::Field, gpus, groups, images, kinds, order, ports, service::Service, settings, volumes,
-    workload,
+    Project, aliases, field::Field, gpus, groups, images, kinds, networks, order, ports, service::Service, settings,
+    volumes, workload,
 };
 use rear_proto::workload::Restart;
 
@@ -35,6 +35,7 @@ pub(crate) fn read(
     volumes::resolve(&mut services);
     top.cx.sent.borrow_mut().builds = builds;
     ports::choose_local(services.iter_mut().map(|service| (service.name, &mut service.ports)), project.may_listen);
+    let memberships = networks::resolve(&mut services, top);
     let groups = groups::form(&services);
     let mut workloads = Vec::new();
     let mut bundles = Vec::new();
@@ -49,11 +50,14 @@ pub(crate) fn read(
     }
     order::apply(&groups, &mut workloads);
     for (group, component) in groups.iter().zip(&mut workloads) {
-        if component.workload.ports.is_empty() && component.workload.restart == Restart::OnFailure {
+        if component.workload.ports.is_empty()
+            && matches!(component.workload.restart, Restart::OnFailure | Restart::OnInterruption)
+        {
             component.workload.kind = kinds::stated(group, &services);
         }
     }
     aliases::apply(&groups, &services, &mut workloads);
+    networks::apply(&groups, &memberships, &mut workloads);
     let first = workloads.first().map(|component: &Component| component.workload.name.clone());
     let mut intent = Intent::new(name.or(first)?, workloads);
     settings::apply(top, services.iter().map(|service| &service.field), &mut intent);

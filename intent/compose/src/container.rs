@@ -1,7 +1,7 @@
 //! The container of a service: its image, command, user and health check.
 
 use manifests::shared::capabilities;
-use rear_proto::pod::{Check, Container, Probe};
+use rear_proto::pod::{Check, Container, PreStop, Probe};
 
 use crate::{amounts, field::Field, names, ulimits, words};
 
@@ -19,6 +19,8 @@ pub(crate) fn read(name: &str, service: &Field<'_>, has_gpus: bool) -> Container
         // There is no terminal, but programs that wait for one don't end.
         stdin: service.is_set("stdin_open") || service.is_set("tty"),
         readiness_probe: service.get("healthcheck").and_then(|check| probe(&check)),
+        stop_signal: service.word("stop_signal").map(str::to_owned),
+        pre_stop: pre_stop(service),
         env: Vec::from_iter(ulimits::read(service)),
         ..Container::default()
     };
@@ -58,6 +60,17 @@ fn read_command(service: &Field<'_>, container: &mut Container) {
     } else {
         container.command = std::mem::take(&mut container.args);
     }
+}
+
+fn pre_stop(service: &Field<'_>) -> Option<PreStop> {
+    let mut hooks = service.list("pre_stop").into_iter();
+    let hook = hooks.next()?;
+    hooks.for_each(|further| further.refuse("only one hook is supported: join the commands with sh -c '…'"));
+    for (_, field) in hook.entries().into_iter().filter(|(key, _)| *key != "command") {
+        field.refuse("a hook runs with the settings of its container: remove this key");
+    }
+    // A provider replaces no variables in a hook.
+    words::plain(&hook.required("command")?).filter(|command| !command.is_empty()).map(PreStop::Command)
 }
 
 fn read_user(service: &Field<'_>, container: &mut Container) {

@@ -1,33 +1,33 @@
 //! The keys of a service that have no effect here: refuses those that an application needs, and notes the others.
 
+use std::net::Ipv4Addr;
+
 use crate::{field::Field, tree::Value};
 
 /// The keys that other files read.
 const READ: &str = "build cap_add cap_drop command configs container_name cpus depends_on deploy devices entrypoint env_file \
     environment expose extends gpus group_add healthcheck hostname image links mem_limit mem_reservation networks platform \
-    ports profiles pull_policy read_only restart runtime scale secrets shm_size stdin_open stop_grace_period tmpfs tty ulimits user \
-    volumes volumes_from working_dir";
+    ports pre_stop profiles pull_policy read_only restart runtime scale secrets shm_size stdin_open stop_grace_period stop_signal tmpfs \
+    tty ulimits user volumes volumes_from working_dir";
 /// The keys whose values decide, below.
-const CHECKED: &str = "extra_hosts ipc labels network_mode pid privileged security_opt";
+const CHECKED: &str = "dns dns_search extra_hosts ipc labels network_mode pid privileged security_opt";
 /// The keys that only matter to the tools of one's own machine.
 const IGNORED: &str = "annotations attach develop isolation label_file logging pull_refresh_after";
 
-const NOTED: [(&str, &str); 9] = [
+const NOTED: [(&str, &str); 6] = [
     ("pids_limit storage_opt userns_mode uts credential_spec cgroup", "the provider controls this setting"),
     ("sysctls", "containers cannot change kernel settings"),
     ("init", "the program runs as the container's first process, without an init process"),
-    ("dns dns_opt dns_search domainname mac_address", "the provider sets up the network"),
-    ("external_links", "only services in this workload can be reached by name"),
+    ("dns_opt domainname mac_address", "the provider sets up the network"),
     (
         "blkio_config cgroup_parent cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpuset",
         "use 'cpus' to set the limit",
     ),
     ("mem_swappiness memswap_limit oom_kill_disable oom_score_adj", "use 'mem_limit' to set the limit"),
-    ("stop_signal", "the image's stop signal is used"),
-    ("pre_stop", "the stop signal is sent without running a hook first"),
 ];
 
-const REFUSED: [(&str, &str); 4] = [
+const REFUSED: [(&str, &str); 5] = [
+    ("external_links", "only the services of this file can be reached by name"),
     ("device_cgroup_rules", "containers cannot use the host's devices"),
     ("use_api_socket", "containers cannot use the host's container engine"),
     ("provider models", "Docker plugins aren't supported"),
@@ -58,10 +58,16 @@ pub(crate) fn check(name: &str, service: &Field<'_>) {
         Some((field, _)) => refuse(name, &field, "containers cannot share memory with others"),
     }
     check_network(name, service);
-    if let Some(field) = service.get("security_opt")
-        && service.texts("security_opt").iter().any(|option| !option.starts_with("no-new-privileges"))
-    {
-        field.note("left out: the provider chooses the security profile");
+    for option in service.list("security_opt") {
+        match option.text().map(|text| text.split_once([':', '=']).unwrap_or((text, ""))) {
+            None | Some(("no-new-privileges", _)) => {}
+            Some(("seccomp" | "apparmor", profile))
+                if !matches!(profile, "unconfined" | "builtin" | "docker-default") =>
+            {
+                refuse(name, &option, "containers cannot have their own security profile");
+            }
+            Some(_) => option.note("left out: the provider chooses the security profile"),
+        }
     }
     if let Some(labels) =
         service.get("labels").filter(|field| field.entries().iter().any(|(key, _)| key.starts_with("traefik.")))
@@ -108,18 +114,30 @@ fn check_network(name: &str, service: &Field<'_>) {
             _ => {}
         }
     }
-    for (_, network) in service.map("networks") {
-        let addresses = ["ipv4_address", "ipv6_address"].iter().filter_map(|key| network.get(key));
-        addresses.for_each(|field| field.note("left out: services reach each other by their names"));
-    }
-    if let Some(hosts) = service.get("extra_hosts").filter(has_effect) {
-        let all =
-            if hosts.is_list() { hosts.items() } else { hosts.entries().into_iter().map(|(_, field)| field).collect() };
-        let is_own = all.iter().any(|host| host.item.text().is_some_and(|text| text.contains("host-gateway")));
-        hosts.note(if is_own {
-            "left out: host-gateway refers to your machine, which containers cannot reach"
+    for host in values(service, "extra_hosts") {
+        if host.item.text().is_some_and(|text| text.contains("host-gateway")) {
+            host.note("left out: host-gateway refers to your machine, which containers cannot reach");
         } else {
-            "left out: only the names of services and internet hosts can be resolved"
-        });
+            host.refuse("host names can't be added: remove this entry, and use the address or a service's name");
+        }
+    }
+    for server in values(service, "dns") {
+        if server.text().and_then(|text| text.parse().ok()).as_ref().is_some_and(Ipv4Addr::is_private) {
+            refuse(name, &server, "containers cannot use a private name server");
+        } else {
+            server.note("left out: the provider resolves the names of internet hosts");
+        }
+    }
+    for domain in values(service, "dns_search").iter().filter(|domain| domain.text() != Some(".")) {
+        domain.refuse("search domains aren't supported: remove this entry, and use full host names");
+    }
+}
+
+/// Returns the values of a key that may be a list, a mapping or a single text.
+fn values<'a>(service: &Field<'a>, key: &str) -> Vec<Field<'a>> {
+    match service.get(key).filter(has_effect) {
+        Some(field) if field.is_list() => field.items(),
+        Some(field) if field.is_map() => field.entries().into_iter().map(|(_, value)| value).collect(),
+        single => Vec::from_iter(single),
     }
 }

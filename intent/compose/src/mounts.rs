@@ -202,23 +202,46 @@ fn volume(
     declared.check_variables();
     declared.check_keys("driver driver_opts external labels name");
     declared.get("x-tombolo").inspect(|settings| settings.check_keys("size"));
-    let is_external = declared.get("external").is_some_and(|external| external.is_map() || declared.is_set("external"));
-    if is_external || declared.get("driver_opts").is_some() {
-        declared.note("the provider creates a new volume, without the files from your machine");
-    } else if let Some(name) = declared.get("name") {
+    check_is_new(source, target, &declared);
+    if let Some(name) = declared.get("name") {
         name.note(format!(
             "ignored: within this workload, the volume is identified by its key '{source}' under 'volumes'; don't \
              rename that key, because the volume's data is stored under it"
         ));
     }
     let folder = field.get("volume").and_then(|volume| volume.word("subpath"));
-    if folder.is_some() {
-        field.note(format!(
-            "a subpath gets a separate volume: remove 'subpath' to share files with other mounts of '{source}'"
-        ));
-    }
     let store = Store::Named(source.to_owned(), folder.map(str::to_owned));
     Some(Source::Kept { store, size: settings::size(&[&declared, field, service, top]), start })
+}
+
+/// Refuses a volume whose files are somewhere else, since it would start empty.
+fn check_is_new(name: &str, target: &str, declared: &Field<'_>) {
+    let import = format!(
+        "submit with `entrypoint: [sh, -c, 'sleep infinity']` in the services that mount it, run `tombolo stop APP` and \
+         `tombolo volume import APP/{name} FOLDER_OR_TAR --replace`, and submit again without that entrypoint"
+    );
+    let refuse = |key: &str| {
+        declared.refuse(format!(
+            "providers can't use an existing volume, so it would start empty: remove '{key}'. To bring its data, {import}"
+        ));
+    };
+    let options = declared.get("driver_opts").filter(keys::has_effect);
+    let option = |key| options.as_ref().and_then(|options| options.word(key));
+    let is_bound = option("o").is_some_and(|all| all.split(',').any(|one| matches!(one, "bind" | "rbind")));
+    if declared.get("external").is_some_and(|external| external.is_map() || declared.is_set("external")) {
+        refuse("external");
+    } else if declared.word("driver").is_some_and(|driver| driver != "local") {
+        refuse("driver");
+    } else if let Some(folder) = option("device").filter(|_| is_bound) {
+        declared.refuse(format!(
+            "providers can't bind a volume to your folder, so it would start empty: mount the folder itself, as in \
+             '{folder}:{target}'. Or remove 'driver_opts', {import}"
+        ));
+    } else if option("device").is_some() && option("type") != Some("tmpfs") {
+        refuse("driver_opts");
+    } else if let Some(options) = &options {
+        options.note("left out: the provider creates an ordinary volume");
+    }
 }
 
 /// Reads a path of the user's machine. It counts as written data until all services are known.

@@ -103,13 +103,16 @@ pub(crate) fn roles<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> Vec<(
     for need in needs().filter(|need| need.condition.is_some()) {
         add_after_needs(need.service, services, &mut early);
     }
-    let role = |number| {
-        let is_job = needs().any(|need| need.service == number && need.condition == Some(Condition::Succeeded));
-        (&services[number], if is_job { Role::Init } else { Role::Sidecar })
-    };
+    let role = |number| (&services[number], if is_awaited(group, number) { Role::Init } else { Role::Sidecar });
     let main = group.members.iter().filter(|(number, _)| !early.contains(number));
     let first = early.iter().copied().filter(|number| group.has(*number)).map(role);
     first.chain(main.map(|(_, service)| (*service, Role::Main))).collect()
+}
+
+/// Returns whether a member of a group waits for the success of a service.
+fn is_awaited(group: &Group<'_>, service: usize) -> bool {
+    let mut needs = group.members.iter().flat_map(|(_, member)| &member.needs);
+    needs.any(|need| need.service == service && need.condition == Some(Condition::Succeeded))
 }
 
 fn add_after_needs(number: usize, services: &[Service<'_>], ordered: &mut Vec<usize>) {
@@ -127,13 +130,23 @@ pub(crate) fn apply(groups: &[Group<'_>], workloads: &mut [Component]) {
             let other = groups.iter().position(|group| group.has(*service)).filter(|other| *other != own);
             let Some((other, condition)) = other.zip(*condition) else { continue };
             if leads_to(other, own, |at| edges.iter().filter(|(from, _)| *from == at).map(|(_, to)| *to).collect()) {
-                field.note(
-                    "left out: some services run together as one workload, so this dependency would create a cycle",
+                field.refuse(
+                    "some services run together as one workload, so this dependency would create a cycle: remove its \
+                     condition, or mount their shared data with ':ro' everywhere",
                 );
                 continue;
             }
             edges.push((own, other));
-            // The other containers of a job's pod keep running.
+            // The other containers of a job's pod keep running, and that is ready after its init containers.
+            if condition == Condition::Succeeded
+                && groups[other].members.len() > 1
+                && !is_awaited(&groups[other], *service)
+            {
+                field.refuse(
+                    "that service shares a workload with others, so its end can only be awaited if one of them waits for \
+                     it too: give one of them the same 'depends_on'",
+                );
+            }
             let condition = if groups[other].members.len() > 1 { Condition::Ready } else { condition };
             let name = workloads[other].workload.name.clone();
             let known = workloads[own].after.entry(name).or_insert(condition);

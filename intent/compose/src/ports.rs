@@ -35,7 +35,7 @@ pub(crate) fn read<'a>(service: &Field<'a>) -> Vec<Published<'a>> {
                     field.note(format!("left out: port {} can only be published on one local port", port.target))
                 }
                 None if ports.len() == MAX_PORTS => {
-                    field.note(format!("some ports are left out: a service publishes at most {MAX_PORTS}"));
+                    field.refuse(format!("a service can publish at most {MAX_PORTS} ports: remove some"));
                 }
                 None => ports.push(port),
             }
@@ -82,9 +82,7 @@ fn read_entry<'a>(field: &Field<'a>) -> Option<Vec<Published<'a>>> {
         );
     }
     if protocol == Protocol::Udp {
-        field.note(
-            "this UDP port stays closed on Kubernetes clusters",
-        );
+        field.note("this UDP port stays closed on Kubernetes clusters");
     }
     let mut locals = locals.into_iter().flatten();
     let port = |target| Published { field: field.clone(), target, protocol, local: locals.next(), loopback_only };

@@ -29,6 +29,8 @@ pub(crate) struct Service<'a> {
     pub(crate) gpus: gpus::Request,
     pub(crate) replicas: u16,
     pub(crate) restart: Restart,
+    /// The most restarts after failures.
+    pub(crate) retries: Option<u32>,
     pub(crate) reach: Vec<String>,
     pub(crate) data: DataRules,
     /// The services that start before it.
@@ -52,6 +54,7 @@ impl<'a> Service<'a> {
         let container = container::read(name, &field, gpus.count > 0);
         let mut mounts = mounts::read(name, &field, top, &mut environment);
         mounts.extend(secrets::read(&field, top));
+        let (restart, retries) = restart(&field);
         Self {
             name,
             container,
@@ -61,7 +64,8 @@ impl<'a> Service<'a> {
             resources: resources::read(&field, gpus.count),
             gpus,
             replicas: replicas(&field),
-            restart: restart(&field),
+            restart,
+            retries,
             reach: settings::reach(&field, top),
             data: settings::data(&field, top),
             needs: Vec::new(),
@@ -83,19 +87,19 @@ fn replicas(service: &Field<'_>) -> u16 {
     count.unwrap_or(1)
 }
 
-fn restart(service: &Field<'_>) -> Restart {
-    let field = service.get("restart").or_else(|| service.at(&["deploy", "restart_policy", "condition"]));
-    let restart = field.as_ref().and_then(|field| {
+fn restart(service: &Field<'_>) -> (Restart, Option<u32>) {
+    let policy = |key| service.at(&["deploy", "restart_policy", key]);
+    let attempts = policy("max_attempts").and_then(|field| field.number());
+    let written = service.get("restart").or_else(|| policy("condition")).and_then(|field| {
         field.parse("always, unless-stopped, on-failure or \"no\"", |text| match text {
-            "always" | "unless-stopped" | "any" => Some(Restart::Always),
-            "on-failure" | "" => Some(Restart::OnFailure),
-            "no" | "none" | "false" => Some(Restart::Never),
-            _ => text.strip_prefix("on-failure:").map(|_| {
-                field.note("the retry limit is ignored: the service restarts after every failure");
-                Restart::OnFailure
-            }),
+            "always" | "unless-stopped" | "any" => Some((Restart::Always, None)),
+            "on-failure" => Some((Restart::OnFailure, attempts)),
+            "" => Some((Restart::OnInterruption, None)),
+            "no" | "none" | "false" => Some((Restart::Never, None)),
+            _ => Some((Restart::OnFailure, Some(text.strip_prefix("on-failure:")?.parse().ok()?))),
         })
     });
-    // Compose's default is never. Then a lost provider would end the service; jobs end either way.
-    restart.unwrap_or(Restart::OnFailure)
+    let (restart, retries) = written.unwrap_or((Restart::OnInterruption, None));
+    // For Docker, zero means no limit.
+    (restart, retries.filter(|count| *count > 0))
 }

@@ -4,12 +4,16 @@ use crate::field::Field;
 
 /// Reads a command, which is a list or a text.
 pub(crate) fn read(field: &Field<'_>) -> Option<Vec<String>> {
-    let words = if field.is_list() {
-        field.items().iter().filter_map(Field::text).map(str::to_owned).collect()
+    Some(plain(field)?.iter().map(|word| literal(word)).collect())
+}
+
+/// Reads a command without protecting its words.
+pub(crate) fn plain(field: &Field<'_>) -> Option<Vec<String>> {
+    if field.is_list() {
+        Some(field.items().iter().filter_map(Field::text).map(str::to_owned).collect())
     } else {
-        field.ok(split(field.text()?))?
-    };
-    Some(words.iter().map(|word: &String| literal(word)).collect())
+        field.ok(split(field.text()?))
+    }
 }
 
 /// Returns a text in which a provider replaces nothing: it reads `$(NAME)` as a variable, and `$$` as `$`.

@@ -43,14 +43,11 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
         // A provider with this field also answers at Docker's name server.
         pod.open_unready |=
             container.readiness_probe.is_some() || container.image_check || volumes::names_resolver(service);
-        if role == Role::Main
-            && service.restart != Restart::Always
-            && let Some(Service { name, .. }) = members().find(|member| member.restart == Restart::Always)
-        {
-            service.field.note(format!(
-                "this service restarts whenever it exits, because it shares a workload with {name}. If it should only run once, \
-                 make {name} depend on it with 'condition: service_completed_successfully'"
-            ));
+        if service.retries.is_some() && group.members.len() > 1 {
+            service.field.refuse(
+                "restarts can't be counted for a service that shares a workload with others: write 'restart: \
+                 on-failure' without a number, or remove 'restart'",
+            );
         }
         match role {
             Role::Init => {
@@ -68,9 +65,10 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
     component.volume_names = volume_names;
     component.burstable =
         members().filter(|member| member.resources.is_burstable).map(|member| member.container.name.clone()).collect();
-    let restarts = [Restart::Always, Restart::OnFailure].into_iter();
+    let restarts = [Restart::Always, Restart::OnFailure, Restart::OnInterruption].into_iter();
     let mut wanted = restarts.filter(|restart| members().any(|service| service.restart == *restart));
     component.workload.restart = wanted.next().unwrap_or(Restart::Never);
+    component.workload.retries = group.first.retries;
     // The services of a pod share their limit, and keep their files if one of them does.
     let keeper = members().find(|service| service.data.lifetimes == Lifetimes::Docker).unwrap_or(group.first);
     let disk = members().map(|service| service.data.disk).max().unwrap_or_default();
@@ -92,7 +90,7 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
 }
 
 fn container(service: &Service<'_>, volumes: &mut Volumes, contents: &mut Contents) -> Container {
-    let mut container = service.container.clone();
+    let mut container = Container { restart: Some(service.restart), ..service.container.clone() };
     for (name, filled) in &service.environment {
         // Ledgers and tables show the texts of a pod, but not its bundle.
         let value = if filled.is_private() || filled.text.len() > MAX_ARGUMENT / 8 {
@@ -109,8 +107,8 @@ fn container(service: &Service<'_>, volumes: &mut Volumes, contents: &mut Conten
 /// Makes a container one that the next ones wait for. They wait for its startup probe only.
 fn sidecar(service: &Service<'_>, mut container: Container) -> Container {
     if container.image_check {
-        service.field.note(
-            "other services in the same workload don't wait for the image's health check: set 'healthcheck.test'",
+        service.field.refuse(
+            "other services in the same workload can't wait for the image's health check: set 'healthcheck.test'",
         );
     }
     let probe = container.readiness_probe.take();
@@ -130,7 +128,7 @@ fn read_pod_keys(service: &Service<'_>, pod: &mut Pod) {
             Some(Err(_)) if service.gpus.count > 0 && matches!(group.text(), Some("video" | "render")) => {
                 group.note("left out: the container can use its GPU without this group");
             }
-            Some(Err(_)) => group.note("left out: use the numeric group id"),
+            Some(Err(_)) => group.refuse("groups can't be added by name: use the numeric group id"),
             None => {}
         }
     }

@@ -63,7 +63,7 @@ fn users_restarts_and_health_checks_become_fields_of_the_pod() {
     assert_eq!(user("5:staff"), (None, None, Some("5:staff".to_owned())));
     let restarts = ["", "restart: no", "restart: unless-stopped"]
         .map(|setting| web(setting).runs().component("web").workload.restart);
-    assert_eq!(restarts, [Restart::OnFailure, Restart::Never, Restart::Always]);
+    assert_eq!(restarts, [Restart::OnInterruption, Restart::Never, Restart::Always]);
     let app = web("healthcheck: { test: 'echo $$(id)', interval: 1m30s, timeout: 500ms }").runs();
     let probe = app.container("web").readiness_probe.clone().unwrap();
     assert_eq!(probe.check, Check::Command(["/bin/sh", "-c", "echo $(id)"].map(str::to_owned).to_vec()));
@@ -83,7 +83,8 @@ fn volumes_do_not_change_the_restart_policy() {
   backup: { image: a, command: dump, volumes: [/data] }";
     let app = sample(text).runs();
     let restart = |name| app.component(name).workload.restart;
-    assert_eq!(["db", "cache", "page", "web", "setup", "backup"].map(restart), [Restart::OnFailure; 6]);
+    assert_eq!(["db", "page", "web", "setup", "backup"].map(restart), [Restart::OnInterruption; 5]);
+    assert_eq!(restart("cache"), Restart::OnFailure);
 }
 
 #[test]
@@ -101,10 +102,11 @@ fn services_keep_their_files_and_get_disk_without_reserving_it() {
 fn all_names_of_a_service_lead_to_all_its_ports() {
     let text = "services:
   web: { image: a, links: ['My_DB:database'], container_name: web }
-  My_DB: { image: a, container_name: shop-db, hostname: db.example.org, networks: { back: { aliases: [sql, web] } } }";
+  My_DB: { image: a, container_name: shop-db, hostname: db.example.org }
+  cache: { image: a, hostname: web }";
     let app = sample(text).runs();
-    assert_eq!(app.names(), ["web", "my-db"]);
-    assert_eq!(app.component("my-db").aliases, ["my_db", "shop-db", "db.example.org", "sql", "database"]);
+    assert_eq!(app.names(), ["web", "my-db", "cache"]);
+    assert_eq!(app.component("my-db").aliases, ["my_db", "shop-db", "db.example.org", "database"]);
     assert!(app.component("my-db").workload.all_ports);
     assert!(app.component("web").aliases.is_empty());
     app.has_note("the name 'web' already refers to another service");
@@ -160,14 +162,13 @@ fn references_to_other_services_imply_dependencies() {
 #[test]
 fn containers_of_one_pod_keep_their_order() {
     let changes = "services: { migrate: { network_mode: 'service:web' }, db: { network_mode: 'service:web' } }";
-    let app = sample(ORDERED).file("compose.override.yaml", changes).runs();
+    sample(ORDERED).file("compose.override.yaml", changes).is_refused(&["can't wait for the image's health check"]);
+    let checked = ORDERED.replace("db: { image: a", "db: { healthcheck: { test: ready }, image: a");
+    let app = sample(&checked).file("compose.override.yaml", changes).runs();
     let first: Vec<_> =
         app.pod("web").init_containers.iter().map(|container| (&*container.name, container.sidecar)).collect();
     assert_eq!((first, app.names()), (vec![("db", true), ("migrate", false)], vec!["web", "cache"]));
     assert!(app.component("web").after.is_empty());
-    app.has_note("don't wait for the image's health check");
-    let checked = ORDERED.replace("db: { image: a", "db: { healthcheck: { test: ready }, image: a");
-    let app = sample(&checked).file("compose.override.yaml", changes).runs();
     assert!(app.pod("web").init_containers[0].startup_probe.is_some());
 }
 
@@ -239,4 +240,58 @@ fn service_wants_sudo_unless_it_forbids_new_privileges() {
 fn udp_port_that_is_only_exposed_gets_a_note() {
     web("expose: [9000/udp]").runs().has_note("add '9000/udp' to `ports`");
     web("expose: 9000").runs();
+}
+
+#[test]
+fn restarts_are_counted_only_for_a_whole_workload() {
+    let retries = |setting| web(setting).runs().component("web").workload.retries;
+    let deploy = "deploy: { restart_policy: { condition: on-failure, max_attempts: 2 } }";
+    assert_eq!(["restart: 'on-failure:3'", "restart: 'on-failure:0'", deploy].map(retries), [Some(3), None, Some(2)]);
+    web("restart: 'on-failure:often'").is_refused(&["on-failure:often"]);
+    sample("services: { a: { image: a }, b: { image: a, restart: 'on-failure:3', network_mode: 'service:a' } }")
+        .is_refused(&["restarts can't be counted"]);
+}
+
+#[test]
+fn a_service_without_restart_runs_again_only_after_an_interruption() {
+    let policy = web("ports: [80], scale: 2").runs().0.intent.policy("web");
+    assert!(policy.may_repeat() && policy.outlasts_failed_update());
+    assert!(!policy.retries_update(true) && !policy.retries_update(false) && !policy.fails_together());
+}
+
+#[test]
+fn keys_for_stopping_reach_the_container() {
+    let app = web("stop_signal: SIGINT, pre_stop: [{ command: 'save $$(now)' }]").runs();
+    let container = app.container("web");
+    assert_eq!(container.stop_signal.as_deref(), Some("SIGINT"));
+    assert_eq!(container.pre_stop, Some(rear_proto::pod::PreStop::Command(vec!["save".into(), "$(now)".into()])));
+    web("pre_stop: [{ command: a, user: root }, { command: b }]").is_refused(&["only one hook", "remove this key"]);
+}
+
+#[test]
+fn keys_that_would_change_their_meaning_are_refused() {
+    for (setting, why) in [
+        ("extra_hosts: ['db:10.0.0.5']", "host names can't be added"),
+        ("dns: 10.0.0.2", "private name server"),
+        ("dns_search: [lab.example.org]", "search domains"),
+        ("external_links: [db]", "only the services of this file"),
+        ("security_opt: ['seccomp=strict.json']", "own security profile"),
+        ("group_add: [staff]", "numeric group id"),
+    ] {
+        web(setting).is_refused(&[why]);
+    }
+    web("dns: [1.1.1.1], dns_search: ., extra_hosts: { me: host-gateway }, security_opt: ['label:disable']").runs();
+}
+
+#[test]
+fn a_dependency_is_never_dropped() {
+    let text = "services:
+  db: { image: a, healthcheck: { test: ready } }
+  seed: { image: a, network_mode: 'service:db' }
+  web: { image: a, depends_on: { seed: { condition: service_completed_successfully } } }";
+    sample(text).is_refused(&["its end can only be awaited"]);
+    let cycle = text
+        .replace("seed: { condition: service_completed_successfully", "db: { condition: service_healthy")
+        .replace("seed: { image: a", "seed: { depends_on: { web: { condition: service_healthy } }, image: a");
+    sample(&cycle).is_refused(&["would create a cycle"]);
 }

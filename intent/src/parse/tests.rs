@@ -313,7 +313,7 @@ fn invalid_value_error_has_position() {
     refused(
         "      resources",
         "      restart: maybe\n      resources",
-        "spec.workloads[0].restart (line 9, column 16): unknown restart policy 'maybe': use always, on-failure or never",
+        "spec.workloads[0].restart (line 9, column 16): unknown restart policy 'maybe': use always, on-failure, on-interruption or never",
     );
     refused(
         "      resources",

@@ -7,7 +7,7 @@ use std::{
 
 use kernel::{ClockCorrection, ContractId, IntentId, Key, Rebase, RequestId, Time};
 use manager_messages::Deployment;
-use rear_proto::{Action, Step, story::StepNode};
+use rear_proto::{Action, Step, story::StepNode, workload::Restart};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -94,7 +94,10 @@ impl Replica {
         Self {
             workload,
             origin: Key::derive("origin", &[id.as_bytes(), component.as_bytes(), &number.to_le_bytes()]),
-            is_pod: definition.is_some_and(|definition| matches!(definition.workload.image, Image::Pod(_))),
+            is_pod: definition.is_some_and(|definition| {
+                matches!(definition.workload.image, Image::Pod(_))
+                    || definition.workload.restart == Restart::OnInterruption
+            }),
             slot: if runs_tasks { Some(Slot::new(number)) } else { None },
             awaits_others: definition.is_some_and(|definition| !definition.after.is_empty()),
             has_siblings: definition.is_some_and(|definition| definition.replicas > 1),

@@ -77,7 +77,24 @@ impl Submissions {
     /// Returns a submitted intent as it would have been read by the version of Tombolo that stored the present intent.
     ///
     /// Without this, submitting an unchanged file after an upgrade could replace replicas.
-    pub(crate) fn as_stored(&self, set: &ReplicaSet, mut intent: Intent) -> Intent {
+    pub(crate) fn as_stored(&self, set: &ReplicaSet, intent: Intent) -> Intent {
+        let former = self.with_stored_defaults(set, intent.clone().with_former_restarts());
+        let mut intent = self.with_stored_defaults(set, intent);
+        // A change of `reach` alone keeps the containers.
+        let program = |component: &Component| Workload { reach: Vec::new(), ..component.workload.comparable() };
+        for (component, former) in intent.workloads.iter_mut().zip(former.workloads) {
+            if set
+                .full_intent()
+                .component(&former.workload.name)
+                .is_some_and(|stored| program(stored) == program(&former))
+            {
+                *component = former;
+            }
+        }
+        intent
+    }
+
+    fn with_stored_defaults(&self, set: &ReplicaSet, mut intent: Intent) -> Intent {
         inherit_volumes(set, &mut intent);
         intent.keep_image_needs(set.full_intent());
         intent.keep_stored_privileges(set.full_intent());

@@ -201,8 +201,13 @@ impl Restarts {
             (Ended::Final(reason), _) => {
                 return Err(Status::Failed { reason: Reason::new(Cause::NotStarted, reason) });
             }
-            (Ended::Failure(reason), Restart::Never) => return Err(Status::Failed { reason }),
-            (Ended::Success, Restart::OnFailure | Restart::Never) => return Err(Status::Succeeded),
+            (Ended::Failure(reason), Restart::OnInterruption) if reason.cause == Some(Cause::Lost) => reason,
+            (Ended::Failure(reason), Restart::Never | Restart::OnInterruption) => {
+                return Err(Status::Failed { reason });
+            }
+            (Ended::Success, Restart::OnFailure | Restart::Never | Restart::OnInterruption) => {
+                return Err(Status::Succeeded);
+            }
             (Ended::Failure(reason), Restart::Always | Restart::OnFailure) => reason,
             (Ended::Success, Restart::Always) => Reason::new(Cause::Exited(0), "finished successfully"),
         };
@@ -252,6 +257,8 @@ mod tests {
             [Restart::Always, Restart::OnFailure, Restart::Never].map(|policy| restarts(policy, failure())),
             [true, true, false]
         );
+        let ends = [Ended::Success, failure(), Ended::Failure(Reason::new(Cause::Lost, "reboot"))];
+        assert_eq!(ends.map(|ended| restarts(Restart::OnInterruption, ended)), [false, false, true]);
         assert!(!restarts(Restart::Always, Ended::Final(String::new())));
     }
 }

@@ -161,7 +161,7 @@ const fn restart_policy(restart: Restart) -> &'static str {
     match restart {
         Restart::Always => "Always",
         Restart::OnFailure => "OnFailure",
-        Restart::Never => "Never",
+        Restart::Never | Restart::OnInterruption => "Never",
     }
 }
 

@@ -291,3 +291,24 @@ fn a_stored_service_without_neighbours_is_told_from_a_pod_of_a_manifest() {
         assert_eq!(intent.workloads[0].workload.data, rules);
     }
 }
+
+#[test]
+fn only_a_service_of_an_earlier_version_keeps_its_restart_policy() {
+    use rear_proto::workload::Restart;
+
+    let service = |restart, own| {
+        let mut intent = version("a");
+        let workload = &mut intent.workloads[0].workload;
+        (workload.data, workload.restart) = (DataRules::COMPOSE, restart);
+        let crate::intent::Image::Pod(pod) = &mut workload.image else { panic!("it has volumes") };
+        pod.containers[0].restart = own;
+        intent
+    };
+    let current = |restart| service(restart, Some(restart));
+    let mut earlier = running(service(Restart::OnFailure, None));
+    assert!(earlier.manager.is_submitted(&ID, &current(Restart::OnInterruption)));
+    assert!(earlier.manager.is_submitted(&ID, &current(Restart::OnFailure)));
+    assert_eq!(change(&mut earlier, Intent { away: Some(Span::secs(9)), ..current(Restart::OnInterruption) }), NOTHING);
+    assert_eq!(change(&mut earlier, current(Restart::Never)), [STOP]);
+    assert_eq!(change(&mut running(current(Restart::OnFailure)), current(Restart::OnInterruption)), [STOP]);
+}

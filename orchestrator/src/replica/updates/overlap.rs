@@ -169,8 +169,8 @@ impl ReplicaSet {
     pub(in crate::replica) fn is_trial(&self, index: usize) -> bool {
         let replica = &self.replicas[index];
         // The stricter rule for a version that has taken over volumes `in_place` doesn't apply here.
-        let may_repeat = self.is_live() && replica.policy.retries_update(false);
-        may_repeat && (replica.is_trial || self.old_copies.serves_for(index))
+        let is_retried = replica.is_trial && replica.policy.retries_update(false);
+        self.is_live() && (is_retried || replica.policy.outlasts_failed_update() && self.old_copies.serves_for(index))
     }
 
     /// Handles the failure of a replacement: the old copy goes on, and the replacement is tried again later.

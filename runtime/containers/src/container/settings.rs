@@ -251,6 +251,7 @@ impl Engine {
             open_stdin: Some(container.stdin),
             user: user(container),
             labels: Some(labels),
+            stop_signal: container.stop_signal.clone(),
             stop_timeout: Some(i64::try_from(grace.as_secs()).unwrap_or(i64::MAX)),
             host_config: Some(host),
             ..ContainerCreateBody::default()

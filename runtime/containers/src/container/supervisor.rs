@@ -78,7 +78,12 @@ impl Supervisor<'_> {
                     if self.workload.has_run.load(Ordering::Relaxed) && reason.cause == Some(Cause::NotStarted) {
                         reason.cause = Some(Cause::Exited(START_ERROR));
                     }
-                    break Err(self.named(reason));
+                    let reason = self.named(reason);
+                    // The pod may go on, and then its status doesn't show this failure.
+                    if self.member.container.restart.is_some() && self.workload.spec.pod.all_containers().count() > 1 {
+                        self.note(reason.text());
+                    }
+                    break Err(reason);
                 }
                 Err(_) => break Ok(()),
             }
@@ -103,7 +108,8 @@ impl Supervisor<'_> {
     async fn resumes_after(&self, reason: &Reason) -> bool {
         let Workload { data, engine, .. } = &**self.workload;
         // No container can start while the engine or the namespace is down.
-        data.options().resumes && (reason.cause == Some(Cause::Lost) || !engine.runs(&self.workload.namespace()).await)
+        (data.options().resumes || self.restart == Restart::OnInterruption)
+            && (reason.cause == Some(Cause::Lost) || !engine.runs(&self.workload.namespace()).await)
     }
 
     fn note(&self, text: &str) {

@@ -374,8 +374,11 @@ impl PodTask {
     async fn run_containers(&self, members: &Members, volumes: &Arc<Vec<String>>) -> Status {
         let Workload { spec, lifecycle, .. } = &*self.workload;
         let _published = self.current.publish(&self.workload, members, volumes);
-        // An init container that fails may try again, even if the others restart for ever.
-        let init_restart = if spec.restart == Restart::Never { Restart::Never } else { Restart::OnFailure };
+        let policy = |member: &Member| member.container.restart.unwrap_or(spec.restart);
+        let is_service = |member: &Member| member.container.sidecar && member.container.restart.is_some();
+        let services = members.init.iter().filter(|member| is_service(member)).count();
+        let board = Board::new(members.containers.len() + services);
+        let mut service_numbers = members.containers.len()..;
         let mut sidecars = Vec::new();
         // Init containers may be gone from the engine, but they must not run again beside the others.
         let is_initialised = members.containers.iter().any(|member| member.is_adopted.load(Ordering::Relaxed));
@@ -385,7 +388,9 @@ impl PodTask {
             }
             let started = CancellationToken::new();
             if !member.container.sidecar {
-                let init = self.supervisor(member, volumes, None, init_restart);
+                // An init container that fails may try again, even if the others restart for ever.
+                let restart = if policy(member).after_failure() { Restart::OnFailure } else { policy(member) };
+                let init = self.supervisor(member, volumes, None, restart);
                 let result = tokio::select! {
                     result = init.run(&started) => result,
                     ended = first_end(&mut sidecars) => ended,
@@ -395,17 +400,17 @@ impl PodTask {
                 }
                 continue;
             }
-            let sidecar = self.supervisor(member, volumes, None, Restart::Always);
+            let place = is_service(member).then(|| service_numbers.next()).flatten().map(|number| (&board, number));
+            let sidecar = self.supervisor(member, volumes, place, member.container.restart.unwrap_or(Restart::Always));
             let ready = started.clone();
-            sidecars.push(Box::pin(async move { sidecar.run(&started).await }));
+            sidecars.push(run_sidecar(sidecar, started, is_initialised).boxed());
             tokio::select! {
                 Err(reason) = first_end(&mut sidecars) => return Status::Failed { reason },
                 () = ready.cancelled() => {}
             }
         }
-        let board = Board::new(members.containers.len());
         let containers = members.containers.iter().enumerate().map(|(number, member)| {
-            let supervisor = self.supervisor(member, volumes, Some((&board, number)), spec.restart);
+            let supervisor = self.supervisor(member, volumes, Some((&board, number)), policy(member));
             let board = &board;
             async move {
                 // A container that has ended can start again while others run.
@@ -451,7 +456,7 @@ impl PodTask {
         let Workload { spec, engine, folder, data, .. } = &*self.workload;
         let reason = excess.reason(&self.workload);
         let runs_again =
-            if excess == Excess::Floor { data.resumes(spec.restart) } else { spec.restart != Restart::Never };
+            if excess == Excess::Floor { data.resumes(spec.restart) } else { spec.restart.after_failure() };
         if runs_again {
             pod_folder::forget_start(folder).await;
         }
@@ -507,6 +512,23 @@ impl PodTask {
         let Workload { spec, engine, grace, lifecycle, .. } = &*self.workload;
         let grace = lifecycle.stop_order().borrow().map_or(*grace, |ordered| ordered.min(*grace));
         engine.release(&spec.id, self.workload.parts().await?, grace, ContainerFiles::Keep).await
+    }
+}
+
+/// Runs a sidecar until it turns out that it can't start. One that is a compose service may end while its pod goes on.
+async fn run_sidecar(sidecar: Supervisor<'_>, started: CancellationToken, is_initialised: bool) -> Result<(), Reason> {
+    loop {
+        let result = sidecar.run(&started).await;
+        let Some((board, number)) = sidecar.board else { return result };
+        let container = &sidecar.member.container;
+        if !is_initialised && !started.is_cancelled() && container.startup_probe.is_some() {
+            result?;
+            let text = format!("container '{}' has exited before it became healthy", container.name);
+            return Err(Reason::new(Cause::Exited(0), text));
+        }
+        started.cancel();
+        sidecar.member.until_restart().await;
+        board.set(number, State::Starting);
     }
 }
 

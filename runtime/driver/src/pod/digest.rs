@@ -9,7 +9,8 @@ use super::{PodSpec, Pull};
 use crate::spec::{Limits, Restart};
 
 /// The fields that the digests of 0.3 and earlier leave out while they have their defaults.
-const LATER_FIELDS: [&str; 8] = [
+const LATER_FIELDS: [&str; 9] = [
+    ", stop_signal: None, restart: None",
     "share_processes: false, ",
     "stdin: false, ",
     "worker: false, ",
@@ -44,6 +45,7 @@ impl PodSpec {
         let Limits { memory_bytes, cpu_millis, storage_bytes: _, wall } = limits;
         let restart = match restart {
             Restart::Never => "never",
+            Restart::OnInterruption => "on-interruption",
             Restart::OnFailure => "on-failure",
             Restart::Always => "always",
         };

@@ -15,8 +15,33 @@ use rear_proto::library::Reference;
 use rear_proto::pod::{Check, Container, PreStop, Probe, Value};
 
 use super::volumes::mount;
-use super::{bundled, literal, quantity, worker};
+use super::{bundled, literal, quantity, restart_policy, worker};
 use crate::cluster::version::ClusterVersion;
+
+/// Refuses the settings that a cluster has only for whole pods, or for images.
+fn check_own_settings(spec: &PodSpec, container: &Container) -> Result<(), String> {
+    let name = &container.name;
+    let own = container.restart.unwrap_or(spec.restart);
+    let is_init = !container.sidecar && spec.pod.init_containers.iter().any(|init| init.name == *name);
+    let fits = if is_init {
+        own.after_failure() == spec.restart.after_failure()
+    } else {
+        restart_policy(own) == restart_policy(spec.restart)
+    };
+    if !fits {
+        return Err(format!(
+            "in a Kubernetes cluster, services that share a workload can't have different restart policies: give \
+             '{name}' the same 'restart' as the others, or choose another provider"
+        ));
+    }
+    if container.stop_signal.is_some() {
+        return Err(format!(
+            "a Kubernetes cluster can't change the stop signal of '{name}': set STOPSIGNAL in the image instead, or \
+             choose another provider"
+        ));
+    }
+    Ok(())
+}
 
 /// Returns a container; `values` collects those that only a Secret may hold.
 pub(super) fn container(
@@ -26,6 +51,7 @@ pub(super) fn container(
     version: ClusterVersion,
     values: &mut BTreeMap<String, Vec<u8>>,
 ) -> Result<ContainerObject, String> {
+    check_own_settings(spec, container)?;
     let mut env = Vec::new();
     for variable in &search_path::resolve(container, image.and_then(|image| image.path.as_deref())) {
         let mut made = EnvVar { name: variable.name.clone(), ..EnvVar::default() };

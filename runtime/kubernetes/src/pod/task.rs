@@ -211,7 +211,7 @@ impl PodTask {
         // A workload without restarts never runs twice: the end of this pod is its result.
         let is_replaced = |pod: &Pod| match status::of(pod, "") {
             Meaning::Lost(_) => data.resumes(spec.restart),
-            Meaning::Status(status) => matches!(status, Status::Failed { .. }) && spec.restart != Restart::Never,
+            Meaning::Status(status) => matches!(status, Status::Failed { .. }) && spec.restart.after_failure(),
         };
         driver::tasks::spawn(Arc::clone(cluster).remove_old_endpoints(key.0.clone()));
         if let Some(pod) = found {

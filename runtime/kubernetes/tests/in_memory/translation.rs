@@ -112,7 +112,12 @@ async fn containers_divide_the_limits_and_the_first_one_has_that_of_the_disk() {
 
 #[tokio::test(start_paused = true)]
 async fn kubelet_gets_the_restart_policy() {
-    for (restart, name) in [(Restart::Always, "Always"), (Restart::OnFailure, "OnFailure"), (Restart::Never, "Never")] {
+    for (restart, name) in [
+        (Restart::Always, "Always"),
+        (Restart::OnFailure, "OnFailure"),
+        (Restart::Never, "Never"),
+        (Restart::OnInterruption, "Never"),
+    ] {
         assert_eq!(pod(|spec| spec.restart = restart).await["restartPolicy"], name);
     }
 }

@@ -69,7 +69,7 @@ const LISTED: [(&str, &str, &str); 8] = [
     ),
     ("--mount", "FIELDS", "The long form of --volume, such as type=volume,source=data,target=/data"),
     ("--shm-size", "BYTES", "The size of /dev/shm"),
-    ("--restart", "POLICY", "When to restart: no, on-failure, always or unless-stopped [default: on-failure]"),
+    ("--restart", "POLICY", "When to restart: no, on-failure, always or unless-stopped [default: no]"),
     ("--entrypoint", "PROGRAM", "Run this program instead of the image's entrypoint"),
     ("--workdir", "PATH", "The working directory in the container"),
     ("-u", "USER[:GROUP]", "The user in the container. Without --from-backup, you can also write --user"),

@@ -139,6 +139,7 @@ struct Workload {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     env: BTreeMap<String, String>,
     replicas: u16,
+    restart: &'static str,
     reach: Vec<String>,
     lifetimes: &'static str,
     disk: Quantity,
@@ -197,6 +198,7 @@ impl ImageArgs {
             ports: self.ports(),
             env: self.variables.read()?,
             replicas: self.replicas,
+            restart: "on-interruption",
             lifetimes: if self.ephemeral { "kubernetes" } else { "docker" },
             disk: self.disk,
             reach: if self.reach.is_empty() {
@@ -343,6 +345,13 @@ mod tests {
     fn a_container_without_ports_waits_no_longer_than_a_server() {
         let intent = intent("--image redis", &[]).unwrap();
         assert_eq!((intent.wait, intent.wait_limit()), (None, DEFAULT_WAIT));
+    }
+
+    #[test]
+    fn a_container_that_exits_stays_stopped_unless_it_was_stored_otherwise() {
+        let intent = intent("--image redis", &[]).unwrap();
+        assert!(intent.policy("redis").may_repeat() && !intent.workloads[0].workload.restart.after_failure());
+        assert!(intent.with_former_restarts().workloads[0].workload.restart.after_failure());
     }
 
     #[test]

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use driver::lifecycle::{Ended, backing_off};
-use driver::spec::Restart;
 use driver::{Cause, Reason, Status};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
@@ -98,7 +97,7 @@ impl PodTask {
                 Meaning::Lost(reason) => break Err(Ended::Failure(Reason::new(Cause::Lost, reason))),
                 // The next pod starts with an empty disk.
                 Meaning::Status(Status::Failed { reason })
-                    if reason.cause == Some(Cause::DiskLimit) && spec.restart != Restart::Never =>
+                    if reason.cause == Some(Cause::DiskLimit) && spec.restart.after_failure() =>
                 {
                     break Err(Ended::Failure(reason));
                 }
