@@ -4,7 +4,13 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaimSpec;
 
-use crate::{kinds::Kind, objects::Object, report::At, resources::bytes, workloads::spec};
+use crate::{
+    kinds::{EXISTING, Kind},
+    objects::Object,
+    report::At,
+    resources::bytes,
+    workloads::spec,
+};
 
 /// Sizes of claims, by namespace and name.
 #[derive(Debug, Default)]
@@ -33,25 +39,28 @@ pub(crate) fn size(claim: &PersistentVolumeClaimSpec, at: &At) -> Option<u64> {
         data_source,
         data_source_ref,
         resources,
+        selector,
         volume_mode,
+        volume_name,
         // Ways to find a volume in a cluster.
         access_modes: _,
-        selector: _,
         storage_class_name: _,
         volume_attributes_class_name: _,
-        volume_name: _,
     } = claim;
     at.refuse_if(
         volume_mode.as_deref() == Some("Block"),
         "volumeMode",
         "block devices are not supported: use Filesystem",
     );
-    let has_source = data_source.is_some() || data_source_ref.is_some();
-    at.refuse_if(
-        has_source,
-        "dataSource",
-        "volumes always start empty: use an init container to copy the files into the volume",
-    );
+    let sources = [
+        ("dataSource", data_source.is_some()),
+        ("dataSourceRef", data_source_ref.is_some()),
+        ("selector", selector.is_some()),
+        ("volumeName", volume_name.as_ref().is_some_and(|name| !name.is_empty())),
+    ];
+    for (field, is_set) in sources {
+        at.refuse_if(is_set, field, EXISTING);
+    }
     let requests = resources.as_ref().and_then(|resources| resources.requests.as_ref());
     let at = at.field("resources.requests.storage");
     match requests.and_then(|requests| requests.get("storage")) {

@@ -49,7 +49,7 @@ pub(crate) fn read(container: &Written, inherited: Inherited, at: &At, scope: &m
     let has_devices = volume_devices.as_ref().is_some_and(|devices| !devices.is_empty());
     at.refuse_if(has_devices, "volumeDevices", "block devices are not supported: mount a volume");
     let has_rules = restart_policy_rules.as_ref().is_some_and(|rules| !rules.is_empty());
-    at.note_if(has_rules, "restartPolicyRules", "left out: the exit code has no effect on restarts");
+    at.refuse_if(has_rules, "restartPolicyRules", "exit codes can't decide about restarts: remove this field");
     let limits = scope.shares.limits_of(name);
     let probe = |probe: &Option<_>, field: &str| {
         probe.as_ref().and_then(|probe| probes::read(probe, scope.ports, &at.field(field)))
@@ -69,6 +69,7 @@ pub(crate) fn read(container: &Written, inherited: Inherited, at: &At, scope: &m
         readiness_probe: probe(readiness_probe, "readinessProbe"),
         liveness_probe: probe(liveness_probe, "livenessProbe"),
         pre_stop: lifecycle.as_ref().and_then(|lifecycle| probes::pre_stop(lifecycle, &at.field("lifecycle"))),
+        stop_signal: lifecycle.as_ref().and_then(|lifecycle| lifecycle.stop_signal.clone()),
         mounts: volumes::mounts(volume_mounts.as_deref().unwrap_or_default(), at, scope),
         // There is no terminal, but programs that wait for one don't end.
         stdin: *stdin == Some(true) || *tty == Some(true),

@@ -28,11 +28,6 @@ impl Batch {
         at.refuse_if(tasks.count > MAX_TASKS, "completions", &text);
         let wanted = parallelism.min(tasks.count);
         let slots = u16::try_from(wanted).unwrap_or(MAX_SLOTS).clamp(1, MAX_SLOTS);
-        at.note_if(
-            wanted == 0,
-            "parallelism",
-            "a Job cannot be paused with a parallelism of 0, so one pod runs at a time",
-        );
         let text = format!("at most {slots} pods run at the same time, not {wanted}");
         at.note_if(wanted > slots.into(), "parallelism", &text);
         if tasks.indexed {

@@ -22,8 +22,15 @@ pub(crate) enum Class {
     Part(Kind),
     /// Only a cluster needs it: the note says so.
     LeftOut(&'static str),
+    /// It can be left out if it keeps nobody from connecting.
+    NetworkPolicy,
     Refused(String),
 }
+
+/// The error for a volume whose files are somewhere else.
+pub(crate) const EXISTING: &str = "providers can't use an existing volume, so it would start empty: remove this. To bring \
+    its data, use an init container, or submit with `command: [sh, -c, 'sleep infinity']`, run `tombolo stop APP` and \
+    `tombolo volume import APP/VOLUME FOLDER_OR_TAR --replace`, and submit again with the real command";
 
 /// The note on most objects that are left out.
 const CLUSTER: &str = "left out: it is only needed in a Kubernetes cluster";
@@ -94,14 +101,16 @@ pub(crate) fn classify(api_version: &str, kind: &str) -> Class {
         ("batch", "Job") => Class::Part(Kind::Job),
         ("batch", "CronJob") => Class::Part(Kind::CronJob),
         ("extensions", "Ingress") | ("networking.istio.io", "Gateway" | "VirtualService") => Class::LeftOut(ROUTE),
-        ("networking.k8s.io" | "extensions", "NetworkPolicy") => {
-            Class::LeftOut("left out: Tombolo doesn't enforce network policies")
-        }
+        ("networking.k8s.io" | "extensions", "NetworkPolicy") => Class::NetworkPolicy,
+        ("security.istio.io", "AuthorizationPolicy" | "RequestAuthentication") => Class::Refused(
+            "Tombolo doesn't enforce Istio's access rules: remove this object to run without them".to_owned(),
+        ),
+        ("", "PersistentVolume") => Class::Refused(EXISTING.to_owned()),
         ("" | "apps" | "extensions", "ControllerRevision" | "PodSecurityPolicy") => Class::LeftOut(CLUSTER),
         (
             "",
-            "Endpoints" | "Event" | "LimitRange" | "Namespace" | "Node" | "PersistentVolume" | "PodTemplate"
-            | "ResourceQuota" | "ServiceAccount",
+            "Endpoints" | "Event" | "LimitRange" | "Namespace" | "Node" | "PodTemplate" | "ResourceQuota"
+            | "ServiceAccount",
         ) => Class::LeftOut(CLUSTER),
         (group, kind) if group.contains("monitoring.") && MONITORING.contains(&kind) => Class::LeftOut(CLUSTER),
         ("kustomize.config.k8s.io", _) => Class::Refused(

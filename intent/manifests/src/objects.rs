@@ -6,7 +6,7 @@ use std::{
 };
 
 use intent::yaml::{Node, Value};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::{api::networking::v1::NetworkPolicySpec, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 
 use crate::{
     MAX_TEXT,
@@ -115,6 +115,7 @@ fn split(
     let kind = match classify(&api_version, &kind) {
         Class::Part(kind) => kind,
         Class::LeftOut(note) => return at.note(note),
+        Class::NetworkPolicy => return check_policy(&at),
         Class::Refused(why) => return at.refuse(why),
     };
     let Some(name) = name else { return at.refuse("metadata.name is missing") };
@@ -167,4 +168,27 @@ fn without_copies(objects: Vec<Object>) -> Vec<Object> {
         }
     }
     kept
+}
+
+/// Refuses a NetworkPolicy that isolates pods. Many charts have one by default that admits everybody.
+fn check_policy(at: &At) {
+    let Some(spec) = at.node().get("spec").and_then(|spec| decode(spec, &at.field("spec"))) else {
+        return at.note("left out: it has no rules");
+    };
+    let NetworkPolicySpec { egress, ingress, policy_types, pod_selector: _ } = spec;
+    let (egress, ingress) = (egress.unwrap_or_default(), ingress.unwrap_or_default());
+    let types = policy_types.unwrap_or_default();
+    let has_type = |name: &str, usual| if types.is_empty() { usual } else { types.iter().any(|own| own == name) };
+    let admits_all = !ingress.is_empty() && ingress.iter().all(|rule| rule.from.as_ref().is_none_or(Vec::is_empty));
+    let reaches_all = egress
+        .iter()
+        .any(|rule| rule.to.as_ref().is_none_or(Vec::is_empty) && rule.ports.as_ref().is_none_or(Vec::is_empty));
+    if has_type("Ingress", true) && !admits_all || has_type("Egress", !egress.is_empty()) && !reaches_all {
+        at.refuse(
+            "Tombolo doesn't enforce network policies: remove this object. Pods that you submit separately don't reach \
+             each other, and the annotation tombolo.io/reach limits their internet access",
+        );
+    } else {
+        at.note("left out: it admits connections from everywhere");
+    }
 }

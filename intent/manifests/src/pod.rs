@@ -159,7 +159,16 @@ fn check(spec: &PodSpec, at: &At) {
         "ephemeralContainers",
         "left out: ephemeral containers are only for debugging",
     );
-    at.note_if(dns_config.is_some(), "dnsConfig", "left out: Service names resolve without DNS settings");
+    if let Some(config) = dns_config {
+        let text = "the provider resolves all names: remove this field, and use Services or full host names";
+        at.refuse_if(is_any(config.nameservers.as_ref()), "dnsConfig.nameservers", text);
+        at.refuse_if(is_any(config.searches.as_ref()), "dnsConfig.searches", text);
+        at.note_if(
+            is_any(config.options.as_ref()),
+            "dnsConfig.options",
+            "left out: Service names resolve without them",
+        );
+    }
     at.note_if(
         *host_network == Some(true),
         "hostNetwork",
@@ -172,15 +181,24 @@ fn check(spec: &PodSpec, at: &At) {
     );
     at.note_if(priority_class_name.is_some(), "priorityClassName", place);
     at.note_if(is_any(readiness_gates.as_ref()), "readinessGates", "left out: only probes determine readiness");
-    at.note_if(
-        runtime_class_name.is_some(),
+    // Other classes may be sandboxes.
+    at.refuse_if(
+        !matches!(runtime_class_name.as_deref(), None | Some("" | "nvidia" | "runc" | "crun")),
         "runtimeClassName",
-        "left out: the provider chooses the container runtime",
+        "the provider chooses the container runtime: remove this field",
     );
     at.note_if(!matches!(scheduler_name.as_deref(), None | Some("" | "default-scheduler")), "schedulerName", place);
-    at.note_if(is_any(scheduling_gates.as_ref()), "schedulingGates", "left out: the pod starts immediately");
+    at.refuse_if(
+        is_any(scheduling_gates.as_ref()),
+        "schedulingGates",
+        "remove them, and submit the pod when it should start",
+    );
     at.note_if(scheduling_group.is_some(), "schedulingGroup", "left out: all replicas of a workload start together");
-    at.note_if(*set_hostname_as_fqdn == Some(true), "setHostnameAsFQDN", "left out: pods always have short host names");
+    at.refuse_if(
+        *set_hostname_as_fqdn == Some(true),
+        "setHostnameAsFQDN",
+        "pods have short host names: remove this field",
+    );
     // Clusters add these two by themselves.
     let is_added = |toleration: &Toleration| {
         matches!(toleration.key.as_deref(), Some("node.kubernetes.io/not-ready" | "node.kubernetes.io/unreachable"))

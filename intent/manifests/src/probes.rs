@@ -43,12 +43,12 @@ pub(crate) fn read(probe: &Written, ports: &Ports, at: &At) -> Option<Probe> {
     let elsewhere = |host: &Option<String>| {
         host.as_deref().is_some_and(|host| !matches!(host, "" | "localhost" | "127.0.0.1" | "0.0.0.0"))
     };
-    let own_host = "left out: probes connect to the pod itself, never to another host";
+    let own_host = "probes can only connect to their own pod: use an exec probe";
     let check = if let Some(ExecAction { command }) = exec {
         Check::Command(command.clone().unwrap_or_default())
     } else if let Some(HTTPGetAction { host, http_headers, path, port, scheme }) = http_get {
         let at = at.field("httpGet");
-        at.note_if(elsewhere(host), "host", own_host);
+        at.refuse_if(elsewhere(host), "host", own_host);
         let path = path.as_deref().unwrap_or_default();
         let headers = http_headers.iter().flatten().map(|HTTPHeader { name, value }| (name.clone(), value.clone()));
         Check::Http {
@@ -59,7 +59,7 @@ pub(crate) fn read(probe: &Written, ports: &Ports, at: &At) -> Option<Probe> {
         }
     } else if let Some(TCPSocketAction { host, port }) = tcp_socket {
         let at = at.field("tcpSocket");
-        at.note_if(elsewhere(host), "host", own_host);
+        at.refuse_if(elsewhere(host), "host", own_host);
         Check::Tcp { port: resolve(port, at)? }
     } else if let Some(GRPCAction { port, service }) = grpc {
         let Some(port) = number(*port) else {
@@ -87,19 +87,18 @@ pub(crate) fn read(probe: &Written, ports: &Ports, at: &At) -> Option<Probe> {
 
 /// Reads the action before a container stops.
 pub(crate) fn pre_stop(lifecycle: &Lifecycle, at: &At) -> Option<PreStop> {
-    let Lifecycle { post_start, pre_stop, stop_signal } = lifecycle;
+    let Lifecycle { post_start, pre_stop, stop_signal: _ } = lifecycle;
     at.refuse_if(
         post_start.is_some(),
         "postStart",
         "not supported: run the hook's command in the container's entrypoint, or in a sidecar",
     );
-    at.note_if(stop_signal.is_some(), "stopSignal", "left out: the image's stop signal is used");
     let LifecycleHandler { exec, http_get, sleep, tcp_socket } = pre_stop.as_ref()?;
     let at = at.field("preStop");
-    at.note_if(
+    at.refuse_if(
         http_get.is_some(),
         "httpGet",
-        "left out: a preStop hook can run a command, but can't send an HTTP request",
+        "a preStop hook can't send an HTTP request: use exec with a command such as wget",
     );
     at.note_if(tcp_socket.is_some(), "tcpSocket", "left out: it has no effect in Kubernetes, either");
     match (exec, sleep) {

@@ -142,9 +142,16 @@ fn check_profiles(
     seccomp: Option<&SeccompProfile>,
     at: &At,
 ) {
-    let is_other = |type_: &str| !matches!(type_, "" | "RuntimeDefault");
-    at.note_if(app_armor.is_some_and(|profile| is_other(&profile.type_)), "appArmorProfile", PROFILE);
-    at.note_if(seccomp.is_some_and(|profile| is_other(&profile.type_)), "seccompProfile", PROFILE);
+    let types =
+        [("appArmorProfile", app_armor.map(|own| &*own.type_)), ("seccompProfile", seccomp.map(|own| &*own.type_))];
+    for (field, type_) in types {
+        at.refuse_if(
+            type_ == Some("Localhost"),
+            field,
+            "providers don't have this profile: use the type RuntimeDefault",
+        );
+        at.note_if(type_ == Some("Unconfined"), field, PROFILE);
+    }
     at.note_if(se_linux.is_some_and(|options| *options != SELinuxOptions::default()), "seLinuxOptions", PROFILE);
 }
 

@@ -34,7 +34,9 @@ pub(crate) fn read(container: &Container, at: &At, scope: &mut Scope<'_>) -> Vec
             }
             for (key, bytes) in data {
                 if !is_text(bytes) {
-                    at.note(format!("left out: the value of '{key}' is not text, so it cannot be a variable"));
+                    at.refuse(format!(
+                        "the value of '{key}' is not text: mount it as a file, and list the other keys under env"
+                    ));
                     continue;
                 }
                 let name = format!("{}{key}", prefix.as_deref().unwrap_or_default());

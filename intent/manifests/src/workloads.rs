@@ -341,9 +341,11 @@ fn job(name: &str, at: &At, spec: JobSpec) -> Option<Parts> {
         at.field("spec.suspend").note("left out: it is suspended");
         return None;
     }
-    let ignored = "left out: the job succeeds when all its replicas have succeeded";
-    at.note_if(success_policy.is_some(), "spec.successPolicy", ignored);
-    at.note_if(pod_failure_policy.is_some(), "spec.podFailurePolicy", ignored);
+    let text = "not supported: remove it, so that the job succeeds when all its pods have";
+    at.refuse_if(success_policy.is_some(), "spec.successPolicy", text);
+    let text = "not supported: remove it, and limit the retries with backoffLimit";
+    at.refuse_if(pod_failure_policy.is_some(), "spec.podFailurePolicy", text);
+    at.refuse_if(parallelism == Some(0), "spec.parallelism", "a Job cannot be paused: use at least 1");
     let replicas = if batch.as_ref().is_some_and(Batch::needs_tasks) {
         0
     } else {

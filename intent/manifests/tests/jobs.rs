@@ -36,7 +36,6 @@ fn completions_beyond_the_parallelism_are_tasks() {
 #[test]
 fn slots_and_tasks_have_limits() {
     assert_eq!(sum("completions: 65, parallelism: 100").replicas, 65);
-    assert_eq!(sum("completions: 5, parallelism: 0").replicas, 1);
     let widest = converted(&job("completions: 100000, parallelism: 100000", "", ""));
     assert_eq!(component(&widest, "sum").replicas, 256);
     assert!(notes(&widest).contains("at most 256 pods run at the same time, not 100000"));

@@ -17,7 +17,6 @@ fn objects_that_only_a_cluster_needs_are_left_out_with_a_note() {
         ("autoscaling/v2", "HorizontalPodAutoscaler"),
         ("policy/v1", "PodDisruptionBudget"),
         ("networking.k8s.io/v1", "Ingress"),
-        ("networking.k8s.io/v1", "NetworkPolicy"),
         ("gateway.networking.k8s.io/v1", "HTTPRoute"),
         ("scheduling.k8s.io/v1", "PriorityClass"),
         ("storage.k8s.io/v1", "StorageClass"),
@@ -71,4 +70,41 @@ fn hooks_of_helm_run_only_if_they_belong_to_the_installation() {
     let tested = hook("test");
     assert_eq!(tested.intent.workloads.len(), 1);
     assert!(notes(&tested).contains("Pod hook: left out: Helm uses this object only for the hook 'test'"));
+}
+
+#[test]
+fn only_network_policies_that_isolate_are_refused() {
+    let with = |spec: &str| {
+        let policy = format!(
+            "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {{ name: a }}\nspec: {{ podSelector: {{}}, {spec} }}"
+        );
+        documents(&[&deployment("", ""), &policy])
+    };
+    let open = with("policyTypes: [Ingress, Egress], egress: [{}], ingress: [{ ports: [{ port: 80 }] }]");
+    assert!(notes(&converted(&open)).contains("admits connections from everywhere"));
+    for spec in ["ingress: []", "ingress: [{ from: [{ podSelector: {} }] }]", "policyTypes: [Egress]"] {
+        assert!(refused(&with(spec)).contains("doesn't enforce network policies"), "{spec}");
+    }
+}
+
+#[test]
+fn fields_that_would_change_their_meaning_are_refused() {
+    let job = |job: &str, pod: &str| {
+        format!(
+            "apiVersion: batch/v1\nkind: Job\nmetadata: {{ name: a }}\nspec: {{ {job} template: {{ spec: {{ {pod} containers: [{{ name: a, image: a }}] }} }} }}"
+        )
+    };
+    let claim = "apiVersion: v1\nkind: PersistentVolumeClaim\nmetadata: { name: a }\nspec: { volumeName: old, resources: { requests: { storage: 1Gi } } }";
+    for (text, why) in [
+        (job("parallelism: 0,", ""), "cannot be paused"),
+        (job("podFailurePolicy: { rules: [] },", ""), "podFailurePolicy"),
+        (job("", "schedulingGates: [{ name: a }],"), "schedulingGates"),
+        (job("", "runtimeClassName: gvisor,"), "runtimeClassName"),
+        (job("", "dnsConfig: { searches: [a.org] },"), "dnsConfig.searches"),
+        (job("", "securityContext: { seccompProfile: { type: Localhost } },"), "seccompProfile"),
+        (documents(&[&job("", ""), claim]), "would start empty"),
+        (documents(&[&job("", ""), &object("v1", "PersistentVolume")]), "would start empty"),
+    ] {
+        assert!(refused(&text).contains(why), "{text}");
+    }
 }

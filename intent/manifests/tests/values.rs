@@ -57,14 +57,9 @@ fn values_are_in_the_bundle_and_never_in_the_intent() {
 
 #[test]
 fn whole_objects_become_variables_with_a_prefix() {
-    let application = converted(&with(
-        "",
-        "envFrom: [{ prefix: DB_, secretRef: { name: login } }, { configMapRef: { name: settings } }]",
-    ));
+    let application = converted(&with("", "envFrom: [{ prefix: DB_, secretRef: { name: login } }]"));
     assert_eq!(variable(&application, "DB_USER").as_deref(), Some("ann"));
-    assert_eq!(variable(&application, "app.ini").as_deref(), Some("a=1"));
-    assert_eq!(variable(&application, "logo"), None);
-    assert!(notes(&application).contains("left out: the value of 'logo' is not text"));
+    assert!(refused(&with("", "envFrom: [{ configMapRef: { name: settings } }]")).contains("'logo' is not text"));
     let binary = with("", "env: [{ name: A, valueFrom: { configMapKeyRef: { name: settings, key: logo } } }]");
     assert!(refused(&binary).contains("the value of 'logo' is not text: mount it as a file"));
 }
