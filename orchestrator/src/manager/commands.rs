@@ -134,6 +134,25 @@ impl Manager {
         true
     }
 
+    /// Runs the services that have exited again, unless a later submission has taken the place of their intent.
+    fn start_exited(
+        &mut self,
+        cx: &mut kernel::Context<'_, Effect>,
+        id: IntentId,
+        names: &[String],
+    ) -> Result<(), Refusal> {
+        let Some(own) = self.intents.get(&id) else { return Ok(()) };
+        let is_successor = |other: &IntentState| {
+            other.intent().full_name() == own.intent().full_name()
+                && other.set.timeline.arrived() > own.set.timeline.arrived()
+        };
+        if own.volume_move.is_some() || own.phase().has_ended() && self.intents.values().any(is_successor) {
+            return Ok(());
+        }
+        Revision::start(&own.set, names)?;
+        self.try_with(cx, id, |state, cx| state.placer.start_exited(cx, &mut state.set, names))
+    }
+
     /// Carries out a command about the data of an intent.
     pub(super) fn change_data(
         &mut self,
@@ -171,7 +190,10 @@ impl Manager {
             UserCommand::Scale(replicas) => return self.revise(cx, ticket, id, |set| Revision::scale(set, &replicas)),
             UserCommand::Move(domain) => return self.move_to(cx, ticket, id, domain),
             UserCommand::Stop(names) => return self.revise(cx, ticket, id, |set| Revision::stop(set, &names)),
-            UserCommand::Start(names) => return self.revise(cx, ticket, id, |set| Revision::start(set, &names)),
+            UserCommand::Start(names) => match self.start_exited(cx, id, &names) {
+                Ok(()) => return self.revise(cx, ticket, id, |set| Revision::start(set, &names)),
+                refused => refused,
+            },
             UserCommand::ResizeVolume { place, key, size } => {
                 return self.revise(cx, ticket, id, |set| Revision::resize(set, place, &key, size));
             }

@@ -153,3 +153,14 @@ fn the_data_of_a_server_that_exits_with_code_0_is_still_wanted() {
     server.workloads[0].workload.ports = vec![Port::tcp("sql", 5432)];
     assert_eq!(keeps(&finish(&mut running(server), 1, Status::Succeeded)), [Keep::Wanted]);
 }
+
+#[test]
+fn start_leads_a_service_that_has_exited_back_to_its_data() {
+    for end in [Status::Succeeded, Status::Failed { reason: "exited with code 1".into() }] {
+        let mut harness = running(one_shot(DataRules::COMPOSE));
+        finish(&mut harness, 1, end);
+        release(&mut harness, 1);
+        let start = Input::Control { ticket: Ticket(2), id: ID, control: UserCommand::Start(Vec::new()).into() };
+        assert_eq!(asked(&harness.handle(start)).map(|(_, provider)| provider), Some(5));
+    }
+}

@@ -1,16 +1,18 @@
 //! Replicas that stop and start again in their places: at their user's command, with other accounts, or for the next
 //! task.
 
+use kernel::Span;
 use manager_messages::ToVfabric;
-use rear_proto::{Code, Refusal};
+use rear_proto::{Code, Refusal, workload::Restart};
 
 use crate::{
     context::Context,
+    intent::label,
     messages::Effect,
     replica::{
         data::keep::Stop,
         placer::Placer,
-        set::ReplicaSet,
+        set::{ReplicaSet, TargetState},
         state::{Replica, State},
         updates::in_place::stop_later,
     },
@@ -75,6 +77,47 @@ fn is_to_restart(replica: &Replica, name: Option<&str>) -> bool {
 }
 
 impl Placer {
+    /// Runs the named services again if they have exited. Without names, it runs those that have failed, or all of them
+    /// if all have succeeded.
+    ///
+    /// # Errors
+    /// If the intent has ended, and is still being stopped.
+    pub(crate) fn start_exited(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        names: &[String],
+    ) -> Result<(), Refusal> {
+        let repeats_all = !set.has_stopped_parts() && set.replicas.iter().all(Replica::has_succeeded);
+        let is_meant = |replica: &Replica| {
+            let Some(component) = set.intent.component(replica.component()) else { return false };
+            let is_named = |name: &String| component.service_names().contains(&label(name).as_str());
+            let is_wanted =
+                if names.is_empty() { repeats_all || !replica.has_succeeded() } else { names.iter().any(is_named) };
+            let may_resume = component.workload.data.resumes || component.workload.restart == Restart::OnInterruption;
+            replica.exit.is_some() && !replica.is_slot() && may_resume && is_wanted
+        };
+        if set.is_deleting() || !set.replicas.iter().any(is_meant) {
+            return Ok(());
+        }
+        let has_failed = !set.is_live();
+        if has_failed && set.is_releasing() {
+            let text = format!("workload '{}' is still being stopped: try again in a few seconds", set.intent.name);
+            return Err(Refusal::new(Code::Unavailable, text).retry_after(Span::secs(1)));
+        }
+
+        // The failure of an intent has also ended the search of the replicas that were yet to start.
+        let is_due = |index: &usize| is_meant(&set[*index]) || has_failed && set[*index].exit.is_none();
+        let due: Vec<_> = (0..set.replicas.len()).filter(is_due).collect();
+        set.target = TargetState::Live;
+        set.reasons.clear();
+        for index in due {
+            set.keep_ended_log(index);
+            self.run_again(cx, set, index);
+        }
+        Ok(())
+    }
+
     /// Restarts the running replicas, or only those of the named workload or replica. Their persistent volumes stay.
     ///
     /// A service of a compose file also runs again after it has ended, if it is named.
