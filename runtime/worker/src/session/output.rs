@@ -20,8 +20,6 @@ const MAX_LOG: usize = 16 << 20;
 pub(super) struct Output {
     client: Option<UnixStream>,
     pub(super) screen: Screen,
-    /// How much of the output a terminal is known to have shown. Writes succeed for a while after its laptop has gone to sleep.
-    pub(super) confirmed: u64,
     plain: StripBytes,
     logged: usize,
 }
@@ -58,12 +56,12 @@ impl Output {
         self.send(&Frame::Position(self.screen.position()))
     }
 
-    /// Gives the output to another terminal, starting with what that has missed.
-    pub(super) fn replace(&mut self, client: UnixStream, position: Option<u64>, size: Option<(u16, u16)>) {
+    /// Gives the output to another terminal, starting with what that has missed since a position.
+    pub(super) fn replace(&mut self, client: UnixStream, position: u64, size: Option<(u16, u16)>) {
         self.close(Ending::Replaced);
         self.client = Some(client);
         // A position beyond the end is from the session's run on another machine.
-        let since = Some(position.unwrap_or(self.confirmed)).filter(|since| *since <= self.screen.position());
+        let since = Some(position).filter(|since| *since <= self.screen.position());
         for piece in self.screen.redraw(since.unwrap_or(0), size).as_bytes().chunks(MAX_PIECE) {
             self.send(&Frame::Bytes(piece.to_vec()));
         }
@@ -97,12 +95,12 @@ mod tests {
     fn a_terminal_gets_the_output_that_its_lost_connection_has_swallowed() {
         let mut output = Output::default();
         let (lost, _unread) = UnixStream::pair().unwrap();
-        output.replace(lost, None, None);
+        output.replace(lost, 0, None);
         let swallowed = "swallowed\r\n".repeat(50);
         output.write(swallowed.as_bytes(), &mut io::sink());
 
         let (near, mut far) = UnixStream::pair().unwrap();
-        output.replace(near, Some(0), None);
+        output.replace(near, 0, None);
         output.close(Ending::Exited);
         let mut stream = Vec::new();
         far.read_to_end(&mut stream).unwrap();
@@ -115,7 +113,7 @@ mod tests {
     fn the_log_gets_the_text_that_no_terminal_gets_up_to_a_limit_and_then_the_last_screen() {
         let (mut output, mut log) = (Output::default(), Vec::new());
         let (near, far) = UnixStream::pair().unwrap();
-        output.replace(near, None, None);
+        output.replace(near, 0, None);
         output.write(b"seen\r\n", &mut log);
         drop(far);
         for piece in ["\x1b[1mtoken\x1b[m=abc\r\n", "\x1b[?1049heditor", "\x1b[?1049l"] {

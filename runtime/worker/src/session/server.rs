@@ -14,7 +14,7 @@ use std::{
     process::{Child, ExitStatus},
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     thread,
     time::{Duration, Instant},
@@ -56,6 +56,9 @@ struct Session {
     settings: Termios,
     helpers: Helpers,
     output: Mutex<Output>,
+    /// How much of the output a terminal is known to have shown. Writes succeed for a while after its laptop has gone to sleep.
+    /// It is apart from `output`, whose lock would make keys such as Ctrl-C wait for a slow terminal.
+    confirmed: AtomicU64,
     /// When the user's terminal was last heard of.
     heard_at: Mutex<Instant>,
 }
@@ -177,6 +180,7 @@ impl Session {
             inner,
             helpers: Helpers::find(),
             output: Mutex::default(),
+            confirmed: AtomicU64::new(0),
             heard_at: Mutex::new(clock::now()),
         })
     }
@@ -275,6 +279,7 @@ impl Session {
                     Frame::Size { columns, rows } => first_size = Some((columns, rows)),
                     Frame::Hello(position) => {
                         has_greeted = true;
+                        let position = position.unwrap_or_else(|| self.confirmed.load(Ordering::Relaxed));
                         self.output.lock().replace(client.try_clone()?, position, first_size);
                         if let Some((columns, rows)) = first_size {
                             tcsetwinsize(&self.terminal, size(columns, rows))?;
@@ -282,7 +287,7 @@ impl Session {
                         // A program then also restores what the screen doesn't record, such as its scrolling region.
                         let _ = tcgetpgrp(&self.terminal).and_then(|group| kill_process_group(group, Signal::WINCH));
                     }
-                    Frame::Position(position) => self.output.lock().confirmed = position,
+                    Frame::Position(position) => self.confirmed.store(position, Ordering::Relaxed),
                     Frame::End(_) => {}
                 }
             }

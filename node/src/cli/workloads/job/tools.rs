@@ -14,8 +14,10 @@ const FOLDER: &str = "/opt/shell";
 const PACKAGES: &str =
     "channels: [conda-forge, nodefaults]\ndependencies: [git, less, nano, openssh, procps-ng, rsync]\n";
 const NAMES: &str = "Git, less, top, nano, OpenSSH and rsync";
-/// The default images have no editor for Git to start, and no locale, without which an editor garbles text.
-const DEFAULTS: [(&str, &str); 2] = [("EDITOR", "nano"), ("LANG", "C.UTF-8")];
+/// Git would start `vi`, which small images lack.
+const EDITOR: (&str, &str) = ("EDITOR", "nano");
+/// The default images have no locale, without which an editor garbles text.
+const LOCALE: (&str, &str) = ("LANG", "C.UTF-8");
 
 /// Adds the tools to a shell that has its own packages already, or says that it has to do without them.
 pub(super) async fn bring(client: &Client, shell: &mut Intent, is_image_default: bool) {
@@ -24,8 +26,7 @@ pub(super) async fn bring(client: &Client, shell: &mut Intent, is_image_default:
     }
     let pods = shell.workloads.iter_mut().filter_map(|component| component.workload.make_pod());
     for container in pods.flat_map(|pod| &mut pod.containers) {
-        let defaults = DEFAULTS.into_iter().filter(|_| is_image_default);
-        for (name, text) in defaults.chain([("PATH", "$(PATH)")]) {
+        for (name, text) in [EDITOR, ("PATH", "$(PATH)")].into_iter().chain(is_image_default.then_some(LOCALE)) {
             if container.env.iter().all(|own| own.name != name) {
                 container.env.push(Variable { name: name.to_owned(), value: Value::Text(text.to_owned()) });
             }
