@@ -131,7 +131,7 @@ async fn files_are_read_as_people_save_them() {
         let folder = project(&sandbox, &[("docker-compose.yml", &encode(texts[0])), (".env", &encode(texts[1]))]);
         let plan = node.json(&["submit", "--dry-run", word(&folder)]).await.unwrap();
         let container = plan.pointer("/intent/workloads/0/workload/image/Pod/containers/0");
-        let expected = json!({ "name": "web", "image": "nginx:1.27", "args": ["a", "b"], "addCapabilities": ["ALL"] });
+        let expected = json!({ "name": "web", "image": "nginx:1.27", "args": ["a", "b"], "addCapabilities": ["ALL"], "restart": "OnInterruption" });
         assert_eq!(container, Some(&expected));
     }
 }
