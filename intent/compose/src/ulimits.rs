@@ -22,9 +22,7 @@ pub(crate) fn read(service: &Field<'_>) -> Option<Variable> {
     if entries.is_empty() {
         return None;
     }
-    field.note(
-        "these apply up to the provider's maximum, but Kubernetes clusters keep their own limits",
-    );
+    field.note("these apply up to the provider's maximum, but Kubernetes clusters keep their own limits");
     // The order of the keys must not count as a change of the service.
     entries.sort();
     Some(Variable { name: VARIABLE.to_owned(), value: Value::Text(entries.join(",")) })
