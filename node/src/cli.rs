@@ -181,7 +181,7 @@ enum Command {
     /// The shell is a job, and takes the options of `job run`. When you exit it, the files that you have changed come
     /// back. It survives a lost connection: pass its name with --name to attach again.
     Shell(Box<job::ShellArgs>),
-    /// Install or print settings that let ssh, rsync and editors reach a shell
+    /// Install or print the settings that let ssh reach a shell
     ///
     /// The shell called NAME is then the host NAME.tombolo. Printed settings belong at the top of ~/.ssh/config.
     SshConfig {
