@@ -88,6 +88,15 @@ async fn written_files_come_home_and_later_edits_build_on_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn empty_subfolders_arrive() {
+    let Some(app) = App::new().await else { return };
+    fs::create_dir_all(app.0.sandbox.path().join("conf/logs/old")).unwrap();
+    app.submit(&[("db", "'./conf:/conf'")]).await;
+    app.until_prints("db", "[ -d /conf/logs/old ]", "").await;
+    app.delete().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn containers_keep_their_files_when_they_or_others_join_or_leave() {
     let Some(app) = App::new().await else { return };
     let [a, b] = ["a", "b"].map(|name| (name, "'./conf:/conf'"));

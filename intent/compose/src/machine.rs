@@ -19,7 +19,7 @@ pub trait Machine {
     /// Returns the names in a folder.
     fn list(&self, folder: &Path) -> Result<Vec<String>, String>;
 
-    /// Returns the files and links that travel when a folder is mounted, by their paths in it. Errors are whole messages.
+    /// Returns the files, links and empty folders that travel when a folder is mounted, by their paths in it. Errors are whole messages.
     fn mounted(&self, folder: &Path, permitted: &Permitted) -> Result<Vec<(PathBuf, Member)>, String>;
 
     /// Returns whether files that containers wrote have come home to a mounted path.
@@ -41,13 +41,15 @@ pub struct Permitted {
     pub allowed: Vec<PathBuf>,
 }
 
-/// A file or a link in a mounted folder.
+/// A file, a link or an empty folder in a mounted folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Member {
     /// A file, or a link that a copy of this file can replace.
     File { path: PathBuf, size: u64, mode: u32 },
     /// Any other link, which only a packed folder can have.
     Link,
+    /// A folder of which nothing travels. It needs a packed folder, too.
+    EmptyFolder,
 }
 
 /// An existing file or folder.

@@ -30,18 +30,11 @@ pub(crate) fn resolve(services: &mut [Service<'_>]) {
     let all = services.iter().flat_map(|service| &service.mounts);
     let written: BTreeSet<_> = all.filter(|mount| !mount.read_only).filter_map(store).cloned().collect();
     check_subpaths(services);
+    check_subfolders(services);
     for Mounted { field, source, .. } in services.iter_mut().flat_map(|service| &mut service.mounts) {
         let Source::Kept { store: store @ Store::Folder(_), start, .. } = source else { continue };
         let Store::Folder(path) = &*store else { continue };
         let shown = shown(field, path);
-        let is_around =
-            |other: &Store| matches!(other, Store::Folder(outer) if outer != path && path.starts_with(outer));
-        if written.iter().any(is_around) {
-            field.note(format!(
-                "{shown} and one of its parent folders are mounted separately, so files that containers write to the \
-                 parent's mount won't appear in this one"
-            ));
-        }
         match (written.contains(store), start) {
             (true, _) => drop(field.cx.sent.borrow_mut().writable.insert(shown, path.clone())),
             (false, Start::Files(files)) => *source = Source::Folder(path.clone(), std::mem::take(files)),
@@ -68,6 +61,38 @@ fn check_subpaths(services: &[Service<'_>]) {
                 "a subpath can't share files with a larger mount of '{name}': remove 'subpath', or make that folder a \
                  volume of its own, and mount it in both services"
             ));
+        }
+    }
+}
+
+/// Refuses a folder that another service can only reach through a writable mount of its parent: each mount is a separate copy.
+fn check_subfolders(services: &[Service<'_>]) {
+    let all = || services.iter().flat_map(|service| service.mounts.iter().map(move |mount| (service, mount)));
+    for (_, mount) in all() {
+        let Some(Store::Folder(path)) = store(mount) else { continue };
+        for (writer, outer) in all().filter(|(_, outer)| !outer.read_only) {
+            let Some(Store::Folder(parent)) = store(outer) else { continue };
+            let Some(inner) = path.strip_prefix(parent).ok().filter(|_| path != parent) else { continue };
+            let place = Path::new(&outer.target).join(inner);
+            let covers =
+                |other: &Mounted<'_>| place.starts_with(&other.target) && other.target.len() > outer.target.len();
+            if writer.mounts.iter().any(covers) {
+                continue;
+            }
+            let shown = shown(&mount.field, path);
+            if writer.mounts.iter().any(|other| store(other) == store(mount)) {
+                mount.field.note(format!(
+                    "{shown} and one of its parent folders are mounted separately, so files that containers write to the \
+                     parent's mount won't appear in this one"
+                ));
+            } else {
+                let (name, place) = (writer.name, place.display());
+                mount.field.refuse(format!(
+                    "{name} mounts a parent of {shown}, and neither service would see what the other writes there: to \
+                     share the folder, add '{shown}:{place}' to the volumes of {name}. If {name} doesn't use it, add \
+                     '{place}' instead"
+                ));
+            }
         }
     }
 }
@@ -104,7 +129,7 @@ fn shown(field: &Field<'_>, path: &Path) -> String {
     Path::new(".").join(field.cx.shown(path)).display().to_string()
 }
 
-/// Adds the paths of inner mounts to read-only folders: an engine cannot create them there, and empty folders don't travel.
+/// Adds the paths of inner mounts to read-only folders: an engine cannot create them there, and a pod only holds files.
 fn add_mount_points(mounts: &mut [Mounted<'_>]) {
     let is_file = |mount: &Mounted<'_>| matches!(mount.source, Source::File(..) | Source::PackedFile(..));
     let points: Vec<_> = mounts.iter().take(MAX_VOLUMES).map(|mount| (mount.target.clone(), is_file(mount))).collect();

@@ -273,3 +273,16 @@ fn a_volume_that_should_exist_is_refused() {
         with(keys).runs();
     }
 }
+
+#[test]
+fn subfolder_of_another_services_writable_mount_must_be_shared_or_covered() {
+    let project = |mounts: &str| {
+        let db = "db: { image: a, volumes: ['./src/data:/data'] }";
+        sample(&format!("services: {{ web: {{ image: a, volumes: [{mounts}] }}, {db} }}")).file("src/data/a", "")
+    };
+    project("'./src:/app'").is_refused(&["add './src/data:/app/data' to the volumes of web", "add '/app/data'"]);
+    assert_eq!(project("'./src:/app', './src/data:/app/data'").runs().names(), ["web"]);
+    for mounts in ["'./src:/app', /app/data", "'./src:/app:ro'"] {
+        assert_eq!(project(mounts).runs().names().len(), 2);
+    }
+}

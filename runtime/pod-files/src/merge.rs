@@ -130,18 +130,19 @@ impl Seed {
 
         let mut root = Root::open(folder)?;
         root.clear_staged()?;
-        // `rm -r *` leaves the record behind.
-        let is_empty = fs::read_dir(folder)?.all(|entry| entry.is_ok_and(|entry| entry.file_name() == RECORD));
         let stored = root.record()?;
-        let mut before = if is_empty { Record::new() } else { stored.clone().unwrap_or(self.earlier) };
-        if is_empty {
+        // A volume that a container has emptied still has its record.
+        let is_new =
+            stored.is_none() && fs::read_dir(folder)?.all(|entry| entry.is_ok_and(|entry| entry.file_name() == RECORD));
+        let mut before = if is_new { Record::new() } else { stored.clone().unwrap_or(self.earlier) };
+        if is_new {
             root.hand_over(self.owner)?;
         }
         let mut record = submitted.record();
         let mut is_base_known = stored.is_some();
         if let Some(bytes) = fetched {
             let fetched: Fetched = serde_json::from_slice(&bytes).unwrap_or_default();
-            is_base_known |= !is_empty && fetched.apply(&mut before, &record);
+            is_base_known |= !is_new && fetched.apply(&mut before, &record);
             record.insert(FETCHED.to_owned(), (Digest::of(&bytes), 0));
         }
         let mut conflicts = Vec::new();

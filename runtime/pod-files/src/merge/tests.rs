@@ -117,3 +117,13 @@ fn a_large_folder_is_merged_by_the_same_rules_with_its_links_and_empty_folders()
     assert_eq!(texts, ["theirs", "theirs", "small"]);
     assert!(!to.join(STAGED).exists());
 }
+
+#[test]
+fn emptied_volume_only_gets_new_files() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path();
+    submit(root, &[("a", "1")]);
+    fs::remove_file(root.join("a")).unwrap();
+    assert!(submit(root, &[("a", "1"), ("b", "2")]).is_empty());
+    assert_eq!(["a", "b"].map(|name| root.join(name).exists()), [false, true]);
+}

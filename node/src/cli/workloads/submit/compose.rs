@@ -230,7 +230,9 @@ impl Machine for Local<'_> {
         let mount =
             LocalMount::list(folder, folder.display().to_string(), walk).map_err(|error| format!("{error:#}"))?;
         let member = |file: File| {
-            let member = if file.is_link() {
+            let member = if file.is_folder {
+                Member::EmptyFolder
+            } else if file.is_link() {
                 match self.find(&file.path) {
                     Ok(Some(Found { path, kind: Kind::File { size, mode } })) if path.starts_with(folder) => {
                         Member::File { path, size, mode }
@@ -242,7 +244,11 @@ impl Machine for Local<'_> {
             };
             (file.name, member)
         };
-        Ok(mount.listing.files.into_iter().filter(|file| !file.is_folder).map(member).collect())
+        let mut files = mount.listing.files;
+        // The contents of a folder follow it.
+        files.reverse();
+        files.dedup_by(|outer, inner| inner.name.starts_with(&outer.name));
+        Ok(files.into_iter().rev().map(member).collect())
     }
 
     fn has_come_home(&self, path: &Path) -> bool {

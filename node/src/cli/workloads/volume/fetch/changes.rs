@@ -5,9 +5,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs::{self, File},
+    fs::{self, File, Permissions},
     io::{self, Read, Seek as _},
-    os::unix::ffi::OsStrExt as _,
+    os::unix::{
+        ffi::OsStrExt as _,
+        fs::{MetadataExt as _, PermissionsExt as _},
+    },
     path::{Path, PathBuf},
 };
 
@@ -25,6 +28,8 @@ use crate::{
 
 /// Digests by paths in the volume.
 type Versions = BTreeMap<PathBuf, Digest>;
+/// Permissions by paths in the volume.
+type Modes = BTreeMap<PathBuf, u32>;
 
 /// What has come home from a volume.
 #[derive(Default, Serialize, Deserialize)]
@@ -32,6 +37,9 @@ pub(super) struct Known {
     pub(super) fetched: Fetched,
     /// The latest version of each file that a container has written, even if the user has submitted it since.
     written: BTreeMap<String, Digest>,
+    /// The permissions that each file had in the volume, and those that it had been sent with.
+    #[serde(default)]
+    modes: BTreeMap<String, (u32, Option<u32>)>,
 }
 
 /// The user's side of a mount.
@@ -46,6 +54,7 @@ pub(super) struct Home {
 #[derive(Default)]
 struct Contents {
     files: Versions,
+    modes: Modes,
     folders: BTreeSet<PathBuf>,
     /// The further names of files with hard links.
     aliases: BTreeMap<PathBuf, Vec<PathBuf>>,
@@ -55,17 +64,22 @@ struct Contents {
 impl Contents {
     fn read(input: impl Read) -> anyhow::Result<Self> {
         let mut contents = Self::default();
-        archive::read(input, |Entry { path, kind, content, .. }| {
+        archive::read(input, |Entry { path, kind, mode, content, .. }| {
             let digest = match kind {
                 Kind::File if path == Path::new(RECORD) => {
                     contents.sent = serde_json::from_reader(io::BufReader::new(content)).unwrap_or_default();
                     None
                 }
                 _ if is_reserved(&path) => None,
-                Kind::File => Some(Digest::of_content(content)?),
+                Kind::File => {
+                    contents.modes.extend(mode.map(|mode| (path.clone(), mode)));
+                    Some(Digest::of_content(content)?)
+                }
                 Kind::Symlink(target) => Some(digest_of_link(&target)),
                 Kind::HardLink(first) => {
                     contents.aliases.entry(first.clone()).or_default().push(path.clone());
+                    let mode = contents.modes.get(&first).copied();
+                    contents.modes.extend(mode.map(|mode| (path.clone(), mode)));
                     contents.files.get(&first).copied()
                 }
                 Kind::Folder => {
@@ -79,11 +93,23 @@ impl Contents {
         })?;
         Ok(contents)
     }
+
+    fn sent_mode(&self, name: &Path) -> Option<u32> {
+        self.sent.get(name.to_str()?).map(|(_, mode)| mode & 0o777)
+    }
 }
 
 impl Known {
     fn written(&self, name: &Path) -> Option<Digest> {
         self.written.get(name.to_str()?).copied()
+    }
+
+    /// Returns the permissions that a file had in the volume before a container changed them.
+    fn base_mode(&self, name: &Path, volume: &Contents) -> Option<u32> {
+        let sent = volume.sent_mode(name);
+        let last = self.modes.get(name.to_str()?);
+        let last = last.filter(|(mode, sent_then)| *sent_then == sent || volume.modes.get(name) == Some(mode));
+        last.map(|(mode, _)| *mode).or(sent)
     }
 }
 
@@ -98,6 +124,7 @@ impl Home {
         let mut volume = Contents::read(open()?)?;
         if self.is_file {
             volume.files.retain(|name, _| name == Path::new(SINGLE_FILE));
+            volume.modes.retain(|name, _| name == Path::new(SINGLE_FILE));
             volume.folders.clear();
         }
         let mut record = volume.sent.clone();
@@ -119,19 +146,26 @@ impl Home {
         let has_diverged = wanted.iter().filter(is_conflict).nth(1).is_some();
 
         let is_apart = !self.is_file && (has_diverged || self.is_outdated);
+        let allowed = allowed_by_umask()?;
+        let modes = self.modes(&volume, &wanted, known, allowed);
+        let mode_of = |name: &Path, mode: Option<u32>| modes.get(name).copied().or(mode.map(|mode| mode & allowed));
         let mut notes = Vec::new();
         if is_apart {
             let path = versions::new_earlier(&self.path).with_context(|| cannot_write(&self.path))?;
             let shown = self.path.display();
             notes.push(format!("{shown} has changed here too, so the provider's copy was saved in {}", path.display()));
-            Self { path, ..*self }.write(open()?, &volume, &volume.files, &Versions::new(), known, delivery)?;
+            let apart = Self { path, ..*self };
+            apart.write(open()?, &volume, (&volume.files, mode_of), &Versions::new(), known, delivery)?;
         } else {
             notes.extend(self.remove_deleted(&volume, &base, known).with_context(|| cannot_write(&self.path))?);
-            self.write(open()?, &volume, &wanted, &base, known, delivery)?;
+            self.write(open()?, &volume, (&wanted, mode_of), &base, known, delivery)?;
+            notes.extend(list("could not set the permissions of", self.set_modes(&volume, &modes, known), 3));
             let files = count(wanted.len(), "file");
             notes.extend((!wanted.is_empty()).then(|| format!("fetched {files} to {}", self.path.display())));
         }
 
+        let seen = |(name, mode): (&PathBuf, &u32)| Some((name.to_str()?.to_owned(), (*mode, volume.sent_mode(name))));
+        known.modes = volume.modes.iter().filter_map(seen).collect();
         known.written.retain(|name, _| volume.files.contains_key(Path::new(name)));
         known.fetched = Fetched { follows: Some(digest_of_record(&volume.sent)), changes: BTreeMap::new() };
         for name in sent.keys().chain(volume.files.keys()) {
@@ -144,6 +178,40 @@ impl Home {
             }
         }
         Ok(notes)
+    }
+
+    /// Returns the permissions for the files that the user has too: her own, with the changes of containers. Nobody else gains the
+    /// right to read or write.
+    fn modes(&self, volume: &Contents, wanted: &Versions, known: &Known, allowed: u32) -> Modes {
+        let merge = |(name, new): (&PathBuf, &u32)| {
+            let own = self.mode(name)?;
+            let base = known.base_mode(name, volume).unwrap_or(own);
+            let kept = own & !(base & !new) & if wanted.contains_key(name) { allowed | 0o555 } else { 0o777 };
+            let may_gain = 0o700 | ((kept & 0o044) >> 2);
+            Some((name.clone(), kept | (new & !base & may_gain)))
+        };
+        volume.modes.iter().filter_map(merge).collect()
+    }
+
+    /// Sets the permissions that containers have changed on files with the same content. Returns the files where that fails.
+    fn set_modes(&self, volume: &Contents, modes: &Modes, known: &Known) -> Vec<PathBuf> {
+        let Ok(root) = self.path.canonicalize() else { return Vec::new() };
+        let mut failed = Vec::new();
+        for (name, mode) in modes {
+            let is_changed = known.base_mode(name, volume).is_some_and(|base| volume.modes.get(name) != Some(&base));
+            if !is_changed || self.is_trusted(name) || self.mode(name).is_none_or(|own| own == *mode) {
+                continue;
+            }
+            let path = self.local(name);
+            let is_direct = self.is_file || path.canonicalize().is_ok_and(|real| real == root.join(name));
+            if is_direct
+                && self.version(name).as_ref() == volume.files.get(name)
+                && fs::set_permissions(&path, Permissions::from_mode(*mode)).is_err()
+            {
+                failed.push(path);
+            }
+        }
+        failed
     }
 
     /// Removes the files that containers have deleted. The user's own move to the earlier versions.
@@ -179,7 +247,7 @@ impl Home {
         &self,
         input: impl Read,
         volume: &Contents,
-        wanted: &Versions,
+        (wanted, mode_of): (&Versions, impl Fn(&Path, Option<u32>) -> Option<u32>),
         base: &Versions,
         known: &Known,
         delivery: &mut Delivery,
@@ -190,6 +258,7 @@ impl Home {
         delivery.rules.is_source = true;
         let mut stage = |mut entry: Entry<'_>| {
             entry.details.replaces = Some(self.replaced(&entry.path, base, known));
+            entry.mode = mode_of(&entry.path, entry.mode);
             delivery.stage(&self.place(&entry.path), entry)
         };
         archive::read(input, |entry| match (&entry.kind, volume.aliases.get(&entry.path)) {
@@ -247,6 +316,11 @@ impl Home {
         self.local(name).symlink_metadata().is_ok()
     }
 
+    /// Returns the permissions of the user's file, if it is a regular one.
+    fn mode(&self, name: &Path) -> Option<u32> {
+        self.local(name).symlink_metadata().ok().filter(fs::Metadata::is_file).map(|file| file.mode() & 0o777)
+    }
+
     /// Returns the digest of the user's file or link.
     fn version(&self, name: &Path) -> Option<Digest> {
         let path = self.local(name);
@@ -256,6 +330,12 @@ impl Home {
             Err(_) => None,
         }
     }
+}
+
+/// Returns the permissions that new files may have. The umask itself can only be read by changing it for all threads.
+fn allowed_by_umask() -> io::Result<u32> {
+    let probe = tempfile::Builder::new().permissions(Permissions::from_mode(0o777)).tempdir()?;
+    Ok((probe.path().metadata()?.mode() & 0o777) | 0o700)
 }
 
 /// Returns the files of a record, which a container may have written.

@@ -1,7 +1,7 @@
 //! A temporary folder stands for the volume, which gets its files as at a provider.
 #![allow(clippy::unwrap_used)]
 
-use std::os::unix::fs::{MetadataExt as _, symlink};
+use std::os::unix::fs::symlink;
 
 use kernel::{IntentId, Time};
 use pod_files::{
@@ -137,4 +137,28 @@ fn links_are_not_followed_and_trusted_names_are_set_aside() {
     assert_eq!(mount.files("outside"), ["a=1", "b=1"]);
     mount.submit();
     assert!(mount.path("volume/.envrc").exists());
+}
+
+#[test]
+fn permissions_come_home_without_opening_anything_to_others() {
+    let mut mount = Mount::new(&[("key", "1"), ("mine", "1"), ("old/a", "1"), ("run", "1"), ("secret", "1")]);
+    let root = mount.path("");
+    let set = |name: &str, mode| fs::set_permissions(root.join(name), Permissions::from_mode(mode)).unwrap();
+    let mode = |name: &str| root.join("home").join(name).metadata().unwrap().mode() & 0o777;
+    for (name, mode) in [("home/key", 0o644), ("home/mine", 0o755), ("home/run", 0o644), ("home/secret", 0o600)] {
+        set(name, mode);
+    }
+    mount.write("volume", &[("secret", "2")]);
+    fs::rename(root.join("volume/old"), root.join("volume/new")).unwrap();
+    set("volume/key", 0o600);
+    set("volume/run", 0o777);
+    mount.fetch();
+    assert_eq!(["key", "mine", "run", "secret"].map(mode), [0o600, 0o755, 0o755, 0o600]);
+    assert_eq!(mode("new"), mode(""));
+
+    // Each change arrives once.
+    set("home/key", 0o640);
+    set("volume/run", 0o644);
+    mount.fetch();
+    assert_eq!(["key", "run"].map(mode), [0o640, 0o644]);
 }
