@@ -309,7 +309,8 @@ const IO_CRATES: &[&str] = &[
 
 /// External crates (or families, with `*`), each with those of ours that may list it in their manifest.
 const NAMED_BY: &[(&str, &[&str])] = &[
-    ("libp2p*", &["transport"]),
+    // A test of the command line plays a node with another protocol.
+    ("libp2p*", &["transport", "tombolo"]),
     ("quinn*", &["transport"]),
     ("sled", &["ledger"]),
     ("bincode", &["rear-proto"]),
@@ -336,7 +337,7 @@ const NEVER_BELOW_PURE: &[&str] =
 const ALLOWED_IN: &[(&str, &[&str])] = &[
     ("sled", &["storage/ledger/src/store.rs", "storage/ledger/src/store/"]),
     ("bincode", &["rear-proto/src/wire/codec.rs"]),
-    ("libp2p", &["transport/"]),
+    ("libp2p", &["transport/", "node/tests/versions.rs"]),
     ("target_os", &["system/", "runtime/containers/src/namespace/rules.rs"]),
     ("os::linux", &["system/"]),
     // The others measure how long guests, simulations and benchmarks run; no decision depends on it.
@@ -369,8 +370,7 @@ const ALLOWED_IN: &[(&str, &[&str])] = &[
 ];
 
 /// The signature scheme of simulations, and the files that may use it: none of a daemon or a decider.
-const NAME_CHEAP: &[&str] =
-    &["rear-proto/src/signed.rs", "rear-proto/src/signed/", "rear-proto/src/renamed.rs", "simulations/src/"];
+const NAME_CHEAP: &[&str] = &["rear-proto/src/signed.rs", "rear-proto/src/signed/", "simulations/src/"];
 
 /// Words that pure crates must not use in code, except in tests.
 const FORBIDDEN_WORDS: &[&str] = &[

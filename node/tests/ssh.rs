@@ -49,7 +49,6 @@ fn has_ssh() -> bool {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
 fn a_connection_is_refused_if_a_file_makes_it_forward_something() {
     if !has_ssh() {
         return;

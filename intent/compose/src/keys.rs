@@ -1,6 +1,6 @@
 //! The keys of a service that have no effect here: refuses those that an application needs, and notes the others.
 
-use std::net::Ipv4Addr;
+use core::net::Ipv4Addr;
 
 use crate::{field::Field, tree::Value};
 

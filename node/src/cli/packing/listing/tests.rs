@@ -1,3 +1,5 @@
+//! Tests which files of a folder travel.
+
 #![allow(clippy::unwrap_used)]
 
 use std::{os::unix::fs::symlink, process::Command};
