@@ -273,7 +273,19 @@ async fn submit_does_not_report_a_server_as_running_between_two_crashes() {
     let Some(pair) = containers().await else { return };
     // Like a database that is missing a setting, it takes a moment to fail.
     let script = "busybox sleep 1; exit 3";
-    let submit = ["submit", "--replace", "--name=web", "--image", IMAGE, "--memory=64Mi", "--", "sh", "-c", script];
+    let submit = [
+        "submit",
+        "--replace",
+        "--name=web",
+        "--image",
+        IMAGE,
+        "--memory=64Mi",
+        "--restart=on-failure",
+        "--",
+        "sh",
+        "-c",
+        script,
+    ];
     pair.consumer.command(&submit).await.unwrap();
     // The second command certainly sees a crash, followed by a start.
     crate::engine_disk::until_it_says(&pair.consumer, "web", "retrying in 8 s").await;

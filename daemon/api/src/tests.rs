@@ -48,6 +48,7 @@ const OPERATE: &str = "
     POST   /v1/intents/{id}/stop /v1/intents/{id}/retry /v1/intents/{id}/fetched
     POST   /v1/intents/{id}/services/stop /v1/intents/{id}/services/start /v1/intents/{id}/move
     GET    /v1/volumes/{id}/stream /v1/backups/{name}/{number}
+    POST   /v1/volumes/{id}/fetched
     PUT    /v1/volumes/{id}/size
     POST   /v1/backups/{name} /v1/backups/{name}/{number}
     DELETE /v1/volumes/{id} /v1/backups/{name}/schedule /v1/backups/{name}/{number}
@@ -181,7 +182,7 @@ async fn a_request_that_fails_during_shutdown_names_that_as_its_reason() {
     let tokens = Tokens::open("admin".to_owned(), folder.path().join("tokens"), Arc::new(Time::default)).unwrap();
     let state = state_with(folder.path(), tokens);
     for expected in ["Unavailable", schema::STOPPING] {
-        let request = Request::delete(format!("/v1/intents/{}", kernel::IntentId([1; 16])));
+        let request = Request::delete(format!("/v1/intents/{}/data", kernel::IntentId([1; 16])));
         let request = request.header("Authorization", "Bearer admin").body(Body::empty()).unwrap();
         let body = router(state.clone()).oneshot(request).await.unwrap().into_body();
         let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
