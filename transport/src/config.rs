@@ -38,7 +38,7 @@ pub struct Config {
     pub connect_within: Span,
     /// Timeout for receiving a request from a peer, and for sending the response.
     pub transfer_within: Span,
-    /// How long the application may hold an [`Answer`](crate::Answer) before the peer learns that there will be no
+    /// How long the application may hold a [`Responder`](crate::Responder) before the peer learns that there will be no
     /// response.
     pub answer_within: Span,
     /// Longest pause before the second attempt to reach a kept peer; doubles with each failure.

@@ -1,7 +1,7 @@
 //! Deduplicates equal data of the many nodes in a simulation: signed values, and lists such as the addresses of nodes.
 //!
 //! In a simulation, a thousand nodes in one process read the same certificate a thousand times. A daemon has only one
-//! node, so nothing is shared there. Sharing works only on a thread that holds a [`Scope`](super::cheap::Scope), and
+//! node, so nothing is shared there. Sharing works only on a thread that holds a [scope](super::cheap::SimulationScope), and
 //! among signed values only for cheaply signed ones. It ends with the scope. Callers can't observe whether two handles
 //! share their data.
 

@@ -3,7 +3,7 @@
 //!
 //! Anybody can forge these signatures, so they must never be valid outside of a simulation. Three measures ensure that:
 //! - These signatures end in a mark that no ed25519 signature can have.
-//! - They verify only on a thread that holds a [`Scope`], which no daemon enters (`kernel/tests/architecture.rs` checks the
+//! - They verify only on a thread that holds a [`SimulationScope`], which no daemon enters (`kernel/tests/architecture.rs` checks the
 //!   sources).
 //! - They verify only for ids that are not points of the curve, so nobody can forge signatures of daemons even in a
 //!   simulation.
