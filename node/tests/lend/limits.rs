@@ -71,7 +71,7 @@ async fn storage_limit_on_a_member_covers_images_and_files_and_deletes_nothing()
         "[ -e /file ] && echo still there; busybox dd if=/dev/zero of=/file bs=1M count=0 seek=90; busybox sleep 3600";
     let submit = async |name| {
         let options = ["submit", "--detach", "--name", name, "--image", archive, "--cpu", "100m", "--memory", "64Mi"];
-        mira.run(&[&options[..], &["--", "/bin/sh", "-c", script]].concat()).await
+        mira.run(&[&options[..], &["--restart", "on-failure", "--", "/bin/sh", "-c", script]].concat()).await
     };
     let says = async |args: &[&str], words: &str| {
         ask_until(|| async { mira.0.command(args).await.unwrap().stdout.contains(words).then_some(()) }).await;
