@@ -104,7 +104,7 @@ impl Policy {
         self.restart.after_failure() && !self.has_single_step && !(in_place && self.is_bounded)
     }
 
-    /// Returns whether an old version that still runs goes on when the new one fails.
+    /// Returns whether an old version keeps running when the new one fails.
     pub fn outlasts_failed_update(self) -> bool {
         self.retries_update(false) || self.kind == Kind::Server && self.restart != Restart::Never
     }

@@ -7,7 +7,7 @@
 //! TOMBOLO_WRITE_GOLDEN=1 cargo test -p rear-proto --test golden
 //! ```
 //! Read the diff before committing it: a *changed* line breaks the protocol. Signed values are also stored, and can't be
-//! signed again, so their bytes must stay readable for good.
+//! signed again, so their bytes must always stay readable.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod samples;

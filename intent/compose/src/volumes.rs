@@ -86,7 +86,8 @@ fn check_subfolders(services: &[Service<'_>]) {
                      parent's mount won't appear in this one"
                 ));
             } else {
-                let (name, place) = (writer.name, place.display());
+                let name = writer.name;
+                let place = place.display();
                 mount.field.refuse(format!(
                     "{name} mounts a parent of {shown}, and neither service would see what the other writes there: to \
                      share the folder, add '{shown}:{place}' to the volumes of {name}. If {name} doesn't use it, add \

@@ -176,7 +176,8 @@ fn check_policy(at: &At) {
         return at.note("left out: it has no rules");
     };
     let NetworkPolicySpec { egress, ingress, policy_types, pod_selector: _ } = spec;
-    let (egress, ingress) = (egress.unwrap_or_default(), ingress.unwrap_or_default());
+    let egress = egress.unwrap_or_default();
+    let ingress = ingress.unwrap_or_default();
     let types = policy_types.unwrap_or_default();
     let has_type = |name: &str, usual| if types.is_empty() { usual } else { types.iter().any(|own| own == name) };
     let admits_all = !ingress.is_empty() && ingress.iter().all(|rule| rule.from.as_ref().is_none_or(Vec::is_empty));

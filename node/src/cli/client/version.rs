@@ -9,7 +9,7 @@ use crate::cli::{Global, cells::Cell as _, system_node};
 
 const OWN_VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Whether the daemon has had this version. A command that follows a job goes on if its daemon is upgraded later.
+/// Whether the daemon's version has matched once. A command that follows a job continues if its daemon is upgraded later.
 static HAS_MATCHED: AtomicBool = AtomicBool::new(false);
 
 /// The daemon has another version than this command.

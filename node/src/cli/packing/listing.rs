@@ -217,7 +217,8 @@ impl<'a> Walk<'a> {
 
         let is_folder = target.as_ref().map_or(kind.is_dir(), |target| target.is_dir());
         let is_special = !(kind.is_file() || kind.is_dir() || kind.is_symlink());
-        let is_result = source.results.contains(&real) && !real.ancestors().take(2).any(|it| self.rules.includes(it));
+        let is_result =
+            source.results.contains(&real) && !real.ancestors().take(2).any(|path| self.rules.includes(path));
         let entry = Entry { path: &source.root.join(below), real: &real, is_folder };
         let inner = match if is_special || is_result { Verdict::Stays } else { self.rules.decide(&entry, scope)? } {
             Verdict::Travels(inner) => inner,
@@ -267,7 +268,7 @@ impl<'a> Walk<'a> {
                 return Ok(None);
             }
             let is_allowed = allowed.iter().any(|allowed| target.starts_with(allowed));
-            if !is_allowed && !project.as_ref().map_or(Ok(false), |it| self.rules.travels_with(it, &target))? {
+            if !is_allowed && !project.as_ref().map_or(Ok(false), |root| self.rules.travels_with(root, &target))? {
                 return Ok(None);
             }
         }
@@ -314,7 +315,8 @@ impl<'a> Walk<'a> {
                 Component::ParentDir => name = name.parent()?.to_owned(),
                 Component::Normal(part) => {
                     name.push(part);
-                    let (_, file) = self.files.range(name.clone()..).next().filter(|it| it.0.starts_with(&name))?;
+                    let (_, file) =
+                        self.files.range(name.clone()..).next().filter(|(path, _)| path.starts_with(&name))?;
                     if file.name == name && file.is_link() {
                         name = self.resolve(file, hops.checked_sub(1)?)?;
                     }

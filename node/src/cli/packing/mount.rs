@@ -73,7 +73,8 @@ impl LocalMount {
         for name in inner.filter_map(|path| path.iter().next()) {
             let Err(index) = files.binary_search_by(|file| file.name.as_path().cmp(Path::new(name))) else { continue };
             let path = self.path.join(name);
-            let (shown, text) = (&self.shown, name.display());
+            let shown = &self.shown;
+            let text = name.display();
             let remedy = match path.symlink_metadata() {
                 Ok(metadata) if metadata.is_dir() => {
                     files.to_mut().insert(index, File::new(path, name.into(), &metadata));

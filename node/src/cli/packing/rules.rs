@@ -122,7 +122,7 @@ impl Rules {
     /// Reads the rules of a folder and of its parents, and returns its scope as a folder that the user has named.
     pub(super) fn start_at(&mut self, root: &Path) -> anyhow::Result<Scope> {
         // Anybody can put a file into a folder such as /tmp.
-        let is_public = |folder: &Path| folder.metadata().is_ok_and(|it| it.mode() & STICKY != 0);
+        let is_public = |folder: &Path| folder.metadata().is_ok_and(|metadata| metadata.mode() & STICKY != 0);
         root.ancestors().skip(1).filter(|folder| !is_public(folder)).try_for_each(|folder| self.enter(folder))?;
         self.enter(root)?;
         Ok(if root.ends_with(NODE_MODULES) { Scope::Installed } else { Scope::Visible })

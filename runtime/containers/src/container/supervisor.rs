@@ -79,7 +79,7 @@ impl Supervisor<'_> {
                         reason.cause = Some(Cause::Exited(START_ERROR));
                     }
                     let reason = self.named(reason);
-                    // The pod may go on, and then its status doesn't show this failure.
+                    // The pod may keep running, in which case its status doesn't show this failure.
                     if self.member.container.restart.is_some() && self.workload.spec.pod.all_containers().count() > 1 {
                         self.note(reason.text());
                     }

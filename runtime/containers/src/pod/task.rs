@@ -515,7 +515,7 @@ impl PodTask {
     }
 }
 
-/// Runs a sidecar until it turns out that it can't start. One that is a compose service may end while its pod goes on.
+/// Runs a sidecar unless it can't start. A compose service may exit while the rest of its pod keeps running.
 async fn run_sidecar(sidecar: Supervisor<'_>, started: CancellationToken, is_initialised: bool) -> Result<(), Reason> {
     loop {
         let result = sidecar.run(&started).await;

@@ -50,7 +50,9 @@ impl Project {
         });
         let name = |file: &File| format!("{}{}", file.name.display(), if file.is_link() { "@" } else { "" });
         match listed {
-            Ok(Listing { files, .. }) => Vec::from_iter(files.iter().filter(|it| !it.is_folder).map(name)).join(" "),
+            Ok(Listing { files, .. }) => {
+                Vec::from_iter(files.iter().filter(|file| !file.is_folder).map(name)).join(" ")
+            }
             Err(error) => format!("refused: {error:#}").replace(&format!("{}/", self.root.display()), ""),
         }
     }
