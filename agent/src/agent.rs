@@ -311,6 +311,10 @@ impl Agent {
                     };
                     batch.outputs.push(output);
                 }
+                Destination::FindNeighbours(round) => {
+                    let neighbours = self.managers.neighbours(now);
+                    self.queue.push(ManagerInput::Library(Box::new(library::Input::Neighbours { round, neighbours })));
+                }
                 Destination::StepDone(trace, action) => {
                     batch.actions.push(action);
                     if let Some(step) = self.stories.record(now, trace, action) {
@@ -341,7 +345,7 @@ impl Agent {
 
                     // `tell` asks the receiver to return the steps that it performs for this request.
                     let tell = self.stories.is_followed(trace);
-                    let body = Box::new(RequestMessage { request, tell, extensions: Default::default() });
+                    let body = Box::new(RequestMessage { request, tell });
                     batch.outputs.push(Output::SendRequest { request_id: id, to, body, deadline });
                 }
                 Destination::Reply { ticket, answer } => batch.outputs.push(Output::response(ticket, answer)),
@@ -380,6 +384,7 @@ impl Agent {
                 | Output::FetchAccount(_)
                 | Output::Network(_)
                 | Output::AskLibrary(..)
+                | Output::RemoveFolders(_)
                 | Output::NotifyPartner(_)
                 | Output::Runtime(_)
                 | Output::Expose { .. }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use kernel::{NodeId, Time};
 use rear_proto::{
-    Extensions, RecordError, Request, Table,
+    RecordError, Request, Table,
     limits::MAX_REPORT,
     message::{Partners, PoolReport},
     partner::DomainNames,
@@ -56,8 +56,7 @@ impl Reports {
     pub(crate) fn send(&self, cx: &mut Context<'_>, env: &mut Env, peers: &Peers, own_domain: &OwnDomain, to: NodeId) {
         let Some(report) = self.own.as_deref() else { return };
         if peers.is_announced(&to) && own_domain.is_live(cx.now, &to) && !own_domain.is_own_supernode(cx.now, &to) {
-            let message =
-                Partners { partners: Vec::new(), report: Some(report.clone()), extensions: Extensions::new() };
+            let message = Partners { partners: Vec::new(), report: Some(report.clone()) };
             env.send_request(cx, PendingRequest::Partners, peers.party(to), Request::Partners(message));
         }
     }

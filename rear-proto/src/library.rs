@@ -5,7 +5,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use kernel::{Digest, DomainKey, FederationId, NodeId, Time};
+use kernel::{Digest, DomainKey, FederationId, FlavourId, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -13,7 +13,6 @@ use crate::{
     membership::{Credentials, CredentialsError, Member},
     refusal::{Code, Refusal},
     signed::{Signable, Signed},
-    wire::extensions::Extensions,
 };
 
 /// The most blobs of a revision, with its manifests.
@@ -193,8 +192,6 @@ pub struct Release {
     pub licence: String,
     /// A text for people.
     pub description: String,
-    /// Fields added by later versions.
-    pub extensions: Extensions,
 }
 
 impl Release {
@@ -276,6 +273,13 @@ pub enum LibraryRequest {
     /// STATUS: the present state of the domain's partners, loans and pools, for its nodes. The answer is `Blob`,
     /// followed by JSON.
     Status,
+    /// TERMS: a provider is about to fetch a folder that its workload mounts, and only keeps it if it gets the terms.
+    Terms {
+        /// The folder's manifest.
+        manifest: Digest,
+        /// The number of bytes that the provider lacks.
+        missing: u64,
+    },
 }
 
 /// Returns the beginning of the text whose SHA-256 proves that a node has a blob; the bytes of the blob follow.
@@ -312,7 +316,21 @@ pub enum LibraryAnswer {
     Proof(Digest),
     /// To `Find`: the digest of the revision's manifest.
     Found(Digest),
+    /// To `Terms`.
+    Terms(FolderTerms),
 }
+
+/// What a provider stores with a folder, so that its owner can delete it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct FolderTerms {
+    /// The SHA-256 of the secret that deletes it.
+    pub lock: Digest,
+    /// The value with which the provider confirms that deletion.
+    pub receipt: FlavourId,
+}
+
+crate::growing!(FolderTerms);
 
 impl From<Refusal> for LibraryAnswer {
     fn from(refusal: Refusal) -> Self {

@@ -1,8 +1,8 @@
-//! The bytes of every extension, as they appear in messages, rows and signed values.
+//! The bytes of every extension, as they appear in messages and rows.
 
 use std::fmt::Debug;
 
-use kernel::{DomainKey, FederationId, FlavourId, Key, NodeId, Resources, Span};
+use kernel::{DomainKey, FederationId, Key, NodeId, Resources, Span};
 
 use crate::{
     Epoch, Extensions, Party,
@@ -87,35 +87,7 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(keeping::WRITTEN_NAMES, [(DomainKey([0xfe; 32]), "D".to_owned())].into(), 1, &format!("01 {key} 0144"));
     pin!(keeping::FEDERATION_SHARES, shares, 2, &format!("01 087a6f6e6530303031 {key} {LIMIT}"));
     pin!(minutes::DELETED, (), 1, "");
-    pin!(list_flavours::ONLY, FlavourId([0xfe; 16]), 1, &id);
-    pin!(reserve::AGE, Span(0x0102), 1, "0201000000000000");
-    pin!(purchase::AGE, Span(0x0102), 1, "0201000000000000");
-    pin!(release::VACATE, (), 1, "");
-    pin!(release::WITHDRAW_STANDBY, (), 2, "");
-    pin!(order::AWAY, Span(0x0102), 1, "0201000000000000");
-    pin!(order::CHANNEL, Key([0xfe; 16]), 2, &id);
-    pin!(order::RENEWAL, Span(0x0102), 3, "0201000000000000");
-    pin!(order::OWN, (), 4, "");
-    pin!(order::RETURNS, (), 5, "");
-    let share = (DomainKey([0xfe; 32]), "aaaaaaaa".parse().unwrap(), 7, true);
-    pin!(order::SHARE, share, 6, &format!("{id}{id} 08 6161616161616161 07 01"));
-    let terms = vec![(DomainKey([0xfe; 32]), "aaaaaaaa".parse().unwrap(), 7, true)];
-    pin!(keepalive::SHARES, terms, 1, &format!("01 {id}{id} 08 6161616161616161 07 01"));
-    pin!(order::PROBE, (), 7, "");
-    pin!(order::HOLDER, (Key([0xfe; 16]), Key([0xfe; 16])), 10, &key);
-    pin!(order::EXCESS, limit, 11, LIMIT);
     pin!(hello::USERS, vec![1, 2], 16, "0102");
-    pin!(order::WORKLOAD, Key([0xfe; 16]), 12, &id);
-    pin!(order::STANDBY, Key([0xfe; 16]), 8, &id);
-    pin!(order::USER, "ana".parse().unwrap(), 9, "03 616e61");
-    pin!(list_flavours::BUSY, (), 3, "");
-    pin!(list_flavours::WITH_DATA, FlavourId([0xfe; 16]), 2, &id);
-    pin!(hold::AWAY, Span(0x0102), 1, "0201000000000000");
-    pin!(hold::FIRM, Span(0x0102), 2, "0201000000000000");
-    pin!(hold::NOTICE, Span(0x0102), 3, "0201000000000000");
-    pin!(contract::AWAY, Span(0x0102), 1, "0201000000000000");
-    pin!(contract::FIRM, Span(0x0102), 2, "0201000000000000");
-    pin!(contract::NOTICE, Span(0x0102), 3, "0201000000000000");
     pin!(fabric_request::VERSION, epoch, 1, "01000000 0200000000000000");
     pin!(fabric_request::CAUSE, Cause::Exited(3), 2, "02 06");
     pin!(fabric_request::KEEP_DATA, (), 5, "");
@@ -145,22 +117,13 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(fabric_request::STOP_ORDER, StopOrder::new(Key([0xfe; 16]), 2), 35, &format!("{id} 02 {}", "00".repeat(16)));
     pin!(resource_offer::NOTICE, (Span(7), NoticeCause::Turn), 34, "07 04");
     pin!(resource_offer::LONGEST_GRACE, Span::millis(0x0102), 8, "0201000000000000");
-    pin!(opening::HOP, Key([0xfe; 16]), 3, &id);
-    pin!(answer::SAME_HOP, (), 3, "");
-    pin!(services::PERMIT, vec![1, 2], 4, "0102");
-    pin!(certificate::TEMPORARY, (kernel::Digest([0xfe; 32]), None), 1, &format!("{key} 00"));
     let pool = || (FederationId([0xfe; 32]), "p".to_owned());
     pin!(accept::POOL, pool(), 2, &format!("{key} 0170"));
     pin!(accepted::POOL, pool(), 1, &format!("{key} 0170"));
-    pin!(rules::POOL, (), 1, "");
-    pin!(proposal::ABSENT, (), 1, "");
     let member = (DomainKey([0xfe; 32]), Party { node: NodeId([0xfe; 32]), addresses: words() });
     pin!(statement::POOL_MEMBERS, vec![member], 10, &format!("01 {key} {key} 02 0161 00"));
     pin!(hello::USAGE, vec![1, 2], 23, "0102");
-    pin!(order::CPU_LIMIT, 7, 14, "07");
-    pin!(keepalive::CPU_LIMITS, vec![7], 2, "01 07");
     pin!(fabric_request::BURSTABLE, [true, false, true].into_iter().collect(), 42, "05");
-    pin!(order::DATA_LABEL, (Key([0xfe; 16]), true), 13, &format!("{id} 01"));
 
     assert!(unpinned.is_empty(), "pin the bytes of {unpinned:?}");
 }
@@ -173,16 +136,14 @@ fn a_value_of_the_wrong_length_is_ignored() {
     assert_eq!(lengths(hello::GRANTS_ACCESS), [1]);
     assert_eq!(lengths(hello::RUN), [4]);
     assert_eq!(lengths(hello::NUMBER), [8]);
-    assert_eq!(lengths(order::AWAY), [8]);
+    assert_eq!(lengths(resource_offer::LONGEST_GRACE), [8]);
     assert_eq!(lengths(fabric_request::VERSION), [12]);
-    assert_eq!(lengths(order::CHANNEL), [16]);
-    assert_eq!(lengths(list_flavours::ONLY), [16]);
     assert_eq!(lengths(joined::SECRET), [32]);
 }
 
 #[test]
 fn only_lenient_formats_accept_unexpected_bytes() {
-    assert_eq!(read(order::OWN, &[7]), Some(()));
+    assert_eq!(read(minutes::DELETED, &[7]), Some(()));
     assert_eq!(read(hello::NAME, b"a\xff"), None);
     assert_eq!(read(accept::MESSAGE, b"a\xff").unwrap(), "a\u{fffd}");
     assert_eq!(read(resource_offer::DATA, &[0; 7]), None);
