@@ -179,8 +179,6 @@ impl Node {
 /// # Errors
 /// The first mistake, or the limit that the text exceeds.
 pub fn read(text: &str, limits: Limits) -> Result<Vec<Node>, SyntaxError> {
-    // A byte-order mark only shows the encoding; it is not part of the text.
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let options = serde_saphyr::options! {
         with_snippet: false,
         duplicate_keys: DuplicateKeyPolicy::Error,
@@ -289,8 +287,12 @@ impl<'de> Visitor<'de> for AnyValue {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
         let mut entries = Vec::new();
-        while let Some(entry) = map.next_entry()? {
-            entries.push(entry);
+        while let Some(key) = map.next_key::<String>()? {
+            // Web pages indent with this character. YAML would take it for a part of the key, and lose the nesting.
+            if key.starts_with('\u{a0}') {
+                return Err(serde::de::Error::custom("a key is indented with a no-break space: use ordinary spaces"));
+            }
+            entries.push((key, map.next_value()?));
         }
         Ok(Value::Map(entries))
     }

@@ -60,10 +60,10 @@ async fn a_text_of_manifests_or_intents_is_checked_and_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn text_that_was_pasted_from_a_web_page_is_accepted() {
+async fn indentation_with_no_break_spaces_is_refused_with_the_cause() {
     let sandbox = support::sandbox();
     let node = sandbox.create_domain("node", "alpha", FAST).await.unwrap();
-    let pasted = format!("```yaml\n{}```\n", daemon::documents::EXAMPLE.replace("  ", "\u{a0}\u{a0}"));
-    let checked = node.client().unwrap().upload("/v1/manifests?dryRun=true", pasted.into_bytes()).await.unwrap();
-    assert_eq!(checked[0]["workloads"][0]["name"], "web", "{checked:#}");
+    let pasted = daemon::documents::EXAMPLE.replace("  ", "\u{a0}\u{a0}");
+    let error = node.client().unwrap().upload("/v1/manifests?dryRun=true", pasted.into_bytes()).await.unwrap_err();
+    assert!(format!("{error:#}").contains("no-break space"), "{error:#}");
 }

@@ -103,7 +103,7 @@ fn verified(copy: &[u8]) -> Option<String> {
 /// Returns the problem of a configuration that no person has written in this way. `last` is the text of the last start.
 fn damage(bytes: &[u8], last: &str) -> Option<&'static str> {
     let decoded = text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes));
-    let text = text::normalised(decoded.into_owned());
+    let text = text::with_unix_line_ends(&decoded);
     // UTF-16 has single zeros.
     if text.contains("\0\0\0\0") || bytes.starts_with(b"\0asm") {
         return Some("it is not text");

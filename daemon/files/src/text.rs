@@ -10,15 +10,12 @@ use std::{
     path::Path,
 };
 
-use encoding_rs::{Encoding, UTF_8};
+use encoding_rs::UTF_8;
 
 /// Maximum size of a file that holds a token, in bytes.
 pub const SECRET: usize = 4 << 10;
 /// Maximum size of a configuration, an offer or a scenario, in bytes.
 pub const DOCUMENT: usize = 1 << 20;
-const NO_BREAK_SPACE: char = '\u{a0}';
-/// The mark around a block of code in Markdown.
-const FENCE: &str = "```";
 
 /// Why a file can't be read as text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -26,13 +23,13 @@ pub enum TextError {
     /// The file is over the size limit.
     #[error("it exceeds the limit of {0} bytes")]
     TooLong(usize),
-    /// The text is not valid UTF-8, and has no byte-order mark for another encoding.
-    #[error("line {line} is not valid UTF-8 (it contains the byte 0x{byte:02X}): save the file as UTF-8")]
-    NotUtf8 {
+    /// The bytes are no text in UTF-8, or in the encoding that their byte-order mark indicates.
+    #[error("line {line} is not valid {encoding}: save the file as UTF-8")]
+    Invalid {
         /// The line, from 1.
         line: usize,
-        /// The first byte that does not fit.
-        byte: u8,
+        /// The name of the encoding.
+        encoding: &'static str,
     },
     /// The file is a WebAssembly component.
     #[error(
@@ -40,12 +37,9 @@ pub enum TextError {
          to this file"
     )]
     Component,
-    /// The text looks like UTF-16, but has no byte-order mark to tell the byte order.
-    #[error("it looks like UTF-16 without a byte-order mark: save the file as UTF-8")]
-    NoMark,
-    /// The text is invalid in the encoding that its byte-order mark indicates.
-    #[error("the file has a {0} byte-order mark, but is not valid in that encoding: save the file as UTF-8")]
-    Broken(&'static str),
+    /// The text has zero bytes, which are valid in UTF-8, but which no editor writes.
+    #[error("it has zero bytes, so it is binary, or UTF-16 without a byte-order mark: save the file as UTF-8")]
+    ZeroBytes,
 }
 
 impl From<TextError> for io::Error {
@@ -86,38 +80,12 @@ fn read_from(source: impl Read, most: usize) -> io::Result<String> {
     if text.len() > most {
         return Err(TextError::TooLong(most).into());
     }
-    Ok(normalised(text.into_owned()))
+    Ok(with_unix_line_ends(&text))
 }
 
-/// Returns the text with line ends and indentation as on this machine, so that it is the same wherever it was saved.
-pub fn normalised(mut text: String) -> String {
-    if text.contains('\r') {
-        text = text.replace("\r\n", "\n");
-        // The line ends of early Macs.
-        if !text.contains('\n') {
-            text = text.replace('\r', "\n");
-        }
-    }
-    // Text that was copied from a web page can have them in the place of spaces: before a line, or after a key.
-    let is_indented = |line: &str| line.trim_start_matches([' ', '\t']).starts_with(NO_BREAK_SPACE);
-    let is_space = |line: &str| {
-        is_indented(line) || [":\u{a0}", "-\u{a0}", "=\u{a0}"].iter().any(|pattern| line.contains(pattern))
-    };
-    if text.contains(NO_BREAK_SPACE) && text.lines().any(is_space) {
-        text = text.replace(NO_BREAK_SPACE, " ");
-    }
-    without_fence(&text).unwrap_or(text)
-}
-
-/// Removes the lines with which Markdown marks a block of code, and keeps the numbers of the others.
-fn without_fence(text: &str) -> Option<String> {
-    let is_filled = |line: &&str| !line.trim().is_empty();
-    let first = text.lines().find(is_filled)?;
-    let last = text.lines().rfind(is_filled)?;
-    (first.starts_with(FENCE) && last.trim() == FENCE).then(|| {
-        let line = |line: &str| if line.starts_with(FENCE) { "\n".to_owned() } else { format!("{line}\n") };
-        text.lines().map(line).collect()
-    })
+/// Returns the text with `\n` for each of the three line ends that YAML knows.
+pub fn with_unix_line_ends(text: &str) -> String {
+    text.replace("\r\n", "\n").replace('\r', "\n")
 }
 
 /// Decodes text in the encoding that its byte-order mark indicates, or else as UTF-8, and removes the mark.
@@ -125,24 +93,15 @@ fn without_fence(text: &str) -> Option<String> {
 /// # Errors
 /// When the bytes are not text in that encoding.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
-    let (encoding, mark) = Encoding::for_bom(bytes).unwrap_or((UTF_8, 0));
-    let rest = &bytes[mark..];
-    if encoding != UTF_8 {
-        let text = encoding.decode_without_bom_handling_and_without_replacement(rest);
-        return text.ok_or_else(|| TextError::Broken(encoding.name()));
+    let (text, encoding, is_invalid) = UTF_8.decode(bytes);
+    if text.contains('\0') {
+        return Err(if bytes.starts_with(b"\0asm") { TextError::Component } else { TextError::ZeroBytes });
     }
-    if rest.starts_with(b"\0asm") {
-        return Err(TextError::Component);
+    if is_invalid {
+        let valid = text.split(char::REPLACEMENT_CHARACTER).next().unwrap_or_default();
+        return Err(TextError::Invalid { line: valid.split('\n').count(), encoding: encoding.name() });
     }
-    // In UTF-16 every ASCII character comes with a zero byte; UTF-8 text contains none.
-    if mark == 0 && matches!(rest, [0, other, ..] | [other, 0, ..] if *other != 0) {
-        return Err(TextError::NoMark);
-    }
-    std::str::from_utf8(rest).map(Cow::Borrowed).map_err(|error| {
-        let (good, bad) = rest.split_at(error.valid_up_to());
-        let line = good.iter().filter(|byte| **byte == b'\n').count() + 1;
-        TextError::NotUtf8 { line, byte: bad.first().copied().unwrap_or_default() }
-    })
+    Ok(text)
 }
 
 #[cfg(test)]
@@ -178,18 +137,14 @@ mod tests {
     }
 
     #[test]
-    fn no_break_spaces_are_spaces_where_they_indent_lines() {
-        let read = |text: &str| read_bytes(text.as_bytes(), 100).unwrap();
-        assert_eq!(read("a:\n\u{a0}\u{a0}b:\u{a0}1\n"), "a:\n  b: 1\n");
-        assert_eq!(read("price: 10\u{a0}€\n"), "price: 10\u{a0}€\n");
-        assert_eq!(read("name:\u{a0}web\n"), "name: web\n");
+    fn no_break_spaces_and_the_marks_of_markdown_stay_as_they_are() {
+        for text in ["data:\n  note: \"Prix\u{a0}:\u{a0}10\u{a0}€\"\n", "A=\u{a0}1\nB=2\u{a0}3\n", "```\na\n```\n"] {
+            assert_eq!(read_bytes(text.as_bytes(), 100).as_deref(), Ok(text));
+        }
     }
 
     #[test]
-    fn the_marks_of_a_block_of_code_are_no_part_of_it() {
-        let read = |text: &str| read_bytes(text.as_bytes(), 100).unwrap();
-        assert_eq!(read("```yaml\na: 1\n```\n"), "\na: 1\n\n");
-        assert_eq!(read("a: |\n  ```\n  b\n  ```\n"), "a: |\n  ```\n  b\n  ```\n");
+    fn a_component_is_named_as_such() {
         let component = read_bytes(b"\0asm\x0d\0\x01\0", 100).unwrap_err();
         assert!(component.contains("WebAssembly component"), "{component}");
     }
@@ -197,16 +152,13 @@ mod tests {
     #[test]
     fn invalid_text_is_reported_with_a_remedy() {
         let latin = read_bytes(b"a: b\nwhere: K\xFCste\n", 100).unwrap_err();
-        assert_eq!(latin, "line 2 is not valid UTF-8 (it contains the byte 0xFC): save the file as UTF-8");
+        assert_eq!(latin, "line 2 is not valid UTF-8: save the file as UTF-8");
         for order in [u16::to_le_bytes, u16::to_be_bytes] {
             let unmarked = read_bytes(&utf16(TEXT, &[], order), 100).unwrap_err();
-            assert_eq!(unmarked, "it looks like UTF-16 without a byte-order mark: save the file as UTF-8");
+            assert!(unmarked.contains("UTF-16 without a byte-order mark"), "{unmarked}");
         }
         let broken = read_bytes(&[0xFF, 0xFE, b'a', 0, b'b'], 100).unwrap_err();
-        assert_eq!(
-            broken,
-            "the file has a UTF-16LE byte-order mark, but is not valid in that encoding: save the file as UTF-8"
-        );
+        assert_eq!(broken, "line 1 is not valid UTF-16LE: save the file as UTF-8");
     }
 
     #[test]

@@ -66,7 +66,7 @@ pub fn lower_names(value: Value) -> Value {
     }
 }
 
-/// A text in YAML or JSON, in any supported encoding, and cleaned like a file: users paste it into the dashboard.
+/// A text in YAML or JSON, which is decoded like a file.
 pub struct Text(pub String);
 
 impl<S: Send + Sync> FromRequest<S> for Text {
@@ -75,7 +75,7 @@ impl<S: Send + Sync> FromRequest<S> for Text {
     async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
         let Raw(bytes) = Raw::from_request(request, state).await?;
         let text = daemon_files::text::decode(&bytes).map_err(invalid)?;
-        Ok(Self(daemon_files::text::normalised(text.into_owned())))
+        Ok(Self(daemon_files::text::with_unix_line_ends(&text)))
     }
 }
 

@@ -34,7 +34,7 @@ type Lines<'a> = std::iter::Zip<std::ops::RangeFrom<usize>, std::str::Lines<'a>>
 
 /// Returns the variables in their order, or the number of the first invalid line with the reason.
 pub fn parse(text: &str, dialect: Dialect) -> Result<Vec<Line>, (usize, String)> {
-    let mut lines = (1..).zip(text.trim_start_matches('\u{feff}').lines());
+    let mut lines = (1..).zip(text.lines());
     let mut parsed = Vec::new();
     while let Some((number, line)) = lines.next() {
         let line = line.trim_start();

@@ -44,7 +44,7 @@ fn files_with_variables_are_read_as_compose_reads_them() {
     let text = "# note\nA=text # note\nB=text# note\nC=\"x $A\\n\\$A\"\nD='x $A\\n'\nE=\"two\nlines\" # note\nexport F=1\n\
                 G: 1\nH = 1\nI=\nJ\nK\nL= # note\n";
     let wanted = ["A=text", "B=text# note", "C=x text\n$A", "D=x $A\\n", "E=two\nlines", "F=1", "G=1", "H=1", "I="];
-    for text in [text.to_owned(), format!("\u{feff}{}", text.replace('\n', "\r\n"))] {
+    for text in [text.to_owned(), text.replace('\n', "\r\n")] {
         let app = web("env_file: web.env").file("web.env", &text).shell("J", "shell").runs();
         assert_eq!(app.env("web"), [&wanted[..], &["J=shell", "L="]].concat());
     }

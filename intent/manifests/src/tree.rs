@@ -8,8 +8,7 @@ const LIMITS: Limits = Limits { depth: 128, nodes: 1 << 20, documents: 4096, byt
 /// Reads all documents of a text, without the empty ones.
 pub(crate) fn read(text: &str) -> Result<Vec<Node>, SyntaxError> {
     // JSON may be indented with tabs, which YAML doesn't allow.
-    if text.trim_start_matches('\u{feff}').trim_start().starts_with('{') {
-        let text = text.trim_start_matches('\u{feff}');
+    if text.trim_start().starts_with('{') {
         let documents = serde_json::Deserializer::from_str(text).into_iter::<serde_json::Value>();
         if let Ok(documents) = documents.collect::<Result<Vec<_>, _>>() {
             return Ok(documents.into_iter().map(from_json).collect());

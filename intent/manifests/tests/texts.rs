@@ -10,15 +10,15 @@ fn texts_with_other_versions_are_objects_of_kubernetes() {
     assert!(is_kubernetes("# apiVersion: tombolo/v1\n---\napiVersion: v1\nkind: Service\n"));
     assert!(is_kubernetes("{\"kind\": \"List\", \"apiVersion\": \"v1\", \"items\": []}"));
     assert!(!is_kubernetes("apiVersion: tombolo/v1\nkind: Intent\n"));
-    assert!(!is_kubernetes("\u{feff}{ 'apiVersion' : 'tombolo/v1' }"));
+    assert!(!is_kubernetes("{ 'apiVersion' : 'tombolo/v1' }"));
     assert!(!is_kubernetes("name: edge\n"));
 }
 
 #[test]
-fn marks_line_ends_tabs_and_empty_documents_change_nothing() {
+fn line_ends_tabs_and_empty_documents_change_nothing() {
     let text = documents(&["# generated", "", &deployment("", "ports: [{ containerPort: 80 }]"), ""]);
     let plain = converted(&text);
-    assert_eq!(converted(&format!("\u{feff}{}", text.replace('\n', "\r\n"))).intent, plain.intent);
+    assert_eq!(converted(&text.replace('\n', "\r\n")).intent, plain.intent);
     assert_eq!(converted(&text.replace("name: web\n", "name: web\t# the front\n")).intent, plain.intent);
 }
 

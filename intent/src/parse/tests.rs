@@ -134,12 +134,7 @@ fn text_values_keep_their_spelling() {
     let spec = format!("      env: {{ {} }}\n      args: [1.10, off, 2]\n      resources", env.join(", "));
     let block =
         format!("{}  where: {{ location: NO, tags: [1.20, yes] }}\n", LEAST.replacen("      resources", &spec, 1));
-    for text in [
-        block.clone(),
-        format!("\u{feff}{block}"),
-        format!("# ünïcödé 🏖\n{LEAST}---\n{block}"),
-        block.replace('\n', "\r\n"),
-    ] {
+    for text in [block.clone(), format!("# ünïcödé 🏖\n{LEAST}---\n{block}"), block.replace('\n', "\r\n")] {
         let intent = parse_many(&text).unwrap().pop().unwrap().resolve(|_| Ok::<_, ()>((Digest([7; 32]), 1))).unwrap();
         let workload = &intent.workloads[0].workload;
         let read: Vec<_> = (0..written.len()).map(|at| workload.env[&format!("V{at}")].as_str()).collect();

@@ -47,8 +47,7 @@ impl Settings {
 
     /// Leaves out the indexes if a list of requirements names its own, as pip does. uv would prefer the settings.
     pub(crate) fn yield_to(&mut self, requirements: &[u8]) {
-        // Without its zeros, UTF-16 reads like ASCII.
-        let text = String::from_utf8_lossy(requirements).replace(['\0', '\u{feff}', '\u{fffd}'], "");
+        let (text, ..) = encoding_rs::UTF_8.decode(requirements);
         if text.lines().map(str::trim_start).any(|line| line.starts_with("-i") || line.starts_with("--index-url")) {
             self.0.retain(|option, _| !option.ends_with("index-url"));
         }

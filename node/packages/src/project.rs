@@ -67,5 +67,6 @@ pub(crate) fn lookup<'a>(table: &'a Value, path: &str) -> Option<&'a Value> {
 
 pub(crate) fn read(file: &Path) -> Result<String, Error> {
     let bytes = fs::read(file).map_err(Error::file("read", file))?;
-    Ok(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').to_owned())
+    let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
+    Ok(text.into_owned())
 }

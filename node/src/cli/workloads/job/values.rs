@@ -181,7 +181,7 @@ fn named_list<'a>(base: &Path, source: &'a str) -> Option<(&'a str, &'a str)> {
     source.split_once('=').filter(|(name, _)| is_name(name) && !base.join(source).exists())
 }
 
-/// Reads a file, or standard input. [`text::read`] would replace the no-break spaces in values.
+/// Reads a file, or standard input.
 fn text_of(path: &Path) -> anyhow::Result<String> {
     let source: Box<dyn io::Read> =
         if path.as_os_str() == "-" { Box::new(io::stdin().lock()) } else { Box::new(fs::File::open(path)?) };
@@ -190,10 +190,7 @@ fn text_of(path: &Path) -> anyhow::Result<String> {
     ensure!(bytes.len() <= MAX_FILE, "it exceeds the limit of {} MiB: divide it among several jobs", MAX_FILE >> 20);
     let is_spreadsheet = path.extension().is_some_and(|ending| ending == "xlsx" || ending == "xls" || ending == "ods");
     ensure!(!is_spreadsheet, "it is a spreadsheet: save it as CSV, and name that file");
-    let text = text::decode(&bytes)?;
-    let text = if text.contains('\n') { text.into_owned() } else { text.replace('\r', "\n") };
-    // A list that was copied from Markdown.
-    Ok(if text.trim_start().starts_with("```") { text::normalised(text) } else { text })
+    Ok(text::with_unix_line_ends(&text::decode(&bytes)?))
 }
 
 fn lines(text: &str) -> anyhow::Result<Vec<String>> {
@@ -214,7 +211,6 @@ fn check(task: usize, value: &str) -> anyhow::Result<()> {
         size <= MAX_VALUE,
         "the value is {size} bytes long, but the limit is {MAX_VALUE}: put it into a file and send the file with --in"
     );
-    ensure!(!value.contains('\0'), "it contains a zero byte, which isn't allowed in a command's arguments");
     Ok(())
 }
 
