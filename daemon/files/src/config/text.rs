@@ -4,7 +4,6 @@
 //! default. The others are active. Each explanation is the first paragraph of the doc comment of the setting's field.
 
 mod changes;
-mod containers;
 #[cfg(test)]
 mod limits;
 mod offers;
@@ -15,10 +14,7 @@ use std::fmt::Write as _;
 
 use kernel::Settings;
 
-pub use self::{
-    changes::{with_offers, with_price, with_setting},
-    containers::{runs_containers, with_containers},
-};
+pub use self::changes::{runs_containers, with_containers, with_offers, with_price, with_setting};
 use super::{Config, Library, Runtime, Storage, Transport, VirtualNodes};
 
 /// The sections, in the order of the file.

@@ -1,29 +1,26 @@
 //! Changes single settings in the configuration file of an existing node, and keeps the rest of its text.
 //!
-//! Each function returns `None` if the result is no valid configuration, as with a value over several lines.
+//! Each function returns `None` if the result is no valid configuration.
 
 use rear::offer::Offer;
 use rear_proto::{Kind, price::Rate};
+use toml_edit::{DocumentMut, Item, Value};
 
-use super::{super::Config, offers};
+use super::offers;
+use crate::config::{Config, RUNTIME};
 
 /// Returns the text with a value for a setting; the top level is the section without a name.
 pub fn with_setting(text: &str, section: &str, key: &str, value: impl Into<toml::Value>) -> Option<String> {
-    let setting = format!("{key} = {}", value.into());
-    let mut lines = in_sections(text);
-    let names_it = |line: &str| line.trim().strip_prefix(key).is_some_and(|rest| rest.trim_start().starts_with('='));
-    let find = |prefix: &str| {
-        lines.iter().position(|(of, line)| *of == section && line.strip_prefix(prefix).is_some_and(names_it))
-    };
-    let header = format!("[{section}]");
-    // A setting at its default is a comment.
-    match (find("").or_else(|| find("# ")), lines.iter().position(|(of, _)| *of == section)) {
-        (Some(line), _) => lines[line].1 = &setting,
-        (None, _) if section.is_empty() => lines.insert(0, (section, &setting)),
-        (None, Some(header)) => lines.insert(header + 1, (section, &setting)),
-        (None, None) => lines.extend([(section, &*header), (section, &*setting)]),
+    let path = if section.is_empty() { vec![key] } else { vec![section, key] };
+    let mut document: DocumentMut = text.parse().ok()?;
+    if !contains(&document, &path) {
+        document = with_active_default(text, &path).unwrap_or(document);
     }
-    checked(lines.into_iter().flat_map(|(_, line)| [line, "\n"]).collect())
+    if !section.is_empty() {
+        document.entry(section).or_insert_with(toml_edit::table);
+    }
+    set(document.as_item_mut(), &path, value.into().to_string().parse::<Value>().ok()?)?;
+    checked(document.to_string())
 }
 
 /// Returns the text with further offers.
@@ -35,39 +32,72 @@ pub fn with_offers(text: &str, new: &[Offer]) -> Option<String> {
 
 /// Returns the text with a price for each offer that runs workloads.
 pub fn with_price(text: &str, rate: &Rate) -> Option<String> {
-    let runs_workloads = |offer: &Offer| matches!(offer.kind, Kind::K8Slice(_));
-    let mut to_change = Config::parse(text).ok()?.offer.iter().map(runs_workloads).collect::<Vec<_>>().into_iter();
-    let mut changed = String::new();
-    let mut is_changed = false;
-    for (section, line) in in_sections(text) {
-        if line.trim() == "[[offer]]" {
-            is_changed = to_change.next()?;
+    let mut document: DocumentMut = text.parse().ok()?;
+    for (index, offer) in Config::parse(text).ok()?.offer.iter().enumerate() {
+        if matches!(offer.kind, Kind::K8Slice(_)) {
+            let offer = document.get_mut("offer")?.get_mut(index)?;
+            set(offer, &["price", "amount"], rate.amount.to_string())?;
+            set(offer, &["price", "currency"], rate.currency.to_string())?;
+            set(offer, &["price", "period"], rate.period.name())?;
         }
-        let key = line.split_once('=').map(|(key, _)| key.trim()).filter(|_| is_changed && section == "offer.price");
-        changed += &match key {
-            Some("amount") => format!("amount = \"{}\"\n", rate.amount),
-            Some("currency") => format!("currency = \"{}\"\n", rate.currency),
-            Some("period") => format!("period = \"{}\"\n", rate.period.name()),
-            Some(_) | None => format!("{line}\n"),
-        };
     }
-    let offers = Config::parse(&changed).ok()?.offer;
-    let has_it = |Offer { price, .. }: &Offer| {
-        (price.amount, price.currency, price.period) == (rate.amount, rate.currency, rate.period)
-    };
-    offers.iter().filter(|offer| runs_workloads(offer)).all(has_it).then_some(changed)
+    checked(document.to_string())
 }
 
-/// Returns each line with the name of its section.
-fn in_sections(text: &str) -> Vec<(&str, &str)> {
-    let mut section = "";
-    let with_section = text.lines().map(|line| {
-        if let Some(header) = line.trim().strip_prefix('[') {
-            section = header.trim_start_matches('[').split(']').next().unwrap_or_default();
+/// Returns the text of a configuration with which a node also runs containers, and offers to run them.
+pub fn with_containers(text: &str) -> Option<String> {
+    let config = Config::parse(text).ok()?;
+    let mut document: DocumentMut = text.parse().ok()?;
+    for (index, offer) in config.offer.into_iter().enumerate() {
+        if let Kind::K8Slice(slice) = offer.kind {
+            let runtimes = Value::from_iter(and_containers(slice.runtimes));
+            set(document.get_mut("offer")?.get_mut(index)?, &["characteristics", "runtimes"], runtimes)?;
         }
-        (section, line)
+    }
+    with_setting(&document.to_string(), "vfabric", "runtimes", and_containers(config.vfabric.runtimes))
+}
+
+/// Returns whether a node runs containers, and offers this with all of its capacity.
+pub fn runs_containers(config: &Config) -> bool {
+    let offers = config.offer.iter().all(|offer| match &offer.kind {
+        Kind::K8Slice(slice) => has_containers(&slice.runtimes),
+        Kind::Vm(_) | Kind::Service(_) | Kind::Sensor(_) => true,
     });
-    with_section.collect()
+    offers && has_containers(&config.vfabric.runtimes)
+}
+
+fn has_containers(runtimes: &[String]) -> bool {
+    runtimes.iter().any(|runtime| runtime == RUNTIME)
+}
+
+fn and_containers(mut runtimes: Vec<String>) -> Vec<String> {
+    if !has_containers(&runtimes) {
+        runtimes.push(RUNTIME.to_owned());
+    }
+    runtimes
+}
+
+fn contains(document: &DocumentMut, path: &[&str]) -> bool {
+    path.iter().try_fold(document.as_item(), |item, key| item.get(key)).is_some()
+}
+
+/// Removes the `#` from the line that shows a setting at its default, so that the new value is below its explanation.
+fn with_active_default(text: &str, path: &[&str]) -> Option<DocumentMut> {
+    // Other sections may have a setting with the same key.
+    text.match_indices(&format!("\n# {} =", path.last()?)).find_map(|(at, _)| {
+        let (before, line) = text.split_at(at);
+        let document = format!("{before}{}", line.replacen("# ", "", 1)).parse().ok()?;
+        contains(&document, path).then_some(document)
+    })
+}
+
+/// Sets the value at a path, and keeps a comment that follows the old one.
+fn set(table: &mut Item, path: &[&str], value: impl Into<Value>) -> Option<()> {
+    let item = path.iter().try_fold(table, |item, key| item.get_mut(key))?;
+    let mut value = value.into();
+    *value.decor_mut() = item.as_value().map(|old| old.decor().clone()).unwrap_or_default();
+    *item = Item::Value(value);
+    Some(())
 }
 
 fn checked(text: String) -> Option<String> {
@@ -89,7 +119,36 @@ mod tests {
             (expected.mdns, expected.runtime.reach) = (false, vec!["b\"c".to_owned()]);
             assert_eq!(Config::parse(&text).unwrap().to_text(), expected.to_text());
         }
-        assert_eq!(with_setting("listen = [\n  \"/ip4/127.0.0.1/tcp/0\",\n]\n", "", "listen", vec!["x"]), None);
+    }
+
+    #[test]
+    fn any_form_of_a_value_is_replaced_and_comments_stay() {
+        let before = "# Mine.\n[runtime]\nreach = [\n  \"a.test\",\n] # Only these.\n";
+        let text = with_setting(before, "runtime", "reach", vec!["b.test"]).unwrap();
+        assert_eq!(text, "# Mine.\n[runtime]\nreach = [\"b.test\"] # Only these.\n");
+        assert_eq!(with_setting(before, "runtime", "reach", 7), None);
+    }
+
+    #[test]
+    fn a_value_takes_the_place_of_its_default() {
+        let before = Config::default().to_text();
+        let text = with_setting(&before, "runtime", "reach", vec!["b.test"]).unwrap();
+        let changed: Vec<_> = text.lines().zip(before.lines()).filter(|(new, old)| new != old).collect();
+        assert!(matches!(changed[..], [("reach = [\"b.test\"]", _)]), "{changed:?}");
+    }
+
+    #[test]
+    fn containers_are_added_and_nothing_else_changes() {
+        let mut expected = changed();
+        let before = expected.to_text();
+        let text = with_containers(&before).unwrap();
+        let both = vec!["wasm".to_owned(), RUNTIME.to_owned()];
+        expected.vfabric.runtimes.clone_from(&both);
+        let Kind::K8Slice(slice) = &mut expected.offer[0].kind else { unreachable!() };
+        slice.runtimes = both;
+        assert_eq!(Config::parse(&text).unwrap().to_text(), expected.to_text());
+        assert_eq!(text.lines().zip(before.lines()).filter(|(new, old)| new != old).count(), 2);
+        assert_eq!(with_containers(&text).as_deref(), Some(&*text), "a second time changes nothing");
     }
 
     #[test]
