@@ -1,12 +1,6 @@
 //! Runs a command as a program: with a log and threads, until it ends with an exit code. Also finds the other program.
 
-use std::{
-    env,
-    io::IsTerminal as _,
-    path::{Path, PathBuf},
-    process::ExitCode,
-    time::Duration,
-};
+use std::{env, io::IsTerminal as _, path::PathBuf, process::ExitCode, time::Duration};
 
 use daemon::recent_log::Recorder;
 use futures::future::LocalBoxFuture;
@@ -18,11 +12,8 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Finds another program of Tombolo, in the folder of this one or on the PATH.
 pub fn find(name: &str) -> Option<PathBuf> {
-    let own = system::program::path().ok();
-    let beside = own.as_deref().and_then(Path::parent).map(Path::to_owned);
-    let on_path = env::var_os("PATH").map(|path| env::split_paths(&path).collect::<Vec<_>>());
-    let folders = beside.into_iter().chain(on_path.into_iter().flatten());
-    folders.map(|folder| folder.join(name)).find(|program| program.is_file())
+    let beside = system::program::path().ok().and_then(|own| which::which(own.with_file_name(name)).ok());
+    beside.or_else(|| which::which(name).ok())
 }
 
 /// Runs a command to its end, and prints its error. The log has the lines from `level` on, unless `TOMBOLO_LOG` chooses others.

@@ -1,13 +1,9 @@
 //! Finds the file of the running program.
 
 use std::{
-    env,
-    ffi::OsStr,
-    io,
+    env, io,
     path::{Path, PathBuf},
 };
-
-use rustix::fs::{Access, access};
 
 /// Returns where this program is installed, without symbolic links. After an upgrade, that is the new version.
 ///
@@ -16,7 +12,7 @@ use rustix::fs::{Access, access};
 pub fn path() -> io::Result<PathBuf> {
     env::current_exe().and_then(|path| installed(&path)).or_else(|error| {
         let name = env::args_os().next().unwrap_or_default();
-        search(Path::new(&name), &env::var_os("PATH").unwrap_or_default()).ok_or(error)
+        which::which(name).map_err(|_| error)?.canonicalize()
     })
 }
 
@@ -33,32 +29,9 @@ fn installed(reported: &Path) -> io::Result<PathBuf> {
     replaced.map_or(reported, Path::new).canonicalize()
 }
 
-/// Finds a command as a shell does.
-fn search(command: &Path, folders: &OsStr) -> Option<PathBuf> {
-    if command.components().count() > 1 {
-        return command.canonicalize().ok();
-    }
-    let mut candidates = env::split_paths(folders).map(|folder| folder.join(command));
-    candidates.find(|file| file.is_file() && access(file, Access::EXEC_OK).is_ok())?.canonicalize().ok()
-}
-
 #[cfg(test)]
 mod tests {
-    use std::{fs, os::unix::fs::symlink};
-
     use super::*;
-
-    #[test]
-    fn search_skips_files_that_cannot_run_and_follows_links() {
-        let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let [plain, link] = folders.each_ref().map(|folder| folder.path().join("tombolo"));
-        fs::write(plain, "").unwrap();
-        symlink(path().unwrap(), &link).unwrap();
-        let listed = env::join_paths(folders.iter().map(|folder| folder.path())).unwrap();
-        assert_eq!(search("tombolo".as_ref(), &listed), path().ok());
-        assert_eq!(search(&link, "".as_ref()), path().ok());
-        assert_eq!(search("missing".as_ref(), &listed), None);
-    }
 
     #[test]
     fn replaced_program_is_found_at_its_path() {

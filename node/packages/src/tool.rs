@@ -73,8 +73,7 @@ impl Installer {
 
 impl Tool {
     pub(crate) fn on_path(name: &'static str) -> Option<Self> {
-        let path =
-            env::split_paths(&env::var_os("PATH")?).map(|folder| folder.join(name)).find(|path| path.is_file())?;
+        let path = which::which(name).ok()?;
         Some(Self { name, path: std::path::absolute(path).ok()?, shows_progress: false })
     }
 

@@ -60,10 +60,7 @@ pub struct Unusable {
 impl Program {
     /// Returns the path of the program, if it is installed.
     pub fn locate() -> Option<PathBuf> {
-        let path = std::env::var_os("PATH")?;
-        let mut candidates =
-            NAMES.iter().flat_map(|name| std::env::split_paths(&path).map(move |folder| folder.join(name)));
-        candidates.find(|candidate| candidate.is_file())
+        NAMES.iter().find_map(|name| which::which(name).ok())
     }
 
     /// Runs a trial container. Its files go into `folder`, which must be on the disk that slots will use.

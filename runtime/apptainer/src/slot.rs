@@ -11,6 +11,7 @@ use driver::{
     pod_data::PodData,
 };
 use parking_lot::Mutex;
+use procfs_core::{FromRead as _, process};
 use rear_proto::pod::Container;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::{
@@ -186,12 +187,11 @@ fn gets_network(spec: &PodSpec) -> bool {
 
 /// Returns the child of a process that is the first one in a namespace of its own.
 fn first_process(parent: u32) -> Option<Pid> {
-    for process in fs::read_dir("/proc").ok()?.flatten() {
-        let Ok(id) = process.file_name().to_string_lossy().parse() else { continue };
-        let status = fs::read_to_string(process.path().join("status")).unwrap_or_default();
-        let is_child = status.lines().any(|line| line == format!("PPid:\t{parent}"));
-        if is_child && status.lines().any(|line| line.starts_with("NSpid:") && line.ends_with("\t1")) {
-            return Pid::from_raw(id);
+    for entry in fs::read_dir("/proc").ok()?.flatten() {
+        let Ok(status) = process::Status::from_file(entry.path().join("status")) else { continue };
+        let is_first = status.nspid.is_some_and(|ids| ids.last() == Some(&1));
+        if is_first && u32::try_from(status.ppid) == Ok(parent) {
+            return Pid::from_raw(status.pid);
         }
     }
     None

@@ -7,6 +7,8 @@ use std::{
     path::Path,
 };
 
+use walkdir::WalkDir;
+
 /// Removes a folder if it exists, even if it contains read-only folders, which only root could empty as they are.
 ///
 /// # Errors
@@ -33,18 +35,8 @@ pub fn remove(folder: &Path) -> io::Result<()> {
 
 /// Returns the disk space of a folder, as far as it can be read.
 pub(crate) fn size(folder: &Path) -> u64 {
-    let mut bytes = 0;
-    let mut folders = vec![folder.to_owned()];
-    while let Some(next) = folders.pop() {
-        for entry in fs::read_dir(next).into_iter().flatten().flatten() {
-            let Ok(metadata) = entry.metadata() else { continue };
-            bytes += metadata.blocks() * 512;
-            if metadata.is_dir() {
-                folders.push(entry.path());
-            }
-        }
-    }
-    bytes
+    let entries = WalkDir::new(folder).min_depth(1).into_iter().flatten();
+    entries.filter_map(|entry| entry.metadata().ok()).map(|metadata| metadata.blocks() * 512).sum()
 }
 
 /// Runs work on files beside the asynchronous tasks.

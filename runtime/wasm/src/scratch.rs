@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use driver::spec::Digest;
+use walkdir::WalkDir;
 
 /// Disk space of the smallest file or directory.
 const BLOCK: u64 = 4096;
@@ -87,26 +88,15 @@ fn remove_now(path: &Path) -> io::Result<()> {
 /// Returns the disk space of everything below a directory, without following links.
 fn size(directory: &Path) -> io::Result<u64> {
     let mut total = removed_but_open(directory)?;
-    let mut left = vec![directory.to_owned()];
-    while let Some(directory) = left.pop() {
-        for entry in unless_gone(std::fs::read_dir(directory))?.into_iter().flatten() {
-            let Some(entry) = unless_gone(entry)? else { continue };
-            let Some(metadata) = unless_gone(entry.metadata())? else { continue };
-            if metadata.is_dir() {
-                left.push(entry.path());
-            }
-            total += taken(&metadata);
+    for entry in WalkDir::new(directory).min_depth(1) {
+        match entry.and_then(|entry| entry.metadata()).map_err(io::Error::from) {
+            Ok(metadata) => total += taken(&metadata),
+            // A workload that keeps removing files must not spoil the measurement of its others.
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {}
+            Err(error) => return Err(error),
         }
     }
     Ok(total)
-}
-
-/// A workload that keeps removing files must not spoil the measurement of its others.
-fn unless_gone<T>(found: io::Result<T>) -> io::Result<Option<T>> {
-    match found {
-        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
-        found => found.map(Some),
-    }
 }
 
 fn taken(metadata: &std::fs::Metadata) -> u64 {

@@ -9,6 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use procfs_core::{FromRead as _, process::Stat};
 use rustix::{
     io::Errno,
     process::{Pid, Signal, getpid, kill_process, kill_process_group, test_kill_process},
@@ -254,21 +255,21 @@ pub(crate) fn all_written_files() -> BTreeSet<PathBuf> {
     OpenFiles::of(processes()).known
 }
 
-fn processes() -> impl Iterator<Item = Member> {
+/// Returns the state of each live process of the container, except the first.
+pub(crate) fn live_processes() -> impl Iterator<Item = Stat> {
     fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(|entry| {
-        let id = entry.file_name().to_str()?.parse().ok().filter(|id| *id != 1)?;
-        let stat = fs::read(entry.path().join("stat")).ok()?;
-        let stat = String::from_utf8_lossy(&stat);
-        let (name, rest) = stat.split_once('(')?.1.rsplit_once(") ")?;
-        let mut fields = rest.split(' ');
-        let state = fields.next().filter(|state| !matches!(*state, "Z" | "X"))?;
-        Some(Member {
-            name: name.to_owned(),
-            id,
-            is_stopped: matches!(state, "T" | "t"),
-            parent: fields.next()?.parse().ok()?,
-            group: fields.next()?.parse().ok()?,
-            caught: fields.nth(28).and_then(|bits| bits.parse().ok()).unwrap_or(0),
-        })
+        let id: i32 = entry.file_name().to_str()?.parse().ok().filter(|id| *id != 1)?;
+        Stat::from_file(format!("/proc/{id}/stat")).ok().filter(|stat| !matches!(stat.state, 'Z' | 'X'))
+    })
+}
+
+fn processes() -> impl Iterator<Item = Member> {
+    live_processes().map(|stat| Member {
+        name: stat.comm,
+        id: stat.pid,
+        is_stopped: matches!(stat.state, 'T' | 't'),
+        parent: stat.ppid,
+        group: stat.pgrp,
+        caught: stat.sigcatch,
     })
 }

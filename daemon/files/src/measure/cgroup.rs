@@ -7,6 +7,8 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
+use procfs_core::process::MountInfo;
+
 /// Limits of this process; `None` where no group sets one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Limits {
@@ -63,37 +65,17 @@ fn directories(groups: &str, mounts: &str, controller: &str) -> (Version, Vec<Pa
         (None, Some((_, group))) => (Version::Two, *group),
         (None, None) => return (Version::Two, Vec::new()),
     };
-    let mount = mounts.lines().filter_map(Mount::read).find(|mount| match version {
-        Version::One => mount.kind == "cgroup" && mount.options.split(',').any(|option| option == controller),
-        Version::Two => mount.kind == "cgroup2",
+    let mount = mounts.lines().filter_map(|line| MountInfo::from_line(line).ok()).find(|mount| match version {
+        Version::One => mount.fs_type == "cgroup" && mount.super_options.contains_key(controller),
+        Version::Two => mount.fs_type == "cgroup2",
     });
-    let Some(Mount { root, point, .. }) = mount else { return (version, Vec::new()) };
+    let Some(MountInfo { root, mount_point, .. }) = mount else { return (version, Vec::new()) };
     // A container may see only its own group, mounted in the place of the outermost one.
     let inner = Path::new(group).strip_prefix(root).unwrap_or(Path::new(""));
     let is_inside = inner.components().all(|part| matches!(part, Component::Normal(_)));
-    let own = if is_inside { Path::new(point).join(inner) } else { PathBuf::from(point) };
-    let around = own.ancestors().take_while(|group| group.starts_with(point)).map(Path::to_owned);
+    let own = if is_inside { mount_point.join(inner) } else { mount_point.clone() };
+    let around = own.ancestors().take_while(|group| group.starts_with(&mount_point)).map(Path::to_owned);
     (version, around.collect())
-}
-
-/// A line of `/proc/self/mountinfo`.
-struct Mount<'a> {
-    root: &'a str,
-    point: &'a str,
-    kind: &'a str,
-    options: &'a str,
-}
-
-impl<'a> Mount<'a> {
-    fn read(line: &'a str) -> Option<Self> {
-        let (place, system) = line.split_once(" - ")?;
-        let mut place = place.split(' ').skip(3);
-        let mut system = system.split(' ');
-        let root = place.next()?;
-        let point = place.next()?;
-        let kind = system.next()?;
-        Some(Self { root, point, kind, options: system.nth(1)? })
-    }
 }
 
 /// Reads a group's CPU limit, in thousandths of a processor.

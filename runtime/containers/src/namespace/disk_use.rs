@@ -1,9 +1,11 @@
 //! Measures the disk space that folders take.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
-use std::{fs, io};
+
+use walkdir::WalkDir;
 
 /// Most files and folders to measure; volumes with more count as full.
 const MAX_MEASURED: usize = 1_000_000;
@@ -17,34 +19,27 @@ const XFS: i128 = 0x5846_5342;
 const XFS_BLOCK: u64 = 4096;
 
 /// Returns the bytes on the disk below these folders, without following links. A folder that can't be read counts as full.
-pub(crate) fn measure(mut folders: Vec<PathBuf>) -> u64 {
+pub(crate) fn measure(folders: Vec<PathBuf>) -> u64 {
     let mut bytes = 0_u64;
     let mut seen = 0;
     let mut linked = BTreeSet::new();
     let is_xfs = folders
         .iter()
         .any(|folder| rustix::fs::statfs(folder).is_ok_and(|statistics| i128::from(statistics.f_type) == XFS));
-    while let Some(folder) = folders.pop() {
-        let entries = match fs::read_dir(folder) {
-            Ok(entries) => entries,
+    for entry in folders.iter().flat_map(|folder| WalkDir::new(folder).min_depth(1)) {
+        let metadata = match entry.and_then(|entry| entry.metadata()).map_err(io::Error::from) {
+            Ok(metadata) => metadata,
             // A container may change the volume meanwhile.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => continue,
             Err(_) => return u64::MAX,
         };
-        for entry in entries.flatten() {
-            let Ok(metadata) = entry.metadata() else { continue };
-            let is_first = metadata.is_dir() || metadata.nlink() < 2 || linked.insert((metadata.dev(), metadata.ino()));
-            let reported = if is_first { metadata.blocks().saturating_mul(BLOCK) } else { 0 };
-            let used =
-                if is_xfs && metadata.is_file() { without_reservations(reported, metadata.len()) } else { reported };
-            bytes = bytes.saturating_add(used.max(LEAST_FILE));
-            seen += 1;
-            if seen > MAX_MEASURED {
-                return u64::MAX;
-            }
-            if metadata.is_dir() {
-                folders.push(entry.path());
-            }
+        let is_first = metadata.is_dir() || metadata.nlink() < 2 || linked.insert((metadata.dev(), metadata.ino()));
+        let reported = if is_first { metadata.blocks().saturating_mul(BLOCK) } else { 0 };
+        let used = if is_xfs && metadata.is_file() { without_reservations(reported, metadata.len()) } else { reported };
+        bytes = bytes.saturating_add(used.max(LEAST_FILE));
+        seen += 1;
+        if seen > MAX_MEASURED {
+            return u64::MAX;
         }
     }
     bytes

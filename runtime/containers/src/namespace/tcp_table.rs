@@ -1,40 +1,37 @@
 //! Reads the kernel's list of the TCP sockets in this namespace.
 
-use std::net::{Ipv4Addr, SocketAddrV4};
-use std::{fs, io};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 
-const LISTEN: u8 = 0x0A;
+use procfs_core::net::{TcpNetEntries, TcpNetEntry, TcpState};
+use procfs_core::{ExplicitSystemInfo, FromReadSI as _};
+
 /// The states in which a connection can still carry data: established, or closed by one side.
-const OPEN: [u8; 4] = [0x01, 0x04, 0x05, 0x08];
+const OPEN: [TcpState; 4] = [TcpState::Established, TcpState::FinWait1, TcpState::FinWait2, TcpState::CloseWait];
+/// Only the byte order matters for sockets.
+const SYSTEM: ExplicitSystemInfo = ExplicitSystemInfo {
+    is_little_endian: cfg!(target_endian = "little"),
+    boot_time_secs: 0,
+    ticks_per_second: 0,
+    page_size: 0,
+};
 
-pub(super) struct TcpTable(Vec<Socket>);
-
-struct Socket {
-    local: SocketAddrV4,
-    remote: SocketAddrV4,
-    state: u8,
-}
+pub(super) struct TcpTable(Vec<TcpNetEntry>);
 
 impl TcpTable {
     pub(super) fn read() -> io::Result<Self> {
-        let ipv6 = fs::read_to_string("/proc/net/tcp6").unwrap_or_default();
-        Ok(Self::parse(&(fs::read_to_string("/proc/net/tcp")? + &ipv6)))
-    }
-
-    fn parse(text: &str) -> Self {
-        let socket = |line: &str| {
-            let mut fields = line.split_whitespace().skip(1);
-            let local = address(fields.next()?)?;
-            let remote = address(fields.next()?)?;
-            Some(Socket { local, remote, state: u8::from_str_radix(fields.next()?, 16).ok()? })
-        };
-        Self(text.lines().filter_map(socket).collect())
+        let TcpNetEntries(mut sockets) =
+            TcpNetEntries::from_file("/proc/net/tcp", &SYSTEM).map_err(io::Error::other)?;
+        if let Ok(TcpNetEntries(ipv6)) = TcpNetEntries::from_file("/proc/net/tcp6", &SYSTEM) {
+            sockets.extend(ipv6);
+        }
+        Ok(Self(sockets))
     }
 
     /// Returns whether a socket accepts connections to an address.
     pub(super) fn listens(&self, at: SocketAddrV4) -> bool {
         let addresses = [at, SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, at.port())];
-        self.0.iter().any(|socket| socket.state == LISTEN && addresses.contains(&socket.local))
+        self.0.iter().any(|socket| socket.state == TcpState::Listen && addresses.contains(&ipv4(socket.local_address)))
     }
 
     /// Returns the local and remote address of each open connection.
@@ -42,16 +39,19 @@ impl TcpTable {
         self.0
             .iter()
             .filter(|socket| OPEN.contains(&socket.state))
-            .map(|socket| (socket.local, socket.remote))
+            .map(|socket| (ipv4(socket.local_address), ipv4(socket.remote_address)))
             .collect()
     }
 }
 
 /// An IPv6 socket has its IPv4 address in the last four bytes.
-fn address(text: &str) -> Option<SocketAddrV4> {
-    let (ip, port) = text.split_once(':')?;
-    let ip = u128::from_str_radix(ip, 16).ok()? as u32;
-    Some(SocketAddrV4::new(ip.to_ne_bytes().into(), u16::from_str_radix(port, 16).ok()?))
+fn ipv4(address: SocketAddr) -> SocketAddrV4 {
+    match address {
+        SocketAddr::V4(address) => address,
+        SocketAddr::V6(address) => {
+            SocketAddrV4::new(Ipv4Addr::from_bits(address.ip().to_bits() as u32), address.port())
+        }
+    }
 }
 
 #[cfg(test)]
@@ -61,14 +61,14 @@ mod tests {
     #[test]
     fn only_listeners_on_the_address_or_on_all_addresses_count() {
         let sockets = "sl local_address rem_address st
-            0: 00000000:0001 00000000:0000 0A
-            1: 01004D0A:0002 00000000:0000 0A
-            2: 0100007F:0003 00000000:0000 0A
-            3: 01004D0A:0004 01004D0A:0002 01
-            0: 0000000000000000FFFF000001004D0A:0005 00000000000000000000000000000000:0000 0A
-            1: 00000000000000000000000001000000:0006 00000000000000000000000000000000:0000 0A";
-        let open = (1..=7)
-            .filter(|port| TcpTable::parse(sockets).listens(SocketAddrV4::new(Ipv4Addr::new(10, 77, 0, 1), *port)));
+            0: 00000000:0001 00000000:0000 0A 0:0 0:0 0 0 0 0
+            1: 01004D0A:0002 00000000:0000 0A 0:0 0:0 0 0 0 0
+            2: 0100007F:0003 00000000:0000 0A 0:0 0:0 0 0 0 0
+            3: 01004D0A:0004 01004D0A:0002 01 0:0 0:0 0 0 0 0
+            0: 0000000000000000FFFF000001004D0A:0005 00000000000000000000000000000000:0000 0A 0:0 0:0 0 0 0 0
+            1: 00000000000000000000000001000000:0006 00000000000000000000000000000000:0000 0A 0:0 0:0 0 0 0 0";
+        let table = TcpTable(TcpNetEntries::from_read(sockets.as_bytes(), &SYSTEM).unwrap().0);
+        let open = (1..=7).filter(|port| table.listens(SocketAddrV4::new(Ipv4Addr::new(10, 77, 0, 1), *port)));
         assert_eq!(open.collect::<Vec<_>>(), [1, 2, 5]);
     }
 }

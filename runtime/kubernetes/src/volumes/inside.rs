@@ -20,6 +20,7 @@ use rear_proto::wire::codec;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use volume_sync::Folders;
+use walkdir::WalkDir;
 
 use self::preparing::copy_folder;
 
@@ -139,21 +140,15 @@ fn measure(path: &Path) -> io::Result<u64> {
     if !root.is_dir() {
         return Ok(root.blocks() * SECTOR);
     }
-    let mut folders = vec![fs::read_dir(path)?];
+    // Without this, a folder that can't be read would count as empty.
+    fs::read_dir(path)?;
     let mut linked = BTreeSet::new();
     let mut bytes = 0;
-    while let Some(folder) = folders.last_mut() {
-        let Some(Ok(entry)) = folder.next() else {
-            folders.pop();
-            continue;
-        };
+    for entry in WalkDir::new(path).min_depth(1).same_file_system(true).into_iter().flatten() {
         let Some(found) = entry.metadata().ok().filter(|found| found.dev() == root.dev()) else { continue };
-        if found.is_dir() {
-            folders.extend(fs::read_dir(entry.path()));
-        } else if found.nlink() > 1 && !linked.insert(found.ino()) {
-            continue;
+        if found.is_dir() || found.nlink() < 2 || linked.insert(found.ino()) {
+            bytes += found.blocks().max(1) * SECTOR;
         }
-        bytes += found.blocks().max(1) * SECTOR;
     }
     Ok(bytes)
 }

@@ -9,7 +9,7 @@ use std::{
 use rustix::process::Pid;
 use socket2::Socket;
 
-use crate::kernel_files;
+use crate::{family, kernel_files};
 
 /// The file that gets a byte for each TCP connection to the worker.
 const CALLS: &str = "/job/session-calls";
@@ -129,28 +129,17 @@ pub(crate) fn count_call(connection: &Socket) {
 /// Returns the running processes, except the worker and the parts of this program that hold and attach terminals or forward ports.
 pub(super) fn processes() -> Vec<Process> {
     let mut found = Vec::new();
-    for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
-        let process = fs::read_to_string(entry.path().join("stat")).ok().and_then(|line| parse(&line));
-        let words = kernel_files::read(entry.path().join("cmdline")).unwrap_or_default();
-        let is_own = words.split('\0').any(|word| word == "enter-task");
-        found.extend(process.filter(|process| !process.id.is_init() && !is_own));
+    for stat in family::live_processes() {
+        let Some(id) = Pid::from_raw(stat.pid) else { continue };
+        let words = kernel_files::read(format!("/proc/{}/cmdline", stat.pid)).unwrap_or_default();
+        if words.split('\0').any(|word| word == "enter-task") {
+            continue;
+        }
+        let leads_terminal = stat.session == stat.pid && stat.tty_nr != 0;
+        let ticks = (stat.utime + stat.stime).saturating_add_signed(stat.cutime + stat.cstime);
+        found.push(Process { id, name: stat.comm, parent: stat.ppid, group: stat.pgrp, leads_terminal, ticks });
     }
     found
-}
-
-fn parse(stat: &str) -> Option<Process> {
-    let (id, rest) = stat.split_once(" (")?;
-    let (name, rest) = rest.rsplit_once(") ")?;
-    let fields: Vec<_> = rest.split(' ').collect();
-    if fields.first() == Some(&"Z") {
-        return None;
-    }
-    let ticks = fields.get(11..15)?.iter().filter_map(|field| field.parse::<u64>().ok()).sum();
-    let number = |field: usize| fields.get(field)?.parse::<i32>().ok();
-    let id = id.parse().ok()?;
-    let leads_terminal = number(3)? == id && number(4)? != 0;
-    let (parent, group) = (number(1)?, number(2)?);
-    Some(Process { id: Pid::from_raw(id)?, name: name.to_owned(), parent, group, leads_terminal, ticks })
 }
 
 #[cfg(test)]
@@ -158,15 +147,16 @@ mod tests {
     use super::*;
 
     fn process(name: &str, ticks: u64) -> Process {
-        parse(&format!("17 ({name}) S 9 17 9 0 -1 0 0 0 0 0 {ticks} 0 0 0 20 0 1")).unwrap()
+        let id = Pid::from_raw(17).unwrap();
+        Process { id, name: name.to_owned(), parent: 9, group: 17, leads_terminal: false, ticks }
     }
 
     #[test]
     fn computing_and_ssh_count_but_a_waiting_program_does_not() {
         let mut activity = Activity::default();
-        assert!(activity.look(&[process("a) (b", 500)], 10.0));
-        assert!(!activity.look(&[process("a) (b", 503)], 10.0));
-        assert!(activity.look(&[process("a) (b", 600)], 10.0));
+        assert!(activity.look(&[process("python", 500)], 10.0));
+        assert!(!activity.look(&[process("python", 503)], 10.0));
+        assert!(activity.look(&[process("python", 600)], 10.0));
         assert!(activity.look(&[process("sshd-session", 0)], 10.0));
     }
 
@@ -180,9 +170,14 @@ mod tests {
             (22, "rsync", 21, 22),
             (40, "python", 1, 40),
         ]
-        .map(|(id, name, parent, group)| parse(&format!("{id} ({name}) S {parent} {group} 9 0 -1 0 0 0 0 0 0 0 0 0")));
+        .map(|(id, name, parent, group)| Process {
+            id: Pid::from_raw(id).unwrap(),
+            parent,
+            group,
+            ..process(name, 0)
+        });
         let helpers = Helpers { groups: [8].into() };
-        let programs = helpers.exclude_from(all.into_iter().flatten().collect());
+        let programs = helpers.exclude_from(all.into());
         assert_eq!(BTreeSet::from_iter(programs.iter().map(|program| &*program.name)), ["python", "rsync"].into());
     }
 

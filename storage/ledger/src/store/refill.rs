@@ -5,6 +5,8 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
+use walkdir::WalkDir;
+
 use super::{Store, StoreError};
 use crate::ledger::Seq;
 use crate::row::Tables;
@@ -45,9 +47,8 @@ pub(super) fn remove_replaced(data_dir: &Path) {
 
 /// Counts blocks instead of lengths, since sled's file has holes.
 fn room(dir: &Path) -> io::Result<u64> {
-    fs::read_dir(dir)?.try_fold(0, |sum, entry| {
-        let entry = entry?;
-        let found = entry.metadata()?;
-        Ok(sum + if found.is_dir() { room(&entry.path())? } else { found.blocks() * 512 })
+    WalkDir::new(dir).min_depth(1).into_iter().try_fold(0, |sum, entry| {
+        let found = entry?.metadata()?;
+        Ok(if found.is_dir() { sum } else { sum + found.blocks() * 512 })
     })
 }

@@ -99,11 +99,10 @@ impl Engine {
         if let Some(program) = variable(PROGRAM) {
             return vec![Self(program)];
         }
-        let path = env::var_os("PATH").unwrap_or_default();
-        let exists = |name: &&str| env::split_paths(&path).any(|folder| folder.join(name).is_file());
         // With DOCKER_HOST, the user has chosen an engine.
         let most = if variable("DOCKER_HOST").is_some() { 1 } else { 2 };
-        ["docker", "podman"].into_iter().filter(exists).take(most).map(|name| Self(name.to_owned())).collect()
+        let installed = ["docker", "podman"].into_iter().filter(|name| which::which(name).is_ok());
+        installed.take(most).map(|name| Self(name.to_owned())).collect()
     }
 
     /// Returns the result of the first engine that succeeds.

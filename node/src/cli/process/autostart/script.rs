@@ -82,9 +82,8 @@ fn text_of(path: &Path) -> anyhow::Result<&str> {
 /// Returns the path by which the user runs this program. An upgrade keeps a symbolic link, but may remove its target.
 fn program() -> io::Result<PathBuf> {
     let real = system::program::path()?;
-    let typed = PathBuf::from(env::args_os().next().unwrap_or_default());
-    let folders = env::var_os("PATH").unwrap_or_default();
-    let mut candidates = env::split_paths(&folders).map(|folder| folder.join(&typed)).chain([typed.clone()]);
+    let typed = env::args_os().next().unwrap_or_default();
+    let mut candidates = which::which_all(typed).into_iter().flatten();
     let found = candidates.find(|path| path.canonicalize().is_ok_and(|path| path == real));
     path::absolute(found.unwrap_or(real))
 }
