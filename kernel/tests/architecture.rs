@@ -327,7 +327,7 @@ const NAMED_BY: &[(&str, &[&str])] = &[
     ("futures*", IO_CRATES),
     ("kube", &["kubernetes", "memory-cluster", "virtual-node"]),
     ("axum", &["daemon"]),
-    ("reqwest", &["tombolo"]),
+    ("reqwest", &["daemon", "tombolo"]),
     ("clap*", &["tombolo", "tombolo-sim", "benchmarks"]),
     ("indicatif", &["tombolo", "tombolo-sim"]),
     ("plotters*", &["simulations"]),

@@ -6,16 +6,14 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use agent::{Managers, Watch};
-use anyhow::{Context as _, anyhow};
+use anyhow::anyhow;
 use daemon_host::host::AgentHandle;
-use http_body_util::Full;
-use hyper::{Request, StatusCode, Uri, body::Bytes, client::conn::http1, header};
-use hyper_util::rt::TokioIo;
+use hyper::Uri;
 use kernel::{IntentId, Span, Time};
 use orchestrator::{IntentView, Phase, view::PHASES};
+use reqwest::{Client, StatusCode, header::CONTENT_TYPE, redirect::Policy};
 use serde_json::{Value, json};
 use tokio::{
-    net::TcpStream,
     sync::{Semaphore, broadcast::error::RecvError},
     task::JoinSet,
 };
@@ -80,8 +78,7 @@ pub async fn export(collector: Uri, agent: AgentHandle, node: String) {
 async fn repeat(collector: &Uri, body: Vec<u8>) {
     let mut pause = FIRST_PAUSE;
     loop {
-        let sending = tokio::time::timeout(TIMEOUT, send(collector, body.clone())).await;
-        match sending.unwrap_or_else(|_| Err(SendError::Passing(anyhow!("no answer within {} s", TIMEOUT.as_secs())))) {
+        match send(collector, body.clone()).await {
             Ok(()) => return,
             Err(SendError::Passing(error)) if pause <= LAST_PAUSE => {
                 tracing::debug!(%collector, "cannot send a trace yet: {error:#}");
@@ -120,7 +117,7 @@ fn result(managers: &Managers, id: &IntentId, started: Time, is_new: bool) -> Fo
 }
 
 async fn send(collector: &Uri, body: Vec<u8>) -> Result<(), SendError> {
-    let status = post(collector, body).await.map_err(SendError::Passing)?;
+    let status = post(collector, body).await.map_err(|error| SendError::Passing(error.into()))?;
     let answer = || anyhow!("the collector responded with {status}");
     match status.as_u16() {
         200..=299 => Ok(()),
@@ -130,17 +127,10 @@ async fn send(collector: &Uri, body: Vec<u8>) -> Result<(), SendError> {
     }
 }
 
-async fn post(collector: &Uri, body: Vec<u8>) -> anyhow::Result<StatusCode> {
-    let authority = collector.authority().context("the address has no host")?;
-    let host = authority.host().trim_matches(['[', ']']);
-    let stream = TcpStream::connect((host, authority.port_u16().unwrap_or(80))).await?;
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    let request = Request::post(collector.path())
-        .header(header::HOST, authority.as_str())
-        .header(header::CONTENT_TYPE, "application/json")
-        .body(Full::new(Bytes::from(body)))?;
-    let exchange = async move { Ok(sender.send_request(request).await?.status()) };
-    tokio::join!(exchange, connection).0
+async fn post(collector: &Uri, body: Vec<u8>) -> reqwest::Result<StatusCode> {
+    let client = Client::builder().no_proxy().redirect(Policy::none()).timeout(TIMEOUT).build()?;
+    let request = client.post(collector.to_string()).header(CONTENT_TYPE, "application/json").body(body);
+    Ok(request.send().await?.status())
 }
 
 /// A time span of a trace.

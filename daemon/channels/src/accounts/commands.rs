@@ -12,6 +12,8 @@ use std::{
     time::Duration,
 };
 
+use compose::env_file::{self, Dialect, Written};
+use daemon_files::text;
 use kernel::ContractId;
 use rear::offer::AccountSource;
 use rear_proto::account::{MAX_ACCOUNT, is_name};
@@ -72,42 +74,31 @@ impl Drop for Group {
 /// # Errors
 /// The number of the first invalid line, as a part of a sentence.
 pub(super) fn values(text: &str) -> Result<BTreeMap<String, String>, String> {
-    read_lines(text, str::to_owned)
+    let lines = text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty() && !line.starts_with('#'));
+    lines.map(|(line, number)| entry(number, line.split_once('='))).collect()
 }
 
-/// Reads the same lines from a file, where shells and Compose permit quotes and `export`.
+/// Reads the values of a file in `folder`, which has the syntax of `--env-file`.
 ///
 /// # Errors
-/// The number of the first invalid line, as a part of a sentence.
-pub(super) fn values_of_file(text: &str) -> Result<BTreeMap<String, String>, String> {
-    let text: String = text
-        .trim_start_matches('\u{feff}')
-        .lines()
-        .map(|line| format!("{}\n", line.trim_start().strip_prefix("export ").unwrap_or(line)))
-        .collect();
-    read_lines(&text, unquoted)
+/// The problem, in one sentence.
+pub(super) fn values_of_file(folder: &Path, file: &str) -> Result<BTreeMap<String, String>, String> {
+    let text = text::read(&folder.join(file), text::DOCUMENT).map_err(|error| unreadable(file, &error))?;
+    let lines = env_file::parse(&text, Dialect::Plain).map_err(|(number, _)| format!("{file} {}", invalid(number)))?;
+    let entries = lines.iter().map(|line| match &line.value {
+        Written::Literal(value) | Written::Template(value) => entry(line.number, Some((&line.name, value))),
+        Written::Inherited => entry(line.number, None),
+    });
+    entries.collect::<Result<_, _>>().map_err(|why| format!("{file} {why}"))
 }
 
-fn read_lines(text: &str, read: impl Fn(&str) -> String) -> Result<BTreeMap<String, String>, String> {
-    let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#'));
-    let value = |(at, line): (usize, &str)| {
-        let value = line.split_once('=').map(|(name, value)| (name.trim().to_ascii_uppercase(), read(value)));
-        value
-            .filter(|(name, _)| is_name(name))
-            .ok_or_else(|| format!("has an invalid entry on line {} (expected NAME=value)", at + 1))
-    };
-    lines.map(value).collect()
+fn entry(line: usize, written: Option<(&str, &str)>) -> Result<(String, String), String> {
+    let entry = written.map(|(name, value)| (name.trim().to_ascii_uppercase(), value.to_owned()));
+    entry.filter(|(name, _)| is_name(name)).ok_or_else(|| invalid(line))
 }
 
-/// Removes the quotes around a value. Within double quotes, a backslash stands before a quote or another backslash.
-fn unquoted(value: &str) -> String {
-    let value = value.trim();
-    let inner = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote);
-    match (inner('\''), inner('"')) {
-        (Some(literal), _) => literal.to_owned(),
-        (None, Some(escaped)) => escaped.replace("\\\"", "\"").replace("\\\\", "\\"),
-        (None, None) => value.to_owned(),
-    }
+fn invalid(line: usize) -> String {
+    format!("has an invalid entry on line {line} (expected NAME=value)")
 }
 
 /// Checks the source of accounts before somebody buys one; `folder` is that of relative paths.
@@ -117,10 +108,7 @@ fn unquoted(value: &str) -> String {
 pub fn check(source: &AccountSource, folder: &Path) -> Result<(), String> {
     match source {
         AccountSource::None => Ok(()),
-        AccountSource::File(file) => {
-            let text = fs::read_to_string(folder.join(file)).map_err(|error| unreadable(file, &error))?;
-            values_of_file(&text).map(|_| ()).map_err(|why| format!("{file} {why}"))
-        }
+        AccountSource::File(file) => values_of_file(folder, file).map(drop),
         AccountSource::Commands { create, remove } => {
             std::iter::once(create).chain(remove).try_for_each(|program| check_program(program, folder))
         }
@@ -183,7 +171,9 @@ mod tests {
     fn files_may_have_the_quotes_of_shells() {
         let text =
             "\u{feff}USERNAME=shop\r\nexport PASSWORD=\"open \\\"sesame\\\"\"\r\nKEY='a\\b \"c\"'\nURI=p://a?b=\"c\"\n";
-        let read = values_of_file(text).unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("shared.env"), text).unwrap();
+        let read = values_of_file(folder.path(), "shared.env").unwrap();
         let found = ["USERNAME", "PASSWORD", "KEY", "URI"].map(|name| read[name].as_str());
         assert_eq!(found, ["shop", "open \"sesame\"", "a\\b \"c\"", "p://a?b=\"c\""]);
         assert_eq!(values("A=\"1\"").unwrap()["A"], "\"1\"", "a command prints the value itself");

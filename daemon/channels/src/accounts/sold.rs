@@ -154,10 +154,11 @@ impl SoldServices {
         self.store(instance.allocation, stored.clone()).await?;
         let values = match &stored.access.account {
             AccountSource::None => Ok(BTreeMap::new()),
-            AccountSource::File(path) => {
-                let text = tokio::fs::read_to_string(self.folder.join(path)).await;
-                let text = text.map_err(|error| format!("cannot read {path}: {error}"))?;
-                commands::values_of_file(&text).map_err(|why| format!("{path} {why}"))
+            AccountSource::File(file) => {
+                let folder = self.folder.clone();
+                let file = file.clone();
+                let reading = tokio::task::spawn_blocking(move || commands::values_of_file(&folder, &file));
+                reading.await.map_err(|error| error.to_string())?
             }
             AccountSource::Commands { create, remove: _ } => {
                 let output = commands::run(&self.folder.join(create), contract).await;
