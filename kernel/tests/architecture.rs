@@ -160,7 +160,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "compose",
         ],
     ),
-    ("slurm", &["kernel", "system", "durable", "apptainer"]),
+    ("slurm", &["kernel", "system", "proxying", "durable", "apptainer"]),
     (
         "tombolo",
         &[

@@ -32,7 +32,6 @@ use kubernetes::Stream;
 use places::{ListenerPlaces, Patience, Seated};
 use rear_proto::pod::{PodAction, PodAnswer, Upgrade};
 use tokio::{
-    io::copy_bidirectional,
     net::TcpListener,
     sync::watch,
     time::{sleep, timeout},
@@ -232,7 +231,7 @@ fn joined(request: Request<Incoming>, answer: &PodAnswer, mut stream: Box<dyn St
     tokio::spawn(async move {
         let copying = async {
             let upgraded = hyper::upgrade::on(request).await.map_err(io::Error::other)?;
-            copy_bidirectional(&mut TokioIo::new(upgraded), &mut stream).await
+            proxying::forward(&mut TokioIo::new(upgraded), &mut stream).await
         };
         if let Err(error) = copying.await {
             tracing::debug!(%error, "a connection to a remote pod ended");

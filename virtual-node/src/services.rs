@@ -27,7 +27,6 @@ use places::{ListenerPlaces, Patience, Seated};
 use proxying::{IdleBudget, IdleLimit, Socket};
 use serde_json::json;
 use tokio::{
-    io::copy_bidirectional,
     net::TcpListener,
     sync::{Notify, watch},
 };
@@ -234,7 +233,7 @@ impl Published {
                     let mut client = Seated::new(client, place);
                     let carrying = async {
                         let mut pod = connect(&context, ready).await?;
-                        copy_bidirectional(&mut client, &mut pod).await
+                        proxying::forward(&mut client, &mut pod).await
                     };
                     tokio::select! {
                         () = displaced => {}

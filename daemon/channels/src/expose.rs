@@ -411,7 +411,7 @@ async fn carry(
             return client.fail(WorkloadError::Unavailable, &error.to_string()).await;
         }
     };
-    match crate::copy::both_ways(&mut client, &mut remote).await {
+    match proxying::forward(&mut client, &mut remote).await {
         Ok(()) => Ok(()),
         Err(error) => {
             drop(remote);

@@ -13,7 +13,6 @@
 pub mod accounts;
 pub mod backends;
 pub mod bundles;
-mod copy;
 pub mod expose;
 pub mod modules;
 pub mod net;

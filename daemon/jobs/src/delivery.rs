@@ -25,7 +25,6 @@ use rear_proto::{
 };
 use serde::{Deserialize, Serialize};
 use tokio::{
-    io::copy_bidirectional,
     net::UnixStream,
     sync::watch,
     task::spawn_blocking,
@@ -154,7 +153,7 @@ impl Jobs {
             }
             let (mut onward, response) = envelope.send(transport, envelope.to).await?;
             write(&mut stream, &response).await?;
-            return copy_bidirectional(&mut stream, &mut onward).await.map(drop);
+            return proxying::forward(&mut stream, &mut onward).await;
         }
         match envelope.purpose {
             Purpose::Offer => self.accept(peer, envelope, stream).await,
@@ -163,7 +162,7 @@ impl Jobs {
                 let socket = results.ok_or(io::ErrorKind::NotFound)?.connect()?;
                 socket.set_nonblocking(true)?;
                 write(&mut stream, &true).await?;
-                copy_bidirectional(&mut stream, &mut UnixStream::from_std(socket)?).await.map(drop)
+                proxying::forward(&mut stream, &mut UnixStream::from_std(socket)?).await
             }
         }
     }

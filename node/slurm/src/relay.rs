@@ -69,7 +69,7 @@ async fn forward(mut client: TcpStream, targets: &[(String, u16)]) -> std::io::R
     let (mut issuer, _) = timeout(CONNECT_TIMEOUT, select_ok(attempts)).await??;
     client.set_nodelay(true)?;
     issuer.set_nodelay(true)?;
-    tokio::io::copy_bidirectional(&mut client, &mut issuer).await.map(drop)
+    proxying::forward(&mut client, &mut issuer).await
 }
 
 /// Returns the host and the port of an address such as `/ip4/192.0.2.1/tcp/7401`.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use proxying::{IdleLimit, Socket};
-use tokio::io::{AsyncWriteExt as _, copy_bidirectional_with_sizes};
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_util::io::InspectReader;
@@ -22,8 +22,6 @@ use crate::patterns::{covering, is_pattern, read_host};
 const MAX_PORTS: usize = 512;
 /// The same for UDP ports.
 pub const MAX_UDP_PORTS: usize = 256;
-/// Buffer for each direction of a connection.
-const BUFFER: usize = 64 * 1024;
 /// Pause after a connection could not be accepted.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Ports of hosts that the pod may reach on any port: a listener can't wait on all of them.
@@ -173,7 +171,7 @@ async fn join(near: Socket, mut far: Box<dyn Stream>, outgoing: &Outgoing) -> io
     let near = IdleLimit::new(near, outgoing.idle.claim());
     let sent = outgoing.counter();
     let mut near = InspectReader::new(near, |bytes| sent.add(bytes.len() as u64));
-    copy_bidirectional_with_sizes(&mut near, &mut far, BUFFER, BUFFER).await.map(drop)
+    proxying::forward(&mut near, &mut far).await
 }
 
 #[cfg(test)]

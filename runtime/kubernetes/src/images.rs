@@ -252,7 +252,7 @@ pub fn serve_images(target: SocketAddr) -> BoxFuture<'static, io::Result<()>> {
             };
             open.spawn(async move {
                 let mut far = TcpStream::connect(target).await?;
-                tokio::io::copy_bidirectional(&mut near, &mut far).await
+                proxying::forward(&mut near, &mut far).await
             });
         }
     })

@@ -57,7 +57,7 @@ pub(super) async fn carry(
             );
         });
     })?;
-    tokio::io::copy_bidirectional(&mut sender, &mut remote).await.map(drop)
+    proxying::forward(&mut sender, &mut remote).await
 }
 
 #[cfg(test)]

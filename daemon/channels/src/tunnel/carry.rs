@@ -9,7 +9,6 @@ use tokio::{
 };
 
 use super::{limits::TRANSFER_TIMEOUT, secure::Secure};
-use crate::copy;
 
 /// Copies data until both directions have ended, or one has failed.
 pub(super) async fn carry(
@@ -18,7 +17,7 @@ pub(super) async fn carry(
 ) -> io::Result<()> {
     let mut stream = stream.into_connection();
     // The client's own node decides how many of its connections may be idle.
-    let copied = copy::both_ways(&mut IdleLimit::new(&mut stream, || true), workload).await;
+    let copied = proxying::forward(&mut IdleLimit::new(&mut stream, || true), workload).await;
     // The end of a response may still be on its way to a slow client, and must not be lost.
     if stream.has_sent_all() {
         let _ = timeout(TRANSFER_TIMEOUT, stream.close()).await;

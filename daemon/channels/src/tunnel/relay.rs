@@ -31,7 +31,6 @@ use super::{
     secure,
     shares::{StreamShares, StreamSlot},
 };
-use crate::copy;
 
 /// Two contracts that are joined at a relay.
 pub(super) struct RelayRouter {
@@ -170,7 +169,7 @@ impl RelayedStream {
             biased;
             // `MeteredStream` checks this only during I/O, and a stalled stream has none.
             () = stop.cancelled() => Err(Failure::NoRouter),
-            passed = copy::both_ways(&mut inbound, &mut outbound) => {
+            passed = proxying::forward(&mut inbound, &mut outbound) => {
                 passed?;
                 Ok(())
             }

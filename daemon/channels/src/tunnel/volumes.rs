@@ -6,11 +6,7 @@ use agent::Event;
 use daemon_host::host::AgentHandle;
 use driver::{CallError, Stream, backend::Backend, data::VolumeAccess};
 use rear_proto::{Code, Refusal, local::Placement};
-use tokio::{
-    io::{copy_bidirectional_with_sizes, duplex},
-    sync::oneshot,
-    time::timeout,
-};
+use tokio::{io::duplex, sync::oneshot, time::timeout};
 use vfabric::messages::{Instance, RuntimeEvent};
 
 use super::{
@@ -100,7 +96,7 @@ pub(super) async fn open_here(
             Ok(mut volumes) => {
                 let (mut inner, outer) = duplex(BUFFER);
                 let _ = result.send(Ok(outer));
-                let copying = copy_bidirectional_with_sizes(&mut inner, &mut volumes, BUFFER, BUFFER);
+                let copying = proxying::forward(&mut inner, &mut volumes);
                 tokio::select! {
                     _ = copying => {}
                     () = agent.closed() => {}

@@ -98,7 +98,7 @@ impl Carriers {
                     let _permit = permit;
                     let carrying = async {
                         let mut far = network.open_udp(&id, &name, to.1).await?;
-                        tokio::io::copy_bidirectional(&mut near, &mut far).await
+                        proxying::forward(&mut near, &mut far).await
                     };
                     if let Err(error) = carrying.await {
                         tracing::debug!(%error, "datagrams between workloads are lost");

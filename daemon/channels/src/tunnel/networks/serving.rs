@@ -86,7 +86,7 @@ async fn forward(
 ) -> Result<(), Failure> {
     respond(&mut inbound, Response::Done).await?;
     let (mut inbound, mut outbound) = joint_end::join(inbound, outbound);
-    Ok(crate::copy::both_ways(&mut inbound, &mut outbound).await?)
+    Ok(proxying::forward(&mut inbound, &mut outbound).await?)
 }
 
 /// Sends a response at once.

@@ -100,7 +100,7 @@ impl NameService {
                     let (id, client) = clients.find(from.ip()).await?;
                     let _slot = client.senders.try_acquire().ok()?;
                     let mut far = network.open_udp(&id, &name, port).await.ok()?;
-                    tokio::io::copy_bidirectional(&mut near, &mut far).await.ok()
+                    proxying::forward(&mut near, &mut far).await.ok()
                 });
             }
         };

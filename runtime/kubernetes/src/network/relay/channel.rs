@@ -11,7 +11,7 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf, copy_bidirectional};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 use super::mux::MuxStream;
@@ -42,7 +42,7 @@ impl Channel {
     /// Copies between this channel and a socket until both directions have ended. After an error on one side, it resets the
     /// other.
     pub(super) async fn carry(mut self, near: TcpStream) -> io::Result<()> {
-        copy_bidirectional(&mut proxying::Socket::from(near), &mut self).await.map(drop)
+        proxying::forward(&mut proxying::Socket::from(near), &mut self).await
     }
 }
 

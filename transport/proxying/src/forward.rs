@@ -15,7 +15,10 @@ const PIECE: usize = 32 << 10;
 const PIECES_AT_ONCE: usize = 4;
 
 /// Copies until both directions have ended, or one has failed. The end of a reader shuts its writer down.
-pub(crate) async fn both_ways(
+///
+/// # Errors
+/// The first error of either stream.
+pub async fn forward(
     one: &mut (impl AsyncRead + AsyncWrite + Unpin + ?Sized),
     other: &mut (impl AsyncRead + AsyncWrite + Unpin + ?Sized),
 ) -> io::Result<()> {
@@ -104,7 +107,7 @@ mod tests {
     async fn each_direction_is_flushed_and_ends_by_itself() {
         let (mut client, mut one) = duplex(3 * PIECE);
         let (other, mut server) = duplex(1000);
-        let copying = tokio::spawn(async move { both_ways(&mut one, &mut BufStream::new(other)).await });
+        let copying = tokio::spawn(async move { forward(&mut one, &mut BufStream::new(other)).await });
         client.write_u8(7).await.unwrap();
         assert_eq!(server.read_u8().await.unwrap(), 7);
         let data = (0..1 << 20).map(|at| (at % 251) as u8).collect::<Vec<_>>();
