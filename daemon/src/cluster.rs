@@ -26,7 +26,7 @@ use daemon_host::{
     stored::{Prefix, StoredMaps},
 };
 use driver::network::Isolated;
-use kernel::NodeId;
+use kernel::{Backoff, NodeId, Span};
 use kubernetes::{ClusterError, Kubernetes};
 use rear::offer::Offer;
 use tokio::sync::{mpsc, watch};
@@ -45,10 +45,8 @@ const NAME: &str = "cluster";
 const BATCH_PAUSE: Duration = Duration::from_secs(1);
 /// Time for the addresses of this node's Service at the start, so that the first tokens have them.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(2);
-/// Pause before the network is tested again after a failed test; doubles each time.
-const FIRST_TEST_INTERVAL: Duration = Duration::from_secs(300);
-/// Longest pause.
-const MAX_TEST_INTERVAL: Duration = Duration::from_secs(86_400);
+/// The pauses before the network is tested again after a failed test.
+const TEST_BACKOFF: Backoff = Backoff { first: Span::secs(300), longest: Span::secs(86_400) };
 /// The command with which this program answers the test of the cluster's network.
 const SERVE_NETWORK_TEST: &str = "serve-network-test";
 
@@ -184,7 +182,7 @@ impl Seller {
         if *is_configured {
             return;
         }
-        let mut pause = FIRST_TEST_INTERVAL;
+        let mut pauses = TEST_BACKOFF.pauses();
         loop {
             let result = cluster.isolates_pods(SERVE_NETWORK_TEST).await;
             let known = *is_isolated.borrow();
@@ -215,8 +213,7 @@ impl Seller {
                      domain only. If you know that the cluster enforces them, set runtime.isolates-pods to true"
                 ),
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(MAX_TEST_INTERVAL);
+            tokio::time::sleep(pauses.after_failure()).await;
         }
     }
 }

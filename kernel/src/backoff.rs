@@ -1,5 +1,7 @@
 //! Exponential back-off between retries.
 
+use std::time::Duration;
+
 use crate::{Rng, Span};
 
 /// A back-off policy: each wait is twice as long as the one before, up to the longest.
@@ -26,6 +28,32 @@ impl Backoff {
     /// Returns how long to wait after a failure that followed `failures` others in a row.
     pub fn wait(&self, failures: u32) -> Span {
         self.first.times(1_u64.checked_shl(failures).unwrap_or(u64::MAX)).min(self.longest)
+    }
+
+    /// Returns the pauses of a loop that has not failed yet.
+    pub const fn pauses(self) -> Pauses {
+        Pauses { backoff: self, failures: 0 }
+    }
+}
+
+/// Counts the failures of a loop that sleeps between its attempts.
+#[derive(Debug, Clone)]
+pub struct Pauses {
+    backoff: Backoff,
+    failures: u32,
+}
+
+impl Pauses {
+    /// Counts a failure, and returns the pause that follows it.
+    pub fn after_failure(&mut self) -> Duration {
+        let pause = self.backoff.wait(self.failures);
+        self.failures = self.failures.saturating_add(1);
+        pause.to_std()
+    }
+
+    /// Starts again with the first pause.
+    pub const fn reset(&mut self) {
+        self.failures = 0;
     }
 }
 

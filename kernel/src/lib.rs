@@ -32,7 +32,7 @@ mod settings;
 mod time;
 mod timers;
 
-pub use backoff::Backoff;
+pub use backoff::{Backoff, Pauses};
 pub use id::{
     AllocationId, ContractId, Digest, DomainKey, FederationId, FlavourId, IntentId, Key, NodeId, OutgoingRequestId,
     ParseIdError, QueryId, RequestId, Ticket,

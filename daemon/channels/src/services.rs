@@ -17,7 +17,7 @@ use driver::{
     network::{MorePorts, Name, NamedPort, Names, Neighbours, Network, Replicas, Route},
 };
 use futures::{FutureExt as _, future::BoxFuture};
-use kernel::{ContractId, Key};
+use kernel::{Backoff, ContractId, Key, Span};
 use network::networks::Guest;
 use orchestrator::{intent::Protocol, services::Backend};
 use parking_lot::Mutex;
@@ -40,7 +40,7 @@ const CLUSTER_DOMAIN: &str = "svc.cluster.local";
 /// How long a new workload waits for the names of the others, before it starts without them.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(10);
 /// First and longest pause before the names are asked for again.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(15));
+const BACKOFF: Backoff = Backoff { first: Span::millis(200), longest: Span::secs(15) };
 
 /// The network of this node's workloads. Created before the parts that it uses, because drivers need it at their start.
 #[derive(Default)]
@@ -170,7 +170,7 @@ impl ServiceNetwork {
             known.send_replace(Some(Arc::new(saved.into())));
             return std::future::pending().await;
         }
-        let mut pause = PAUSES.0;
+        let mut pauses = BACKOFF.pauses();
         // A workload without names is replaced when its intent gets the first ones.
         while known.borrow().as_ref().is_none_or(|known| !known.list.services.is_empty()) {
             match parts.user_of(id).await {
@@ -183,16 +183,18 @@ impl ServiceNetwork {
                         let list = parts.tunnels.list(&services, None);
                         let here = BTreeMap::new();
                         known.send_replace(Some(Arc::new(KnownServices { list, here, contract: None })));
-                        (seen, pause) = (Some(services), PAUSES.0);
+                        seen = Some(services);
+                        pauses.reset();
                     }
                 }
                 Some(User::Customer(contract, instance)) => {
                     let has_learned = Self::follow_customer(parts, &guest(contract, instance), known).await;
-                    pause = if has_learned { PAUSES.0 } else { pause };
+                    if has_learned {
+                        pauses.reset();
+                    }
                 }
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(PAUSES.1);
+            tokio::time::sleep(pauses.after_failure()).await;
         }
         std::future::pending().await
     }

@@ -9,7 +9,7 @@ use agent::{Managers, Watch};
 use anyhow::anyhow;
 use daemon_host::host::AgentHandle;
 use hyper::Uri;
-use kernel::{IntentId, Span, Time};
+use kernel::{Backoff, IntentId, Span, Time};
 use orchestrator::{IntentView, Phase, view::PHASES};
 use reqwest::{Client, StatusCode, header::CONTENT_TYPE, redirect::Policy};
 use serde_json::{Value, json};
@@ -20,9 +20,9 @@ use tokio::{
 
 /// Time for sending a trace.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The first and the last pause before a trace is sent again. Together they last two minutes.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const LAST_PAUSE: Duration = Duration::from_secs(64);
+/// The pauses before a trace is sent again. Together they last two minutes.
+const BACKOFF: Backoff = Backoff { first: Span::secs(1), longest: Span::secs(64) };
+const MAX_RETRIES: u32 = 7;
 /// The most traces that wait for the collector.
 const MOST_WAITING: usize = 256;
 /// The kind of all spans: work inside of one service.
@@ -76,19 +76,17 @@ pub async fn export(collector: Uri, agent: AgentHandle, node: String) {
 
 /// Sends a trace, and repeats it while the collector may come back.
 async fn repeat(collector: &Uri, body: Vec<u8>) {
-    let mut pause = FIRST_PAUSE;
-    loop {
+    for failures in 0.. {
         match send(collector, body.clone()).await {
             Ok(()) => return,
-            Err(SendError::Passing(error)) if pause <= LAST_PAUSE => {
+            Err(SendError::Passing(error)) if failures < MAX_RETRIES => {
                 tracing::debug!(%collector, "cannot send a trace yet: {error:#}");
             }
             Err(SendError::Passing(error) | SendError::Final(error)) => {
                 return tracing::warn!(%collector, "cannot send a trace: {error:#}");
             }
         }
-        tokio::time::sleep(pause).await;
-        pause *= 2;
+        tokio::time::sleep(BACKOFF.wait(failures).to_std()).await;
     }
 }
 

@@ -10,14 +10,14 @@ use agent::Event;
 use daemon_channels::backends::Backends;
 use daemon_host::host::AgentHandle;
 use driver::data::{BackendError, ContainerFiles, DataReport, Halted};
-use kernel::Span;
+use kernel::{Backoff, Span};
 use tokio::time::{Interval, MissedTickBehavior};
 use vfabric::messages::{Instance, Keep, RuntimeEvent};
 
 /// Time between two looks at the sizes of pods. Drivers measure them about as often.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 /// First and longest pause before a request that the engine or the cluster has failed is repeated.
-const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
+const RETRY_BACKOFF: Backoff = Backoff { first: Span::secs(1), longest: Span::secs(15) };
 
 /// Sends the driver's reports on the data of its pods to the agent.
 pub(super) struct Reports {
@@ -98,16 +98,15 @@ async fn retry<T, F>(agent: &AgentHandle, action: &str, request: impl Fn() -> F)
 where
     F: Future<Output = Result<T, BackendError>>,
 {
-    let mut pause = RETRY_PAUSES.0;
+    let mut pauses = RETRY_BACKOFF.pauses();
     loop {
         match request().await {
             Ok(value) => return Some(value),
             Err(error) => tracing::warn!(%error, "cannot {action} (will retry)"),
         }
         tokio::select! {
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep(pauses.after_failure()) => {}
             () = agent.closed() => return None,
         }
-        pause = (pause * 2).min(RETRY_PAUSES.1);
     }
 }

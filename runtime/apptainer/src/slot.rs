@@ -5,7 +5,7 @@ use std::{fs, process::ExitStatus, sync::Arc, time::Duration};
 use driver::{
     Cause, Reason, Status,
     clock::now,
-    lifecycle::{Backoff, Ended, Lifecycle, Reports, Restarts, backing_off},
+    lifecycle::{Ended, Lifecycle, Reports, RestartTimes, Restarts, backing_off},
     logs::{Lines, LogStream, Logs},
     pod::PodSpec,
     pod_data::PodData,
@@ -30,8 +30,11 @@ use crate::{
 };
 
 /// The same pauses as with a container engine.
-const BACKOFF: Backoff =
-    Backoff { first: Duration::from_secs(1), longest: Duration::from_secs(60), well_after: Duration::from_secs(60) };
+const BACKOFF: RestartTimes = RestartTimes {
+    first: Duration::from_secs(1),
+    longest: Duration::from_secs(60),
+    well_after: Duration::from_secs(60),
+};
 /// The log only has the messages of Apptainer and the worker, since the output of tasks is part of their results.
 const LOG_BYTES: usize = 64 << 10;
 /// How long Apptainer may take to exit after its container's first process has been killed.

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use bollard::errors::Error;
 use driver::backend::{Backend, Connection, IsGone, Start};
 use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, VolumeAccess};
-use driver::lifecycle::{Backoff, Lifecycle, stop_all};
+use driver::lifecycle::{Lifecycle, RestartTimes, stop_all};
 use driver::logs::Logs;
 use driver::pod::{LEAST_DISK, PodSpec};
 use driver::pod_data::PodData;
@@ -77,7 +77,7 @@ impl Backend for Containers {
             library: Arc::clone(&self.config.library),
             connections: None.into(),
             current: Arc::clone(&self.current),
-            backoff: Backoff {
+            backoff: RestartTimes {
                 first: self.config.backoff,
                 longest: self.config.backoff_longest,
                 well_after: self.config.well_after,

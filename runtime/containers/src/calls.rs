@@ -28,6 +28,7 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use kernel::{Backoff, Span};
 use pod_streams::{Accepted, Console, Purpose, Size, accept, serve_command, serve_ports};
 use rear_proto::pod::{LogLines, PodAction, PodAnswer, PodCall, Streams, Upgrade};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
@@ -50,7 +51,7 @@ const END_OF_INPUT: &[u8] = b"\x04\x04";
 /// How long the engine may take to tell the exit code of a command that has ended.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The first and the longest pause before the engine is asked again for an exit code.
-const EXIT_PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));
+const EXIT_BACKOFF: Backoff = Backoff { first: Span::millis(10), longest: Span::secs(1) };
 
 pub(super) type Answer = Result<(PodAnswer, Box<dyn Stream>), CallError>;
 
@@ -269,7 +270,7 @@ async fn exit_code<F>(has_terminal: bool, inspect: impl Fn() -> F) -> Result<Opt
 where
     F: Future<Output = Result<ExecInspectResponse, Error>>,
 {
-    let mut pause = EXIT_PAUSES.0;
+    let mut pauses = EXIT_BACKOFF.pauses();
     let mut waited = Duration::ZERO;
     while waited < EXIT_TIMEOUT {
         let state = inspect().await?;
@@ -277,13 +278,13 @@ where
         if state.exit_code.is_some() && !is_running {
             return Ok(state.exit_code);
         }
+        let pause = pauses.after_failure();
         tokio::time::sleep(pause).await;
         // A command may close its output and go on, for example if it writes to a file instead. With a terminal, the output
         // has ended because the user has typed the keys to leave.
         if has_terminal || !is_running {
             waited += pause;
         }
-        pause = (pause * 2).min(EXIT_PAUSES.1);
     }
     Ok(None)
 }

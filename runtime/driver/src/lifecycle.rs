@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::Span;
+use kernel::{Backoff, Pauses, Span};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -168,9 +168,9 @@ pub enum Ended {
     Final(String),
 }
 
-/// Back-off before a workload restarts.
+/// The settings of the back-off before a workload restarts.
 #[derive(Debug, Clone, Copy)]
-pub struct Backoff {
+pub struct RestartTimes {
     /// The first wait; it doubles each time.
     pub first: Duration,
     /// The longest wait.
@@ -182,14 +182,15 @@ pub struct Backoff {
 /// Decides whether and when a program restarts after it has ended.
 pub struct Restarts {
     policy: Restart,
-    backoff: Backoff,
-    wait: Duration,
+    well_after: Duration,
+    pauses: Pauses,
 }
 
 impl Restarts {
     /// Creates the state before the first run.
-    pub fn new(policy: Restart, backoff: Backoff) -> Self {
-        Self { policy, backoff, wait: backoff.first }
+    pub fn new(policy: Restart, times: RestartTimes) -> Self {
+        let backoff = Backoff { first: Span::from_std(times.first), longest: Span::from_std(times.longest) };
+        Self { policy, well_after: times.well_after, pauses: backoff.pauses() }
     }
 
     /// Returns the reason for a restart and the time until then.
@@ -216,12 +217,10 @@ impl Restarts {
 
     /// Returns the time until a restart, whatever the policy.
     pub fn pause(&mut self, ran: Duration) -> Duration {
-        if ran >= self.backoff.well_after {
-            self.wait = self.backoff.first;
+        if ran >= self.well_after {
+            self.pauses.reset();
         }
-        let wait = self.wait;
-        self.wait = wait.saturating_mul(2).min(self.backoff.longest);
-        wait
+        self.pauses.after_failure()
     }
 }
 
@@ -237,7 +236,7 @@ mod tests {
     #[test]
     fn pauses_double_up_to_the_limit_and_start_again_after_a_long_run() {
         let seconds = Duration::from_secs;
-        let backoff = Backoff { first: seconds(1), longest: seconds(4), well_after: seconds(60) };
+        let backoff = RestartTimes { first: seconds(1), longest: seconds(4), well_after: seconds(60) };
         let mut restarts = Restarts::new(Restart::OnFailure, backoff);
         let mut pause = |ran| restarts.next(Ended::Failure("exited".into()), seconds(ran)).map(|(_, wait)| wait);
         assert_eq!([pause(0), pause(0), pause(0), pause(0)], [1, 2, 4, 4].map(|wait| Ok(seconds(wait))));
@@ -246,7 +245,7 @@ mod tests {
 
     #[test]
     fn the_policy_decides_whether_a_program_restarts() {
-        let backoff = Backoff { first: Duration::ZERO, longest: Duration::ZERO, well_after: Duration::ZERO };
+        let backoff = RestartTimes { first: Duration::ZERO, longest: Duration::ZERO, well_after: Duration::ZERO };
         let restarts = |policy, ended| Restarts::new(policy, backoff).next(ended, Duration::ZERO).is_ok();
         let failure = || Ended::Failure("".into());
         assert_eq!(

@@ -43,7 +43,7 @@ use driver::backend::{Backend, Connection, Start};
 use driver::clock::now;
 use driver::data::{BackendError, ContainerFiles, Halted};
 use driver::library::{Library, NoLibrary};
-use driver::lifecycle::{Backoff, Registry, Reports, stop_all};
+use driver::lifecycle::{Registry, Reports, RestartTimes, stop_all};
 use driver::logs::{Clock, Logs};
 use driver::network::{Isolated, Network};
 use driver::spec::Spec;
@@ -239,7 +239,7 @@ impl Backend for Wasm {
             compiler: Arc::clone(&self.compiler),
             library: Arc::clone(&self.config.library),
             ticker: Arc::clone(&self.ticker),
-            backoff: Backoff {
+            backoff: RestartTimes {
                 first: self.config.backoff,
                 longest: self.config.backoff_longest,
                 well_after: self.config.well_after,

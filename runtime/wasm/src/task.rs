@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use driver::clock::now;
 use driver::library::{self, Library};
-use driver::lifecycle::{Backoff, Ended, Lifecycle, Reports, Restarts, backing_off};
+use driver::lifecycle::{Ended, Lifecycle, Reports, RestartTimes, Restarts, backing_off};
 use driver::spec::Restart;
 use driver::{Cause, Reason, Status};
 use parking_lot::Mutex;
@@ -50,7 +50,7 @@ pub(crate) struct WorkloadTask {
     pub(crate) compiler: Arc<Compiler>,
     pub(crate) library: Arc<dyn Library>,
     pub(crate) ticker: Arc<Ticker>,
-    pub(crate) backoff: Backoff,
+    pub(crate) backoff: RestartTimes,
 }
 
 impl WorkloadTask {

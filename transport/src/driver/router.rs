@@ -5,6 +5,7 @@
 
 use std::{collections::BTreeMap, pin::Pin, time::Duration};
 
+use kernel::{Backoff, Span};
 use libp2p::{
     Multiaddr,
     core::transport::ListenerId,
@@ -16,9 +17,8 @@ use tokio::time::{Sleep, sleep};
 use super::Driver;
 use crate::{event::Event, listen};
 
-/// The first pause between two searches, which is longer than one takes. It doubles each time, up to the longest.
-const FIRST_PAUSE: Duration = Duration::from_secs(15);
-const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+/// The pauses between searches. Even the first is longer than a search takes.
+const BACKOFF: Backoff = Backoff { first: Span::secs(15), longest: Span::secs(300) };
 /// The time for a new address to get its route.
 const ROUTE_DELAY: Duration = Duration::from_secs(2);
 /// The searches that may fail before a mapping counts as lost. Each depends on a single datagram.
@@ -27,13 +27,14 @@ const MAX_MISSES: u8 = 2;
 pub(super) struct Router {
     /// The addresses that it forwards to this node, with the number of searches since it confirmed each.
     mapped: BTreeMap<Multiaddr, u8>,
-    pause: Duration,
+    /// The searches since the machine got its last address.
+    searches: u32,
     pub(super) next_search: Pin<Box<Sleep>>,
 }
 
 impl Router {
     pub(super) fn new() -> Self {
-        Self { mapped: BTreeMap::new(), pause: FIRST_PAUSE, next_search: Box::pin(sleep(FIRST_PAUSE)) }
+        Self { mapped: BTreeMap::new(), searches: 0, next_search: Box::pin(sleep(BACKOFF.first.to_std())) }
     }
 
     pub(super) fn mapped(&self) -> Vec<String> {
@@ -44,16 +45,16 @@ impl Router {
     pub(super) fn search_soon(&mut self) {
         let at = self.next_search.deadline().min(sleep(ROUTE_DELAY).deadline());
         self.next_search.as_mut().reset(at);
-        self.pause = FIRST_PAUSE;
+        self.searches = 0;
     }
 
     pub(super) fn postpone(&mut self) {
-        self.next_search.set(sleep(self.pause));
+        self.next_search.set(sleep(BACKOFF.wait(self.searches).to_std()));
     }
 
     fn begin_search(&mut self) {
         self.postpone();
-        self.pause = LONGEST_PAUSE.min(self.pause * 2);
+        self.searches = self.searches.saturating_add(1);
         for (address, _) in self.mapped.extract_if(.., |_, misses| *misses == MAX_MISSES) {
             tracing::warn!(%address, "the router no longer forwards a port to this node");
         }
@@ -87,7 +88,7 @@ impl Driver {
             // The next search comes long before libp2p would renew a mapping.
             upnp::Event::NewExternalAddr { .. } | upnp::Event::ExpiredExternalAddr { .. } => {}
             upnp::Event::GatewayNotFound => tracing::debug!("no router offers UPnP"),
-            upnp::Event::NonRoutableGateway if self.router.pause == LONGEST_PAUSE => {}
+            upnp::Event::NonRoutableGateway if BACKOFF.wait(self.router.searches) == BACKOFF.longest => {}
             upnp::Event::NonRoutableGateway => {
                 tracing::info!("the router has no public address, so it can't forward a port");
             }

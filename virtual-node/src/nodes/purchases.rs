@@ -6,7 +6,7 @@ use std::{
 };
 
 use k8s_openapi::api::core::v1::{Pod, Toleration};
-use kernel::{IntentId, Quantity, Resources, Span, Time};
+use kernel::{Backoff, IntentId, Quantity, Resources, Span, Time};
 use kube::{Resource as _, ResourceExt as _};
 use orchestrator::intent::{Constraints, Intent};
 use rear_proto::price::Rate;
@@ -23,8 +23,8 @@ use crate::{
     pool::NodeClaim,
 };
 
-/// First pause before capacity is bought again for a pod that has no node yet; doubles each time.
-const FIRST_RETRY_PAUSE: Span = Span::secs(20);
+/// The pauses before capacity is bought again for a pod that has no node yet.
+const BACKOFF: Backoff = Backoff { first: Span::secs(20), longest: Span::secs(1280) };
 /// How long the next purchase may wait while ever more pods need one: controllers create hundreds of pods over many seconds, and a
 /// node for the first few of them can't grow.
 const BURST_TIME: Span = Span::secs(5);
@@ -166,7 +166,7 @@ impl Purchases {
             }
             for uid in &purchase.pods {
                 let count = self.attempts.get(uid).map_or(0, |attempts| attempts.count);
-                let next = now + FIRST_RETRY_PAUSE.times(1 << count.min(6));
+                let next = now + BACKOFF.wait(count);
                 self.attempts.insert(uid.clone(), Attempts { count: count + 1, next, has_failed: false });
             }
             purchase.add_smaller(requests, &bought, &size);

@@ -13,7 +13,7 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::{Pod, PodStatus};
-use kernel::{Span, Time};
+use kernel::{Backoff, Span, Time};
 use kube::{Resource as _, ResourceExt as _};
 use orchestrator::intent::Constraints;
 use rear_proto::{
@@ -28,10 +28,8 @@ use crate::{
     pool::Progress,
 };
 
-/// First pause before a pod that its provider has refused is tried again; doubles each time, as kubelets wait after a crash.
-const FIRST_RETRY_PAUSE: Span = Span::secs(10);
-/// The longest pause.
-const MAX_RETRY_PAUSE: Span = Span::secs(300);
+/// The pauses before a pod that its provider has refused is tried again, as kubelets wait after a crash.
+const BACKOFF: Backoff = Backoff { first: Span::secs(10), longest: Span::secs(300) };
 /// A pod that has run for this long is tried again after the first pause.
 const RUNS_WELL_AFTER: Span = Span::secs(600);
 /// Interval at which the files of pods follow their ConfigMaps and Secrets: half of that of kubelets.
@@ -92,8 +90,8 @@ pub(crate) struct PodManager {
     /// The address of the node.
     address: String,
     state: State,
-    /// The pause after the next refusal.
-    pause: Span,
+    /// The refusals since the pod last ran well.
+    refusals: u32,
     /// The last published status.
     published: Option<PodStatus>,
     /// When a pod that ran before needs a report.
@@ -123,7 +121,7 @@ impl PodManager {
             place,
             address,
             state: State::Unknown,
-            pause: FIRST_RETRY_PAUSE,
+            refusals: 0,
             published: None,
             report_until: None,
             refresh_at: Time(0),
@@ -151,7 +149,7 @@ impl PodManager {
         let Observed { pod, progress, start_error, .. } = observed;
         self.wake_at = None;
         if observed.is_removed || pod.meta().deletion_timestamp.is_some() {
-            self.wake_at = Some(now + FIRST_RETRY_PAUSE);
+            self.wake_at = Some(now + BACKOFF.first);
             return Self::stop(observed);
         }
         if has_ended(pod) {
@@ -162,7 +160,7 @@ impl PodManager {
         if matches!(&self.state, State::Refused { retry_at, .. } if *retry_at <= now) {
             if progress.is_some() {
                 // Its next start needs a new intent.
-                self.wake_at = Some(now + FIRST_RETRY_PAUSE);
+                self.wake_at = Some(now + BACKOFF.first);
                 return vec![Action::Stop];
             }
             self.state = State::Unknown;
@@ -266,10 +264,10 @@ impl PodManager {
             pod.status.as_ref().is_some_and(|status| status.reason.as_deref() == Some(status::NEEDS_MACHINE));
         out.extend((!is_known).then(|| Action::Warn(reason.clone())));
         if matches!(self.state, State::Started { since } if now.since(since) >= RUNS_WELL_AFTER) {
-            self.pause = FIRST_RETRY_PAUSE;
+            self.refusals = 0;
         }
-        let retry_at = now + self.pause;
-        self.pause = self.pause.times(2).min(MAX_RETRY_PAUSE);
+        let retry_at = now + BACKOFF.wait(self.refusals);
+        self.refusals = self.refusals.saturating_add(1);
         self.state = State::Refused { reason, retry_at };
         self.wake_at = Some(retry_at);
     }

@@ -12,7 +12,7 @@ use driver::{
     backend::IsGone,
     data::{DataReport, Deletion},
 };
-use kernel::{AllocationId, ContractId, Key};
+use kernel::{AllocationId, Backoff, ContractId, Key, Span};
 use parking_lot::Mutex;
 use rear::offer::{Access, AccountSource, Offer};
 use rear_proto::{
@@ -30,7 +30,7 @@ use super::commands;
 /// How long the service may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// First and longest pause before a failed removal is repeated.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(60));
+const BACKOFF: Backoff = Backoff { first: Span::millis(500), longest: Span::secs(60) };
 
 /// The services that this node has sold.
 pub struct SoldServices {
@@ -256,7 +256,7 @@ impl SoldServices {
 
     /// Removes an account. Repeats it until it succeeds.
     async fn remove(&self, allocation: AllocationId) {
-        let mut pause = PAUSES.0;
+        let mut pauses = BACKOFF.pauses();
         while let Some(mut stored) = self.accounts.get(&allocation) {
             // The operator may have moved the command since.
             let offer = self.sold(allocation).await.and_then(|(_, offer)| offer?.access);
@@ -268,10 +268,9 @@ impl SoldServices {
                 Err(why) => tracing::warn!("cannot remove the account of an ended contract (will retry): {why}"),
             }
             tokio::select! {
-                () = tokio::time::sleep(pause) => {}
+                () = tokio::time::sleep(pauses.after_failure()) => {}
                 () = self.agent.closed() => return,
             }
-            pause = (pause * 2).min(PAUSES.1);
         }
     }
 

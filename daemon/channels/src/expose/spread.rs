@@ -12,6 +12,7 @@ use std::{
 use daemon_host::clock::Stopwatch;
 use driver::Stream;
 use futures::{StreamExt as _, stream::FuturesUnordered};
+use kernel::{Backoff, Span};
 use orchestrator::{intent::Protocol, services::Backend};
 use parking_lot::Mutex;
 use tokio::{
@@ -26,7 +27,7 @@ const ACCEPT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time between two connections that try a replica which has failed. Each of them may be late by [`ACCEPT_TIMEOUT`].
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 /// First and longest pause after all replicas have failed.
-const RETRY_PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(500));
+const RETRY_BACKOFF: Backoff = Backoff { first: Span::millis(50), longest: Span::millis(500) };
 
 /// The replicas behind one address.
 #[derive(Debug, Default)]
@@ -60,7 +61,7 @@ impl Spread {
         let mut failure = io::Error::new(io::ErrorKind::ConnectionRefused, "no replica is accepting connections");
         let trying = async {
             let mut changes = self.ready.subscribe();
-            let mut pause = RETRY_PAUSES.0;
+            let mut pauses = RETRY_BACKOFF.pauses();
             loop {
                 let order = self.order(&changes.borrow_and_update());
                 let patience = ACCEPT_TIMEOUT.min(max_wait / 2);
@@ -68,8 +69,7 @@ impl Spread {
                     return stream;
                 }
                 // A new list ends the pause.
-                let _ = timeout(pause, changes.changed()).await;
-                pause = (pause * 2).min(RETRY_PAUSES.1);
+                let _ = timeout(pauses.after_failure(), changes.changed()).await;
             }
         };
         let opened = timeout(max_wait, trying).await;

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use driver::Stream;
 use futures::future::BoxFuture;
-use kernel::ContractId;
+use kernel::{Backoff, ContractId, Span};
 use rear_proto::{
     Code, Refusal,
     pod::{Bundle, PodAnswer, PodReport, PodRequest, Volume},
@@ -41,7 +41,7 @@ const FILES_TIMEOUT: Duration = Duration::from_secs(90);
 /// The most pods of one contract whose state a customer can follow, as many as a machine usually runs.
 const MAX_PODS: usize = 256;
 /// First and longest pause before the provider looks again for a pod that doesn't run yet.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
+const BACKOFF: Backoff = Backoff { first: Span::millis(50), longest: Span::secs(2) };
 
 /// The changed files of a pod.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -231,12 +231,12 @@ pub(super) async fn report(
 
 /// Reports the state of one pod for ever, also across its restarts.
 async fn follow(state: Arc<TunnelState>, contract: ContractId, workload: String, news: mpsc::Sender<PodNews>) {
-    let mut pause = PAUSES.0;
+    let mut pauses = BACKOFF.pauses();
     loop {
         if let Ok(instance) = state.environment.instance(contract, workload.clone()).await
             && let Some(mut reports) = state.environment.containers(&instance)
         {
-            pause = PAUSES.0;
+            pauses.reset();
             loop {
                 let report = reports.borrow_and_update().clone();
                 if !report.containers.is_empty() {
@@ -250,8 +250,7 @@ async fn follow(state: Arc<TunnelState>, contract: ContractId, workload: String,
                 }
             }
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSES.1);
+        tokio::time::sleep(pauses.after_failure()).await;
     }
 }
 

@@ -2,15 +2,14 @@
 
 use std::{pin::pin, time::Duration};
 
+use kernel::{Backoff, Span};
 use rear_proto::Code;
 use tokio::time::{sleep, timeout};
 
 use super::failure::Failure;
 
-/// The pause before the second try; it doubles with each one.
-const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// The longest pause between two tries: a peer that comes back is found within this time.
-const MAX_RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// A peer that comes back is found within the longest pause.
+const BACKOFF: Backoff = Backoff { first: Span::millis(50), longest: Span::millis(500) };
 /// The time limit of the first try; it doubles after each timeout. A stream may lead to a crashed node while a new one
 /// would succeed.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -21,7 +20,7 @@ where
     F: Future<Output = Result<T, Failure>>,
 {
     let mut deadline = pin!(sleep(max_wait));
-    let mut pause = FIRST_RETRY_PAUSE;
+    let mut pauses = BACKOFF.pauses();
     let mut limit = FIRST_TIMEOUT;
     loop {
         let failure = match timeout(limit, attempt()).await {
@@ -36,7 +35,7 @@ where
         tokio::select! {
             biased;
             () = &mut deadline => return Err(failure),
-            () = sleep(pause) => pause = (pause * 2).min(MAX_RETRY_PAUSE),
+            () = sleep(pauses.after_failure()) => {}
         }
     }
 }
@@ -46,15 +45,16 @@ pub(super) async fn while_busy<T, F>(max_wait: Duration, mut attempt: impl FnMut
 where
     F: Future<Output = Result<T, Failure>>,
 {
-    let mut pause = FIRST_RETRY_PAUSE;
+    let mut pauses = BACKOFF.pauses();
     let mut waited = Duration::ZERO;
     loop {
         match attempt().await {
             Err(Failure::ClosedEarly(_) | Failure::Busy) if waited < max_wait => {}
             result => return result,
         }
+        let pause = pauses.after_failure();
         sleep(pause).await;
-        (pause, waited) = ((pause * 2).min(MAX_RETRY_PAUSE), waited + pause);
+        waited += pause;
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bollard::errors::Error;
 use driver::clock::now;
-use driver::lifecycle::{Backoff, Ended, Restarts};
+use driver::lifecycle::{Ended, RestartTimes, Restarts};
 use driver::spec::Restart;
 use driver::{Cause, Reason, Status};
 use rear_proto::pod::{Container, Mount, PreStop, SeedSource};
@@ -37,7 +37,7 @@ pub(crate) struct Supervisor<'a> {
     /// Where it reports its state, and its number there; `None` for init containers.
     pub(crate) board: Option<(&'a Board, usize)>,
     pub(crate) restart: Restart,
-    pub(crate) backoff: Backoff,
+    pub(crate) backoff: RestartTimes,
 }
 
 impl Supervisor<'_> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use driver::lifecycle::{Backoff, Restarts, backing_off};
+use driver::lifecycle::{RestartTimes, Restarts, backing_off};
 use driver::pod::PodSpec;
 use driver::spec::Restart;
 use driver::{Cause, Reason, Status};
@@ -17,7 +17,7 @@ const OUTAGE_GRACE: Duration = Duration::from_secs(180);
 
 impl Workload {
     /// Waits until the pod may start, or has to stop.
-    pub(crate) async fn until_admitted(&self, backoff: Backoff) {
+    pub(crate) async fn until_admitted(&self, backoff: RestartTimes) {
         let is_known = self.folder.exists() || !self.data.known().is_empty();
         let needed = if is_known { Admission::Known } else { Admission::All };
         let report = |cause, pause| self.lifecycle.report(backing_off(Reason::new(cause, WAITING), pause));

@@ -9,7 +9,7 @@ use bollard::models::ContainerCreateBody;
 use driver::clock::now;
 use driver::data::ContainerFiles;
 use driver::library::Library;
-use driver::lifecycle::{Backoff, Ended, Restarts, backing_off};
+use driver::lifecycle::{Ended, RestartTimes, Restarts, backing_off};
 use driver::network::Network;
 use driver::spec::Restart;
 use driver::{Cause, Reason, Status};
@@ -47,7 +47,7 @@ pub(crate) struct PodTask {
     pub(crate) serve_args: Vec<String>,
     pub(crate) network: Arc<dyn Network>,
     pub(crate) library: Arc<dyn Library>,
-    pub(crate) backoff: Backoff,
+    pub(crate) backoff: RestartTimes,
     pub(crate) current: Arc<CurrentRuns>,
     /// Carries the pod's outgoing connections. It outlives a run, because programs need them to shut down cleanly.
     pub(crate) connections: Mutex<Option<Connections>>,

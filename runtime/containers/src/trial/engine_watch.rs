@@ -4,6 +4,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use kernel::{Backoff, Span};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -15,7 +16,7 @@ use crate::engine::{Admission, Engine};
 /// Pings between two comparisons of its settings, for which an engine starts several programs.
 const PINGS_PER_COMPARISON: u32 = 20;
 /// First and longest pause before a failed trial is repeated with an unchanged engine.
-const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(120));
+const RETRY_BACKOFF: Backoff = Backoff { first: Span::secs(5), longest: Span::secs(120) };
 /// Longest time for the removal of unused images before pods give way.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -49,11 +50,11 @@ impl Containers {
 impl EngineWatch {
     async fn run(self) -> Option<()> {
         let closing = &self.trial.closing;
-        let mut pause = RETRY_PAUSES.0;
+        let mut pauses = RETRY_BACKOFF.pauses();
         loop {
             if let Err(failure) = closing.run_until_cancelled(self.connect()).await? {
                 self.withdraw(failure);
-                pause = RETRY_PAUSES.0;
+                pauses.reset();
                 closing.run_until_cancelled(sleep(PING_INTERVAL)).await?;
                 continue;
             }
@@ -73,12 +74,12 @@ impl EngineWatch {
             }
             self.engine.admission.send_replace(if has_passed { Admission::All } else { Admission::Known });
             self.verdicts.send_replace(Some(verdict));
-            pause = tokio::select! {
+            tokio::select! {
                 () = closing.cancelled() => return None,
-                () = self.until_changed(socket) => RETRY_PAUSES.0,
-                () = self.withdraw_when_hung() => RETRY_PAUSES.0,
-                () = sleep(pause), if !has_passed => (pause * 2).min(RETRY_PAUSES.1),
-            };
+                () = self.until_changed(socket) => pauses.reset(),
+                () = self.withdraw_when_hung() => pauses.reset(),
+                () = sleep(pauses.after_failure()), if !has_passed => {}
+            }
         }
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use driver::backend::{Backend, Connection, IsGone, Start};
 use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, VolumeAccess};
-use driver::lifecycle::{Backoff, Lifecycle, stop_all};
+use driver::lifecycle::{Lifecycle, RestartTimes, stop_all};
 use driver::logs::Logs;
 use driver::pod::PodSpec;
 use driver::pod_data::PodData;
@@ -98,8 +98,11 @@ impl Backend for Kubernetes {
         });
         self.workloads.insert(&id, &workload)?;
         self.cluster.pods.expect(&workload.key);
-        let backoff =
-            Backoff { first: self.config.backoff, longest: self.config.backoff_longest, well_after: Duration::MAX };
+        let backoff = RestartTimes {
+            first: self.config.backoff,
+            longest: self.config.backoff_longest,
+            well_after: Duration::MAX,
+        };
         let workload_of_task = Arc::clone(&workload);
         let network = Arc::clone(&self.config.network);
         let library = Arc::clone(&self.config.library);

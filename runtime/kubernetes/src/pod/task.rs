@@ -16,7 +16,7 @@ use std::time::Duration;
 use driver::data::Lifetimes;
 use driver::image::search_path;
 use driver::library::{self, Library};
-use driver::lifecycle::{Backoff, Ended, Restarts, backing_off};
+use driver::lifecycle::{Ended, RestartTimes, Restarts, backing_off};
 use driver::network::Network;
 use driver::pod::LEAST_DISK;
 use driver::spec::Restart;
@@ -60,7 +60,7 @@ pub(crate) struct PodTask {
     pub(crate) network: Arc<dyn Network>,
     pub(crate) library: Arc<dyn Library>,
     pub(crate) images: Option<Arc<Images>>,
-    pub(crate) backoff: Backoff,
+    pub(crate) backoff: RestartTimes,
     pub(crate) search: Mutex<Search>,
     /// The ids behind the user names, by the names of their containers.
     pub(crate) users: Mutex<BTreeMap<String, Ids>>,
