@@ -82,8 +82,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("pod-files", &["kernel", "rear-proto", "system", "archive", "durable", "volume-sync"]),
     ("pod-streams", &["rear-proto"]),
     ("gpus", TYPES),
-    ("packages", TYPES),
-    ("worker", &["kernel", "rear-proto", "archive"]),
+    ("packages", &["kernel", "rear-proto", "system"]),
+    ("worker", &["kernel", "rear-proto", "system", "archive"]),
     (
         "containers",
         &[

@@ -3,6 +3,7 @@
 use std::{
     fs::{self, File, Metadata},
     io,
+    os::unix::fs::MetadataExt as _,
     path::Path,
 };
 
@@ -13,6 +14,34 @@ pub const METADATA_ONLY: OFlags = cfg_select! {
     target_os = "linux" => OFlags::PATH,
     _ => OFlags::RDONLY,
 };
+
+/// The metadata that changes whenever a file does.
+///
+/// Timestamps are coarse, and a write to a mapped page only updates them if the page was clean. Before a cache relies on a stamp, it
+/// must wait until `changed` is past, flush the file, and check [`has_reliable_times`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Stamp {
+    /// The device, and the inode's number there.
+    pub inode: (u64, u64),
+    pub size: u64,
+    /// In seconds and nanoseconds.
+    pub modified: (i64, i64),
+    /// The `ctime`, which also reveals an edit by a program that restores the modification time.
+    pub changed: (i64, i64),
+}
+
+impl Stamp {
+    pub fn of(found: &Metadata) -> Self {
+        let modified = (found.mtime(), found.mtime_nsec());
+        let changed = (found.ctime(), found.ctime_nsec());
+        Self { inode: (found.dev(), found.ino()), size: found.len(), modified, changed }
+    }
+
+    /// Returns `None` for anything but a regular file. A folder's times change with any of its entries.
+    pub fn of_file(found: &Metadata) -> Option<Self> {
+        found.is_file().then(|| Self::of(found))
+    }
+}
 
 /// Returns whether an error reports an unreadable sector or a wrong checksum.
 pub fn is_bad_medium(error: &io::Error) -> bool {

@@ -11,6 +11,7 @@ use std::{
 use kernel::Digest;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use system::files::Stamp;
 use url::Url;
 
 use crate::{
@@ -131,8 +132,9 @@ pub(crate) fn remove_traces_of_build(environment: &Path) -> io::Result<()> {
 
 /// Returns a text that changes with a regular file.
 pub(crate) fn stamp(file: &Path) -> Option<String> {
-    let found = file.metadata().ok().filter(fs::Metadata::is_file)?;
-    Some(format!("{} {} {}", found.size(), found.ctime(), found.ctime_nsec()))
+    // The number of the device differs between machines that share the cache.
+    let Stamp { size, changed: (seconds, nanoseconds), .. } = Stamp::of_file(&file.metadata().ok()?)?;
+    Some(format!("{size} {seconds} {nanoseconds}"))
 }
 
 pub(crate) fn path_of_url(url: &str) -> Option<PathBuf> {

@@ -9,10 +9,11 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
     thread,
-    time::{Duration, SystemTime},
+    time::Duration,
 };
 
-use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
+use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, futimens, utimensat};
+use system::files::Stamp;
 
 use crate::{archive::Extent, folder, sudo};
 
@@ -26,21 +27,13 @@ type Tree<T> = BTreeMap<OsString, T>;
 
 /// The metadata that shows a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Stamp {
+struct State {
     mode: u32,
     owner: (u32, u32),
-    /// `None` for a folder.
-    file: Option<Version>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Version {
-    inode: u64,
+    /// The number of a file's names.
     links: u64,
-    size: u64,
-    modified: SystemTime,
-    /// The time of the inode's last change, which no program can set.
-    changed: (i64, i64),
+    /// `None` for a folder.
+    file: Option<Stamp>,
 }
 
 #[derive(Debug, Clone)]
@@ -55,23 +48,24 @@ enum Content {
 /// The state of some folders, without the file systems that are mounted in them.
 pub(crate) struct Snapshot {
     roots: Vec<PathBuf>,
-    entries: Tree<(Stamp, Content)>,
+    entries: Tree<(State, Content)>,
 }
 
-impl Stamp {
+impl State {
     fn of(found: &Metadata) -> Self {
-        let file = (!found.is_dir()).then(|| Version {
-            inode: found.ino(),
-            links: found.nlink(),
-            size: found.len(),
-            modified: found.modified().unwrap_or(SystemTime::UNIX_EPOCH),
-            changed: (found.ctime(), found.ctime_nsec()),
-        });
-        Self { mode: found.mode(), owner: (found.uid(), found.gid()), file }
+        let file = (!found.is_dir()).then(|| Stamp::of(found));
+        let links = if found.is_dir() { 1 } else { found.nlink() };
+        Self { mode: found.mode(), owner: (found.uid(), found.gid()), links, file }
     }
 
     fn size(&self) -> u64 {
         self.file.map_or(0, |file| file.size)
+    }
+
+    fn times(&self) -> Timestamps {
+        let (tv_sec, tv_nsec) = self.file.map(|file| file.modified).unwrap_or_default();
+        let time = Timespec { tv_sec, tv_nsec };
+        Timestamps { last_access: time, last_modification: time }
     }
 }
 
@@ -83,22 +77,22 @@ impl Snapshot {
 
     /// Records the same folders again, and copies only the files that have changed.
     pub(crate) fn take_again(&self, store: &Path, room: u64) -> io::Result<Self> {
-        let known = |path: &OsString, now: &Stamp| {
+        let known = |path: &OsString, now: &State| {
             let unchanged = self.entries.get(path).filter(|entry| entry.0 == *now).map(|entry| entry.1.clone());
             // A copy would no longer be linked to the file's other names.
-            unchanged.or_else(|| now.file.filter(|file| file.links > 1).map(|_| Content::Unsaved))
+            unchanged.or_else(|| (now.links > 1).then_some(Content::Unsaved))
         };
         Self::take_with(self.roots.clone(), known, store, room)
     }
 
     fn take_with(
         roots: Vec<PathBuf>,
-        known: impl Fn(&OsString, &Stamp) -> Option<Content>,
+        known: impl Fn(&OsString, &State) -> Option<Content>,
         store: &Path,
         room: u64,
     ) -> io::Result<Self> {
         let mut found: Vec<_> = scan(&roots).into_iter().collect();
-        found.sort_by_key(|(_, stamp)| stamp.size());
+        found.sort_by_key(|(_, state)| state.size());
         let mut copies = File::create(store)?;
         let store = Arc::<Path>::from(store);
         let mut save = |path: &OsString| {
@@ -115,12 +109,12 @@ impl Snapshot {
                 Content::Unsaved
             })
         };
-        let entry = |(path, stamp)| {
-            let content = known(&path, &stamp).or_else(|| save(&path).ok()).unwrap_or(Content::Unsaved);
-            (path, (stamp, content))
+        let entry = |(path, state)| {
+            let content = known(&path, &state).or_else(|| save(&path).ok()).unwrap_or(Content::Unsaved);
+            (path, (state, content))
         };
         let entries = found.into_iter().map(entry).collect();
-        // A change within the same tick could leave a stamp as it is.
+        // A change within the same tick could leave a state as it is.
         thread::sleep(TICK);
         Ok(Self { roots, entries })
     }
@@ -131,7 +125,7 @@ impl Snapshot {
 
     /// Returns the folders whose contents it couldn't record.
     pub(crate) fn unreadable_folders(&self) -> Vec<PathBuf> {
-        let folders = self.entries.iter().filter(|(_, (stamp, _))| stamp.file.is_none());
+        let folders = self.entries.iter().filter(|(_, (state, _))| state.file.is_none());
         folders.map(|(path, _)| PathBuf::from(path)).filter(|path| folder::is_unreadable(path)).collect()
     }
 
@@ -143,7 +137,7 @@ impl Snapshot {
     /// folders above them.
     pub(crate) fn changes(&self, spared: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
         let mut now = scan(&self.roots);
-        let changed = self.entries.iter().filter(|(path, (stamp, _))| now.remove(*path) != Some(*stamp));
+        let changed = self.entries.iter().filter(|(path, (state, _))| now.remove(*path) != Some(*state));
         let mut changes: Vec<_> = changed.map(|(path, _)| PathBuf::from(path)).collect();
         changes.extend(now.into_keys().map(PathBuf::from));
         changes.retain(|path| !spared.iter().any(|file| file.starts_with(path)));
@@ -161,9 +155,9 @@ impl Snapshot {
                 is_unfinished |= with_access(path, || remove(path, was_folder(path)))?;
             }
             for path in &changes {
-                if let Some((stamp, content)) = self.entries.get_mut(path.as_os_str()) {
-                    is_unfinished |= with_access(path, || create(path, stamp, content))?;
-                    *stamp = Stamp::of(&fs::symlink_metadata(path)?);
+                if let Some((state, content)) = self.entries.get_mut(path.as_os_str()) {
+                    is_unfinished |= with_access(path, || create(path, state, content))?;
+                    *state = State::of(&fs::symlink_metadata(path)?);
                 }
             }
             if !is_unfinished {
@@ -175,8 +169,8 @@ impl Snapshot {
     }
 }
 
-fn scan(roots: &[PathBuf]) -> Tree<Stamp> {
-    let mut stamps = Vec::new();
+fn scan(roots: &[PathBuf]) -> Tree<State> {
+    let mut states = Vec::new();
     let mut open: Vec<_> =
         roots.iter().filter_map(|root| Some((root.clone(), fs::symlink_metadata(root).ok()?))).collect();
     while let Some((path, found)) = open.pop() {
@@ -185,9 +179,9 @@ fn scan(roots: &[PathBuf]) -> Tree<Stamp> {
             let inside = inside.filter_map(|entry| Some((entry.path(), entry.metadata().ok()?)));
             open.extend(inside.filter(|(_, inner)| !inner.is_dir() || inner.dev() == found.dev()));
         }
-        stamps.push((path.into_os_string(), Stamp::of(&found)));
+        states.push((path.into_os_string(), State::of(&found)));
     }
-    stamps.into_iter().collect()
+    states.into_iter().collect()
 }
 
 /// Changes a path, even in a read-only folder. Returns whether it had to make that folder writable.
@@ -216,16 +210,13 @@ fn remove(path: &Path, keeps_folder: bool) -> io::Result<()> {
     }
 }
 
-fn create(path: &Path, stamp: &Stamp, content: &Content) -> io::Result<()> {
+fn create(path: &Path, state: &State, content: &Content) -> io::Result<()> {
     match content {
         Content::Folder => fs::create_dir_all(path)?,
         Content::Link(target) => {
             symlink(target, path)?;
             // With another time, it would pass for a link that the setup has made.
-            let since = stamp.file.and_then(|file| file.modified.duration_since(SystemTime::UNIX_EPOCH).ok());
-            let time = Timespec::try_from(since.unwrap_or_default()).map_err(io::Error::other)?;
-            let times = Timestamps { last_access: time, last_modification: time };
-            return Ok(utimensat(CWD, path, &times, AtFlags::SYMLINK_NOFOLLOW)?);
+            return Ok(utimensat(CWD, path, &state.times(), AtFlags::SYMLINK_NOFOLLOW)?);
         }
         Content::File(Extent { file, offset, size }) => {
             let mut from = File::open(file)?;
@@ -234,17 +225,17 @@ fn create(path: &Path, stamp: &Stamp, content: &Content) -> io::Result<()> {
             if io::copy(&mut from.take(*size), &mut to)? != *size {
                 return Err(io::Error::other("its copy is damaged"));
             }
-            stamp.file.map_or(Ok(()), |file| to.set_modified(file.modified))?;
+            futimens(&to, &state.times())?;
         }
         Content::Unsaved => {
             return Err(io::Error::other("this file comes from the image, and there is no copy to restore it from"));
         }
     }
     // Only root can give a file away.
-    let has_owner = lchown(path, Some(stamp.owner.0), Some(stamp.owner.1)).is_ok();
-    fs::set_permissions(path, Permissions::from_mode(stamp.mode))?;
+    let has_owner = lchown(path, Some(state.owner.0), Some(state.owner.1)).is_ok();
+    fs::set_permissions(path, Permissions::from_mode(state.mode))?;
     if !has_owner {
-        sudo::give(&[path], stamp.owner);
+        sudo::give(&[path], state.owner);
     }
     Ok(())
 }

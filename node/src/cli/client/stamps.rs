@@ -5,11 +5,12 @@
 //! have appeared since don't matter.
 
 use std::{
-    fs::{self, Metadata},
-    io,
+    fs, io,
     os::{fd::AsFd, unix::fs::MetadataExt as _},
     path::{Path, PathBuf},
 };
+
+use system::files::Stamp;
 
 /// The state of some files before they were read.
 #[derive(Debug)]
@@ -25,21 +26,9 @@ pub(crate) enum Links {
     Followed,
 }
 
-/// The state of a regular file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Stamp {
-    /// The device, and the inode's number there.
-    pub(crate) inode: (u64, u64),
-    pub(crate) size: u64,
-    /// In seconds and nanoseconds.
-    pub(crate) modified: (i64, i64),
-    /// The `ctime`, which also reveals an edit by a program that restores the modification time.
-    pub(crate) changed: (i64, i64),
-}
-
 impl Stamps {
     pub(crate) fn take<'a>(paths: impl IntoIterator<Item = &'a PathBuf>, links: Links) -> Self {
-        Self::of(paths.into_iter().map(|path| (path.clone(), Stamp::of(path, links))), links)
+        Self::of(paths.into_iter().map(|path| (path.clone(), stamp_of(path, links))), links)
     }
 
     /// Leaves out the files that receive this command's own output, which is often redirected into the folder that it sends.
@@ -51,29 +40,17 @@ impl Stamps {
 
     /// Returns the files that have been changed or removed since then.
     pub(crate) fn changed(self) -> Vec<PathBuf> {
-        let changed = self.files.into_iter().filter(|(path, before)| Stamp::of(path, self.links) != *before);
+        let changed = self.files.into_iter().filter(|(path, before)| stamp_of(path, self.links) != *before);
         changed.map(|(path, _)| path).collect()
     }
 }
 
-impl Stamp {
-    fn of(path: &Path, links: Links) -> Option<Self> {
-        let found = match links {
-            Links::Kept => fs::symlink_metadata(path),
-            Links::Followed => fs::metadata(path),
-        };
-        Self::read(&found.ok()?)
-    }
-
-    /// Returns `None` for anything but a regular file. A folder's times also change with files that aren't sent.
-    pub(crate) fn read(found: &Metadata) -> Option<Self> {
-        if !found.is_file() {
-            return None;
-        }
-        let modified = (found.mtime(), found.mtime_nsec());
-        let changed = (found.ctime(), found.ctime_nsec());
-        Some(Self { inode: (found.dev(), found.ino()), size: found.len(), modified, changed })
-    }
+fn stamp_of(path: &Path, links: Links) -> Option<Stamp> {
+    let found = match links {
+        Links::Kept => fs::symlink_metadata(path),
+        Links::Followed => fs::metadata(path),
+    };
+    Stamp::of_file(&found.ok()?)
 }
 
 fn inode_of(stream: impl AsFd) -> Option<(u64, u64)> {

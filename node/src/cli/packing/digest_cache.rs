@@ -11,12 +11,12 @@ use std::{
 
 use daemon::clock;
 use kernel::Digest;
+use system::files::Stamp;
 
 use super::{
     listing::{File, bytes_of},
     parts::Part,
 };
-use crate::cli::client::stamps::Stamp;
 
 /// Reading fewer bytes takes no noticeable time.
 const LARGE: u64 = 1 << 20;

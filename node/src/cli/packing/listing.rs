@@ -11,6 +11,7 @@ use std::{
 use anyhow::{Context as _, bail, ensure};
 use archive::MAX_DEPTH;
 use compose::Permitted;
+use system::files::Stamp;
 
 pub(crate) use super::rules::{Purpose, RULES};
 use super::{
@@ -19,7 +20,7 @@ use super::{
 };
 use crate::cli::{
     cells::{count, listed_paths, size},
-    client::stamps::{Links, Stamp, Stamps},
+    client::stamps::{Links, Stamps},
 };
 
 /// The most links that a path may lead through, as in Linux.
@@ -87,7 +88,7 @@ pub(crate) struct Walk<'a> {
 impl File {
     pub(crate) fn new(path: PathBuf, name: PathBuf, metadata: &Metadata) -> Self {
         let size = if metadata.is_file() { metadata.len() } else { 0 };
-        Self { path, name, size, is_folder: metadata.is_dir(), mode: metadata.mode(), stamp: Stamp::read(metadata) }
+        Self { path, name, size, is_folder: metadata.is_dir(), mode: metadata.mode(), stamp: Stamp::of_file(metadata) }
     }
 
     pub(crate) const fn is_link(&self) -> bool {

@@ -101,10 +101,10 @@ mod tests {
     use std::{collections::BTreeSet, path::PathBuf};
 
     use super::*;
-    use crate::cli::{client::stamps::Stamp, packing::listing::bytes_of};
+    use crate::cli::packing::listing::bytes_of;
 
     fn file(name: impl Into<PathBuf>, size: u64) -> File {
-        let stamp = Stamp { inode: (0, 0), size, modified: (0, 0), changed: (0, 0) };
+        let stamp = system::files::Stamp { inode: (0, 0), size, modified: (0, 0), changed: (0, 0) };
         File { name: name.into(), size, mode: 0o644, stamp: Some(stamp), ..File::default() }
     }
 
