@@ -33,7 +33,7 @@ pub(crate) fn read(name: &str, service: &Field<'_>, has_gpus: bool) -> Container
     if let Some(field) = service.get("cap_add") {
         unneeded.iter().for_each(|name| field.note(format!("left out: {name}, which only debuggers need")));
         given.note.into_iter().for_each(|text| field.note(text));
-        given.refusal.into_iter().for_each(|text| field.refuse(format!("{text}, or add '--without {name}'")));
+        given.refusal.into_iter().for_each(|text| field.refuse_service(name, &text));
     }
     (container.add_capabilities, container.drop_capabilities) = (given.added, given.dropped);
     let forbids_sudo = |option: &String| option.starts_with("no-new-privileges") && !option.ends_with("false");

@@ -53,6 +53,16 @@ impl<'a> Field<'a> {
         self.cx.report.note(self.remark(text.into()));
     }
 
+    /// Refuses something that the other services can do without, and says how to leave its service out.
+    pub(crate) fn refuse_service(&self, service: &str, text: &str) {
+        // The container of a command's options has no neighbours.
+        if self.cx.is_from_options {
+            self.refuse(text);
+        } else {
+            self.refuse(format!("{text}, or add '--without {service}'"));
+        }
+    }
+
     /// Returns the value of a result, or reports its error.
     pub(crate) fn ok<T>(&self, result: Result<T, impl Into<String>>) -> Option<T> {
         result.map_err(|why| self.refuse(why)).ok()

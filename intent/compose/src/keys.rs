@@ -94,7 +94,7 @@ pub(crate) fn check(name: &str, service: &Field<'_>) {
 
 /// Refuses a key that needs the user's own machine.
 pub(crate) fn refuse(service: &str, field: &Field<'_>, why: &str) {
-    field.refuse(format!("{why}: remove it, or add '--without {service}'"));
+    field.refuse_service(service, &format!("{why}: remove it"));
 }
 
 pub(crate) fn has_effect(field: &Field<'_>) -> bool {
@@ -109,10 +109,10 @@ pub(crate) fn has_effect(field: &Field<'_>) -> bool {
 fn check_network(name: &str, service: &Field<'_>) {
     if let Some((field, mode)) = service.get("network_mode").zip(service.word("network_mode")) {
         match mode {
-            "host" if service.list("ports").is_empty() => field.refuse(format!(
-                "containers cannot use the host's network: list the service's ports under 'ports', or add \
-                 '--without {name}'"
-            )),
+            "host" if service.list("ports").is_empty() => field.refuse_service(
+                name,
+                "containers cannot use the host's network: list the service's ports under 'ports'",
+            ),
             "host" => field.note(
                 "left out: the service has its own network, and can be reached on the ports listed under 'ports'",
             ),

@@ -70,7 +70,7 @@ pub(super) fn read(
         Ok(described) => Described { origin: Origin::Intent, ..described },
         Err(error) => {
             let InvalidManifests(problems) = error.downcast()?;
-            let texts: Vec<_> = problems.into_iter().map(|problem| for_options(problem, &name).to_string()).collect();
+            let texts: Vec<_> = problems.into_iter().map(|problem| for_options(problem).to_string()).collect();
             bail!("{}", texts.join("; "));
         }
     };
@@ -79,7 +79,7 @@ pub(super) fn read(
         let is_general = note.path.is_empty() && [&*name, "application", "ports"].contains(&&*note.object);
         !is_general && !note.path.starts_with("ports")
     });
-    let mut notes: Vec<_> = described.notes.into_iter().map(|note| for_options(note, &name)).collect();
+    let mut notes: Vec<_> = described.notes.into_iter().map(for_options).collect();
     for (component, plain) in described.intent.workloads.iter_mut().zip(plain.workloads) {
         component.workload.ports = plain.workload.ports;
         component.local = plain.local;
@@ -104,12 +104,10 @@ pub(super) fn read(
 }
 
 /// Makes a message about a key of the service one about the option that has set it.
-fn for_options(message: Note, service: &str) -> Note {
-    // There is no other service that could run without this one.
-    let text = message.text.replace(&format!(", or add '--without {service}'"), "");
+fn for_options(message: Note) -> Note {
     match option_of(&message.path) {
-        Some(option) => note(option, text),
-        None => Note { text, ..message },
+        Some(option) => note(option, message.text),
+        None => message,
     }
 }
 
