@@ -1,5 +1,8 @@
 //! The times of a schedule: the fields of cron, in a time zone.
 //!
+//! The crate `croner` needs fewer corrections than `jiff-cron`. But its version for our `jiff` runs `30 2,14 * * *` twice in the night
+//! when the clocks go back, and it refuses the full names of months, which stored schedules may have.
+//!
 //! `jiff` reads the rules of a named zone from the machine, so that they are as recent as the system's own.
 
 use jiff::{SignedDuration, Timestamp, tz::TimeZone};
@@ -164,6 +167,7 @@ mod tests {
             ("0 0 * * wed", None, "2026-04-01T00:00:00Z"),
             ("0 0 31 * 1", None, "2026-03-30T00:00:00Z"),
             ("0 0 1 1 ?", None, "2027-01-01T00:00:00Z"),
+            ("0 0 1 January *", None, "2027-01-01T00:00:00Z"),
             ("@hourly", None, "2026-03-28T13:00:00Z"),
         ] {
             assert_eq!(next(times, zone), time(expected), "{times}");
@@ -179,6 +183,8 @@ mod tests {
         };
         let expected = |all: &[&str]| all.iter().map(|text| time(text)).collect::<Vec<_>>();
         // In autumn, half past two comes twice; in spring, never.
+        let twice_a_day = ["2026-10-25T00:30:00Z", "2026-10-25T13:30:00Z"];
+        assert_eq!(times("30 2,14 * * *", "2026-10-24T23:00:00Z", 2), expected(&twice_a_day));
         let autumn = ["2026-10-24T00:30:00Z", "2026-10-25T00:30:00Z", "2026-10-26T01:30:00Z"];
         assert_eq!(times("30 2 * * *", "2026-10-23T12:00:00Z", 3), expected(&autumn));
         let spring = ["2026-03-28T01:30:00Z", "2026-03-29T01:30:00Z", "2026-03-30T00:30:00Z"];

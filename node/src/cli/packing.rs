@@ -21,7 +21,8 @@ pub(crate) mod upload;
 
 use std::path::PathBuf;
 
-/// Returns the folder for the files that this program can create again.
+/// Returns the folder for the files that this program can create again. As with uv, it is the same on a Mac, where the crate
+/// `directories` would choose another.
 pub(crate) fn cache_folder() -> Option<PathBuf> {
     let chosen = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     Some(chosen.or_else(|| Some(std::env::home_dir()?.join(".cache")))?.join("tombolo"))

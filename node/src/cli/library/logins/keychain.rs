@@ -111,7 +111,8 @@ fn entry<'a>(entries: &'a Value, image: &str, is_usable: fn(&Value) -> bool) -> 
     usable.filter_map(|(key, value)| Some((rank(key)?, value))).max_by_key(|(rank, _)| *rank).map(|(_, value)| value)
 }
 
-/// Runs a credential helper, and returns its login as an entry of `auths`.
+/// Runs a credential helper, and returns its login as an entry of `auths`. The crate `docker_credential` has no deadline, so a
+/// locked keychain would block the command forever.
 async fn ask(helper: &mut Command, address: &str, limit: Duration) -> anyhow::Result<Option<Value>> {
     let run = async {
         let mut child =

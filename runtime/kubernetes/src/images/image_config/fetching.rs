@@ -1,4 +1,6 @@
 //! Downloads the configuration of an image, as the OCI distribution specification describes it.
+//!
+//! A borrower chooses the registry, and the crate `oci-client` would read its responses without any limit on their size.
 
 use std::fmt::Display;
 use std::net::IpAddr;
